@@ -7,7 +7,8 @@ import { EmbeddedCoordinator } from "../../core/coordination/embedded.ts";
 import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import type { Address, World } from "../../core/platform/ports.ts";
+import { Neighbours } from "../../core/rpc/local.ts";
 
 const COPIED =
   "this cluster runs already: one of the two folders is a copy of the other. Stop it, or name an empty one with --dir";
@@ -18,10 +19,20 @@ export async function startInProcess(plan: Plan, started: Started): Promise<Addr
   const folder = `${plan.folder}/coordinator`;
   const coordinator = new EmbeddedCoordinator({ disk, log, folder, failed: started.fail });
   started.add(() => coordinator.close());
-  const masters = await startMasters(plan, coordinator, started);
+  const neighbours = new Neighbours();
+  const worldOf = async (name: string) => {
+    const world = await realWorld(plan.config, name);
+    return { ...world, transport: neighbours.join(world.transport, world) };
+  };
+  const masters = await startMasters(plan, worldOf, coordinator, started);
   await startNodes(plan, async (node) => {
-    const world = await realWorld(plan.config, node.name);
-    const options = { world, coordinator, config: plan.config, address: "127.0.0.1:0", ...node };
+    const options = {
+      world: await worldOf(node.name),
+      coordinator,
+      config: plan.config,
+      address: "127.0.0.1:0",
+      ...node,
+    };
     const program = new DataNode(options);
     announceNode(program, plan.io);
     await start(program, started);
@@ -31,10 +42,15 @@ export async function startInProcess(plan: Plan, started: Started): Promise<Addr
   return masters.map(({ address }) => address);
 }
 
-async function startMasters(plan: Plan, coordinator: Coordinator, started: Started): Promise<Master[]> {
+async function startMasters(
+  plan: Plan,
+  worldOf: (name: string) => Promise<World>,
+  coordinator: Coordinator,
+  started: Started,
+): Promise<Master[]> {
   const masters: Master[] = [];
   for (const [index, address] of plan.masters.entries()) {
-    const world = await realWorld(plan.config, `master${index + 1}`);
+    const world = await worldOf(`master${index + 1}`);
     const master = new Master({ world, coordinator, config: plan.config, address });
     await start(master, started);
     announceMaster(master, plan.io);

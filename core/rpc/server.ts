@@ -21,6 +21,7 @@ import {
   type Cancel,
   type Incoming,
   type Listener,
+  type Log,
   MEMBER,
   type Method,
   type Peer,
@@ -85,7 +86,7 @@ export class RpcServer implements Services {
         const reply = await handler(decodeRequest(method, call.request), caller);
         done(null, asBuffer(encodeMessage(method.encodeReply, reply)));
       } catch (error) {
-        this.#failed(method.path, error);
+        logUnexpected(this.options.log, method.path, error);
         done(statusOf(error));
       }
     };
@@ -96,7 +97,7 @@ export class RpcServer implements Services {
     const answer = (call: StreamCall) => {
       this.#opened(call);
       const stream = new ServerStream(call, method, {
-        failed: (error) => this.#failed(method.path, error),
+        failed: (error) => logUnexpected(this.options.log, method.path, error),
         closed: () => this.#streams.delete(stream),
       });
       try {
@@ -206,21 +207,23 @@ export class RpcServer implements Services {
     });
   }
 
-  /** The caller is told of every error. An unexpected one is also written to this server's log, with its stack. */
-  #failed(path: string, error: unknown): void {
-    if (error instanceof PlainStatus) return;
-    const { code, message, stack } = asKvError(error);
-    if (code !== "internal") return;
-    this.options.log("error", "a request failed unexpectedly", { method: path, error: message, stack });
-  }
-
   #register(path: string, handler: UntypedHandleCall, kind: "unary" | "serverStream" | "bidi"): void {
     const added = this.#grpc.register(path, handler, same, same, kind);
     assert(added, `${path} is bound once`);
   }
 }
 
-function stopping(): UnreachableError {
+/** The caller is told of every error. An unexpected one is also written to this server's log, with its stack. */
+export function logUnexpected(log: Log, path: string, error: unknown): void {
+  if (error instanceof PlainStatus) return;
+  const { code, message, stack } = asKvError(error);
+  if (code === "internal") {
+    log("error", "a request failed unexpectedly", { method: path, error: message, stack });
+  }
+}
+
+/** Tells callers that the server ends. */
+export function stopping(): UnreachableError {
   return new UnreachableError("the server is stopping");
 }
 

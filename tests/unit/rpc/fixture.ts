@@ -9,6 +9,7 @@ import type { Address, Listener, Log, Outgoing, Services, Transport } from "../.
 import { systemClock } from "../../../core/platform/system.ts";
 import type { TransportOptions } from "../../../core/rpc/connections.ts";
 import { FetchTransport } from "../../../core/rpc/fetch.ts";
+import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcTransport } from "../../../core/rpc/transport.ts";
 import { endAtBugs } from "../../../main.ts";
@@ -122,17 +123,18 @@ function newNoticed(): Noticed {
   return { closed: [], drained: 0, paused: Promise.withResolvers(), resume: () => {} };
 }
 
-/** A listening fixture and a client for it; both are closed at the end of the test. */
+/** A listening fixture and a client for it; both are closed at the end of the test. `neighbours`: those of the server. */
 export async function withServer(
   test: (
     use: { address: Address; client: Transport; server: Listener; noticed: Noticed; logged: string[] },
   ) => Promise<void>,
   client = newTransport(),
+  neighbours = new Neighbours(),
 ): Promise<void> {
   const logged: string[] = [];
   const log: Log = (level, message) => void logged.push(`${level} ${message}`);
   const noticed = newNoticed();
-  const server = await newTransport({ log }).listen(
+  const server = await neighbours.join(newTransport({ log }), { clock: systemClock, log }).listen(
     "127.0.0.1:0",
     (services) => bindFixture(services, noticed),
   );

@@ -7,6 +7,7 @@ import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Address, Method, Outgoing, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { CHANNEL_OPTIONS } from "../../../core/rpc/connections.ts";
+import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { batch, bindFixture, key, newFetchTransport, newTransport, page, withServer } from "./fixture.ts";
 
@@ -33,25 +34,59 @@ function open<Q, A>(
   return { stream, messages, drained, closed: closed.promise };
 }
 
-/** A test of what the transport of commands does, too. */
-function withBoth(name: string, test: Parameters<typeof withServer>[0]): void {
+type Test = Parameters<typeof withServer>[0];
+
+/** A test of what servers of one process do without the network, too. */
+function withNeighbours(name: string, test: Test): void {
   Deno.test(`transport: ${name}`, () => withServer(test));
+  Deno.test(`transport in one process: ${name}`, () => {
+    const neighbours = new Neighbours();
+    return withServer(
+      test,
+      neighbours.join(newTransport(), { clock: systemClock, log: () => {} }),
+      neighbours,
+    );
+  });
+}
+
+/** A test of what the transport of commands does, too. */
+function withAll(name: string, test: Test): void {
+  withNeighbours(name, test);
   Deno.test(`transport by fetch: ${name}`, () => withServer(test, newFetchTransport()));
 }
 
-withBoth("a call and its reply", async ({ address, client }) => {
+Deno.test("transport in one process: nothing goes over the network", () => {
+  const neighbours = new Neighbours();
+  const refuse = () => {
+    throw new Error("this went over the network");
+  };
+  const network: Transport = { call: refuse, stream: refuse, listen: refuse, close() {} };
+  return withServer(
+    async ({ address, client }) => {
+      assertEquals((await client.call(address, kv.get, key("a"), TIMEOUT_MS)).found, true);
+      const { stream, messages, closed } = open(client, address, kv.operate, (stream) => stream.end());
+      stream.send(batch(1));
+      assertEquals([await closed, messages.length], [undefined, 1]);
+      assertThrows(() => client.stream("127.0.0.1:1", kv.operate, { message() {}, closed() {} }));
+    },
+    neighbours.join(network, { clock: systemClock, log: () => {} }),
+    neighbours,
+  );
+});
+
+withAll("a call and its reply", async ({ address, client }) => {
   const reply = await client.call(address, kv.get, key("a"), TIMEOUT_MS);
   assertEquals(reply, { found: true, value: key("a").key, version: 1, ttlMs: 0 });
 });
 
-withBoth("an error keeps code, text and fields across the wire", async ({ address, client, logged }) => {
+withAll("an error keeps code, text and fields across the wire", async ({ address, client, logged }) => {
   const error = await assertRejects(() => client.call(address, kv.get, key("wrong"), TIMEOUT_MS), KvError);
   assertEquals([error.code, error.message], ["wrong-owner", "not here, söh"]);
   assertEquals(error.fields, { slot: 34, ringVersion: 2 ** 40, clientIdAboveMs: undefined });
   assertEquals(logged, []);
 });
 
-withBoth(
+withAll(
   "a bug in a handler is internal, and is logged at the server",
   async ({ address, client, logged }) => {
     const error = await assertRejects(
@@ -64,40 +99,38 @@ withBoth(
   },
 );
 
-withBoth("a method that the server does not have", async ({ address, client }) => {
+withAll("a method that the server does not have", async ({ address, client }) => {
   const request = { ...key("a"), condition: undefined, writeId: undefined };
   const error = await assertRejects(() => client.call(address, kv.delete, request, TIMEOUT_MS), KvError);
   assertEquals(error.code, "refused");
   assertStringIncludes(error.message, `${address} does not know this request`);
 });
 
-withBoth("a call that is not answered in time", async ({ address, client }) => {
+withAll("a call that is not answered in time", async ({ address, client }) => {
   const error = await assertRejects(() => client.call(address, kv.get, key("never"), 20), UnreachableError);
   assertEquals(error.message, `${address} does not answer (the time limit has passed)`);
 });
 
-Deno.test("transport: a stream both ways, ended by the client", () =>
-  withServer(async ({ address, client, noticed }) => {
-    const { stream, messages, closed } = open(client, address, kv.operate);
-    for (let id = 1; id <= 5; id++) stream.send(batch(id));
-    stream.end();
-    assertEquals(await closed, undefined);
-    assertEquals(messages.map(({ replies }) => replies[0]?.id), [1, 2, 3, 4, 5]);
-    assertEquals(noticed.closed, [undefined]);
-    assertEquals(stream.send(batch(6)), false);
-  }));
+withNeighbours("a stream both ways, ended by the client", async ({ address, client, noticed }) => {
+  const { stream, messages, closed } = open(client, address, kv.operate);
+  for (let id = 1; id <= 5; id++) stream.send(batch(id));
+  stream.end();
+  assertEquals(await closed, undefined);
+  assertEquals(messages.map(({ replies }) => replies[0]?.id), [1, 2, 3, 4, 5]);
+  assertEquals(noticed.closed, [undefined]);
+  assertEquals(stream.send(batch(6)), false);
+});
 
-Deno.test("transport: an error ends a stream at both ends", () =>
-  withServer(async ({ address, client, noticed }) => {
-    const { stream, closed } = open(client, address, kv.operate);
-    stream.send(batch(99));
-    const error = await closed;
-    assert(error instanceof KvError);
-    assertEquals([error.code, error.message, error.fields.slot], ["refused", "no more", 1]);
-    assertEquals(noticed.closed.map((error) => error?.message), ["no more"]);
-  }));
+withNeighbours("an error ends a stream at both ends", async ({ address, client, noticed }) => {
+  const { stream, closed } = open(client, address, kv.operate);
+  stream.send(batch(99));
+  const error = await closed;
+  assert(error instanceof KvError);
+  assertEquals([error.code, error.message, error.fields.slot], ["refused", "no more", 1]);
+  assertEquals(noticed.closed.map((error) => error?.message), ["no more"]);
+});
 
-withBoth("a client that cancels a stream", async ({ address, client, server, noticed }) => {
+withAll("a client that cancels a stream", async ({ address, client, server, noticed }) => {
   const { stream, closed } = open(
     client,
     address,
@@ -113,41 +146,42 @@ withBoth("a client that cancels a stream", async ({ address, client, server, not
   assert(noticed.closed[0] instanceof UnreachableError);
 });
 
-Deno.test("transport: one request, many replies, and a sender that waits for room", () =>
-  withServer(async ({ address, client, noticed }) => {
+withNeighbours(
+  "one request, many replies, and a sender that waits for room",
+  async ({ address, client, noticed }) => {
     const { stream, messages, closed } = open(client, address, routing.watchRing);
     stream.send({ aboveVersion: 200 });
     assertEquals(await closed, undefined);
     assertEquals(messages.length, 200);
     assert(noticed.drained > 0, "the sender was never told to wait");
-  }));
+  },
+);
 
-Deno.test("transport: a client that sends too fast is told to wait", () =>
-  withServer(async ({ address, client }) => {
-    const { stream, drained, closed } = open(client, address, kv.operate, (stream) => {
-      if (drained.length > 0) stream.end();
-    });
-    while (stream.send(batch(1)));
-    assertEquals(await closed, undefined);
-    assertEquals(drained[0], stream);
-  }));
+withNeighbours("a client that sends too fast is told to wait", async ({ address, client }) => {
+  const { stream, drained, closed } = open(client, address, kv.operate, (stream) => {
+    if (drained.length > 0) stream.end();
+  });
+  while (stream.send(batch(1)));
+  assertEquals(await closed, undefined);
+  assertEquals(drained[0], stream);
+});
 
-Deno.test("transport: a message that is too large fails alone", () =>
-  withServer(async ({ address, client }) => {
-    const large = { key: new Uint8Array(5 * 1024 * 1024) };
-    const error = await assertRejects(() => client.call(address, kv.get, large, TIMEOUT_MS), KvError);
-    assertEquals(error.code, "too-large");
-    assertStringIncludes(error.message, "over the limit of 4194304");
-    const { stream, messages, closed } = open(client, address, kv.operate);
-    assertThrows(() => stream.send({ ...batch(1), clientId: large.key }), KvError, "over the limit");
-    stream.send(batch(2));
-    stream.end();
-    assertEquals(await closed, undefined);
-    assertEquals(messages.length, 1);
-  }));
+withNeighbours("a message that is too large fails alone", async ({ address, client }) => {
+  const large = { key: new Uint8Array(5 * 1024 * 1024) };
+  const error = await assertRejects(() => client.call(address, kv.get, large, TIMEOUT_MS), KvError);
+  assertEquals(error.code, "too-large");
+  assertStringIncludes(error.message, "over the limit of 4194304");
+  const { stream, messages, closed } = open(client, address, kv.operate);
+  assertThrows(() => stream.send({ ...batch(1), clientId: large.key }), KvError, "over the limit");
+  stream.send(batch(2));
+  stream.end();
+  assertEquals(await closed, undefined);
+  assertEquals(messages.length, 1);
+});
 
-Deno.test("transport: a reply that is too large breaks its stream, whoever sends it, and nothing else", () =>
-  withServer(async ({ address, client, noticed }) => {
+withNeighbours(
+  "a reply that is too large breaks its stream, whoever sends it, and nothing else",
+  async ({ address, client, noticed }) => {
     noticed.whenDrained = (replies) => replies.send(page(5 * 1024 * 1024));
     const { stream, closed } = open(client, address, routing.watchRing);
     stream.send({ aboveVersion: 200 });
@@ -155,10 +189,12 @@ Deno.test("transport: a reply that is too large breaks its stream, whoever sends
     assert(error instanceof KvError);
     assertEquals(error.code, "too-large");
     assertEquals((await client.call(address, kv.get, key("a"), TIMEOUT_MS)).found, true);
-  }));
+  },
+);
 
-Deno.test("transport: an error when there is room again breaks the stream, at either end", () =>
-  withServer(async ({ address, client, noticed }) => {
+withNeighbours(
+  "an error when there is room again breaks the stream, at either end",
+  async ({ address, client, noticed }) => {
     noticed.whenDrained = () => {
       throw new KvError("refused", "no more");
     };
@@ -175,43 +211,43 @@ Deno.test("transport: an error when there is room again breaks the stream, at ei
     });
     while (stream.send(batch(1)));
     assertStringIncludes((await closed.promise)?.message ?? "", "a bug");
-  }));
+  },
+);
 
-Deno.test("transport: who pauses is sent no more, and then all in order", () =>
-  withServer(async ({ address, client, noticed }) => {
-    const { stream, messages, drained, closed } = open(client, address, kv.operate);
-    stream.send(batch(98));
-    const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
-    let sent = 1;
-    while (stream.send(large)) sent++;
-    await noticed.paused.promise;
-    // Answers to calls pass it.
-    await client.call(address, kv.get, key("a"), TIMEOUT_MS);
-    assertEquals([messages.length, drained.length], [1, 0]);
-    noticed.resume();
-    stream.end();
-    assertEquals(await closed, undefined);
-    assertEquals(messages.length, sent + 1);
-  }));
+withNeighbours("who pauses is sent no more, and then all in order", async ({ address, client, noticed }) => {
+  const { stream, messages, drained, closed } = open(client, address, kv.operate);
+  stream.send(batch(98));
+  const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
+  let sent = 1;
+  while (stream.send(large)) sent++;
+  await noticed.paused.promise;
+  // Answers to calls pass it.
+  await client.call(address, kv.get, key("a"), TIMEOUT_MS);
+  assertEquals([messages.length, drained.length], [1, 0]);
+  noticed.resume();
+  stream.end();
+  assertEquals(await closed, undefined);
+  assertEquals(messages.length, sent + 1);
+});
 
-withBoth("a value of the largest size goes through", async ({ address, client }) => {
+withAll("a value of the largest size goes through", async ({ address, client }) => {
   const large = { key: new Uint8Array(1024 * 1024 + 4096).fill(3) };
   assertEquals((await client.call(address, kv.get, large, TIMEOUT_MS)).value, large.key);
 });
 
-Deno.test("transport: an address that is taken", () =>
-  withServer(async ({ address, client }) => {
-    const error = await assertRejects(
-      () => client.listen(address, () => {}),
-      KvError,
-      "another process uses it",
-    );
-    assertEquals(error.code, "refused");
-    assertStringIncludes(error.message, address);
-  }));
+withNeighbours("an address that is taken", async ({ address, client }) => {
+  const error = await assertRejects(
+    () => client.listen(address, () => {}),
+    KvError,
+    "another process uses it",
+  );
+  assertEquals(error.code, "refused");
+  assertStringIncludes(error.message, address);
+});
 
-Deno.test("transport: a server that closes answers the calls that run", () =>
-  withServer(async ({ address, client, server, noticed }) => {
+withNeighbours(
+  "a server that closes answers the calls that run",
+  async ({ address, client, server, noticed }) => {
     let closing: Promise<void> | undefined;
     noticed.waiting = () => {
       closing = server.close();
@@ -219,10 +255,12 @@ Deno.test("transport: a server that closes answers the calls that run", () =>
     };
     assertEquals((await client.call(address, kv.get, key("wait"), TIMEOUT_MS)).found, true);
     await closing;
-  }));
+  },
+);
 
-Deno.test("transport: a server that closes breaks streams off, and comes back", () =>
-  withServer(async ({ address, client, server, noticed }) => {
+withNeighbours(
+  "a server that closes breaks streams off, and comes back",
+  async ({ address, client, server, noticed }) => {
     const first = Promise.withResolvers<void>();
     const { stream, closed } = open(client, address, kv.operate, () => first.resolve());
     stream.send(batch(1));
@@ -239,9 +277,10 @@ Deno.test("transport: a server that closes breaks streams off, and comes back", 
     const call = () => client.call(address, kv.get, key("a"), TIMEOUT_MS).catch(() => undefined);
     while (await call() === undefined) await systemClock.sleep(10);
     await again.close();
-  }));
+  },
+);
 
-withBoth("nobody listens", async ({ address, client, server }) => {
+withAll("nobody listens", async ({ address, client, server }) => {
   await server.close();
   const message = `${address} does not answer (connection refused)`;
   await assertRejects(() => client.call(address, kv.get, key("a"), TIMEOUT_MS), UnreachableError, message);
@@ -290,7 +329,7 @@ Deno.test("transport: a connection that brings no answers any more is replaced",
     await new Promise((resolve) => between.close(resolve));
   }));
 
-withBoth("after its close nothing goes out", async ({ address, client }) => {
+withAll("after its close nothing goes out", async ({ address, client }) => {
   const { stream, closed } = open(client, address, kv.operate);
   stream.send(batch(1));
   const call = client.call(address, kv.get, key("never"), TIMEOUT_MS);
