@@ -10,9 +10,15 @@ export const systemClock: Clock = {
     const timer = setTimeout(fire, delayMs);
     return () => clearTimeout(timer);
   },
+  /** Fires at multiples of the period. So most timers of a process fire together, and it wakes up far less often. */
   every(periodMs: number, fire: () => void): Cancel {
-    const timer = setInterval(fire, periodMs);
-    return () => clearInterval(timer);
+    let timer: ReturnType<typeof setTimeout>;
+    const next = () => {
+      const restMs = periodMs - performance.now() % periodMs;
+      timer = setTimeout(() => (next(), fire()), restMs < periodMs / 2 ? restMs + periodMs : restMs);
+    };
+    next();
+    return () => clearTimeout(timer);
   },
   sleep: (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs)),
   // The library writes to the socket at the end of this turn, or at the beginning of the next one.
