@@ -45,9 +45,8 @@ several keys it prints each that has a value, with its name before.`,
   isBrief: true,
   flags: [...clientFlags, outputFlag, flag("raw", "print the value alone, without a line end")],
   async run(context) {
-    const { args, connect } = context;
-    const client = await connect();
-    const found = await client.getMany(args.map(bytesOf));
+    const { args } = context;
+    const found = await context.getMany(args.map(bytesOf));
     for (const [i, key] of args.entries()) showFound(context, key, found[i]);
     return found.includes(undefined) ? ExitCode.notFound : ExitCode.done;
   },

@@ -1,7 +1,7 @@
 /** The form of a subcommand, its context when it runs, and the exit codes. Imports no library: main.ts needs it. */
 
 import { type Io, jsonLine } from "./io.ts";
-import type { Client } from "../../core/client/api.ts";
+import type { Client, Versioned } from "../../core/client/api.ts";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import type { Config } from "../../core/platform/config.ts";
 import { type ErrorCode, KvError } from "../../core/platform/errors.ts";
@@ -42,6 +42,8 @@ export interface Context {
    * environment variable KV_ADDR, then port 9666 of this machine. `tls` is as in the settings. It is closed after the run.
    */
   connect(addresses?: string, tls?: string): Promise<Client>;
+  /** As {@link Client.getMany}. A few values are there sooner than a client could be opened. */
+  getMany(keys: readonly Uint8Array[]): Promise<readonly (Versioned | undefined)[]>;
   readonly commands: Commands;
 }
 

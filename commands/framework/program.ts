@@ -13,7 +13,7 @@ import {
   whichName,
 } from "./command.ts";
 import type { Io } from "./io.ts";
-import type { Client } from "../../core/client/api.ts";
+import type { Client, Versioned } from "../../core/client/api.ts";
 import {
   type Config,
   loadConfig,
@@ -78,16 +78,44 @@ const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, a
   );
 };
 
-/** Runs kv with the words behind its name on the command line. Resolves with the exit code, never rejects. */
-export async function program(
-  words: readonly string[],
-  io: Io,
-  connect: Connect = realClient,
-): Promise<number> {
+/** More than a few are sooner there when a client asks each owner for its share. */
+const KEYS_AT_ONCE_MAX = 16;
+/** The first server has so long to answer, and at most half of the time limit: the rest is for a client. */
+const AT_ONCE_MS = 500;
+
+/**
+ * Gets a few values without a client, which would take longer to open than this. Undefined if the first server does not
+ * tell them now: a client tries others, and can say what is wrong.
+ */
+async function getAtOnce(
+  { timeoutMs, tls }: Config,
+  addresses: string | undefined,
+  keys: readonly Uint8Array[],
+): Promise<readonly (Versioned | undefined)[] | undefined> {
+  if (tls !== "off" || environment("KV_TOKEN") !== undefined || keys.length > KEYS_AT_ONCE_MAX) {
+    return undefined;
+  }
+  const [{ getThrough }, { FetchTransport }, { clusterAddresses }] = await Promise.all([
+    import("../../core/client/single.ts"),
+    import("../../core/rpc/fetch.ts"),
+    import("../../core/platform/address.ts"),
+  ]);
+  const server = clusterAddresses(addresses)[0]!;
+  const transport = new FetchTransport(briefClock);
+  const withinMs = Math.min(timeoutMs / 2, AT_ONCE_MS);
+  const get = (key: Uint8Array) => getThrough(transport, server, { key }, withinMs);
+  return await Promise.all(keys.map(get)).catch(() => undefined).finally(() => transport.close());
+}
+
+/**
+ * Runs kv with the words behind its name on the command line. Resolves with the exit code, never rejects. Tests give a
+ * client of their own.
+ */
+export async function program(words: readonly string[], io: Io, connect?: Connect): Promise<number> {
   const [first, ...rest] = words;
   const clients: Client[] = [];
   const open: Connect = async (...where) => {
-    const client = await connect(...where);
+    const client = await (connect ?? realClient)(...where);
     clients.push(client);
     return client;
   };
@@ -112,7 +140,7 @@ export async function program(
       io.out(name === undefined ? await overview() : await commandHelp(name));
       return ExitCode.done;
     }
-    return await runCommand(first, rest, io, open);
+    return await runCommand(first, rest, io, open, connect === undefined ? getAtOnce : undefined);
   } catch (error) {
     // The reader has seen enough, as in `kv dump | head -1`.
     if (error instanceof Deno.errors.BrokenPipe) return ExitCode.other;
@@ -139,6 +167,7 @@ async function runCommand(
   words: readonly string[],
   io: Io,
   connect: Connect,
+  getFirst?: typeof getAtOnce,
 ): Promise<number> {
   const command = await commandNamed(name);
   const settings = settingFlags(name);
@@ -153,14 +182,22 @@ async function runCommand(
     flags.text("cfg"),
     Object.fromEntries(settings.map((flag) => [flag, given[flag]])),
   );
+  const open: Context["connect"] = (addresses = flags.text("addr"), tls = config.tls) =>
+    connect({ ...config, tls }, addresses, command.isBrief);
   return await command.run({
     io,
     args,
     flags,
     typed,
     config,
-    connect: (addresses = flags.text("addr"), tls = config.tls) =>
-      connect({ ...config, tls }, addresses, command.isBrief),
+    connect: open,
+    getMany: async (keys) => {
+      const startMs = briefClock.monotonicMs();
+      const found = await getFirst?.(config, flags.text("addr"), keys);
+      if (found !== undefined) return found;
+      const restMs = Math.ceil(config.timeoutMs - (briefClock.monotonicMs() - startMs));
+      return await (await open()).getMany(keys, { timeoutMs: Math.max(1, restMs) });
+    },
     commands: {
       names: NAMES,
       load: commandNamed,

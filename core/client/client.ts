@@ -25,12 +25,13 @@ import { lock } from "./lock.ts";
 import { Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
+import { getThrough } from "./single.ts";
 import { snapshot, Watch } from "./watch.ts";
 import { bytesFromText, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, rangeOf, slotOf } from "../ring/keys.ts";
 import { addressOf, type Ring } from "../ring/ring.ts";
-import { kv, MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
+import { MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
 import { type Condition, OperationKind } from "../../proto/gen/kv/v1/kv.ts";
 
 const TIMEOUT_MS = 5000;
@@ -182,13 +183,7 @@ class KvClient implements Client {
     const { owner } = ring.slots[slotOf(fnv1a32(key), ring.settings.msn)]!;
     const address = owner && addressOf(ring, owner);
     if (address === undefined) throw new KvError("unavailable", "the ring names no owner of the key");
-    const reply = await this.options.transport.call(
-      address,
-      kv.get,
-      { key, passedOn: true },
-      this.#timeoutMs,
-    );
-    return reply.found ? { value: reply.value, version: reply.version } : undefined;
+    return await getThrough(this.options.transport, address, { key, passedOn: true }, this.#timeoutMs);
   }
 
   /** `T`: the answer to this kind of operation. */

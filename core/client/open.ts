@@ -1,12 +1,11 @@
 import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
-import { parseAddresses } from "../platform/address.ts";
+import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
 import type { TransportOptions } from "../rpc/connections.ts";
 
-const DEFAULT_ADDRESS = "127.0.0.1:9666";
 /** A cluster has many clients. Those that wait for an answer ping the server anyway. */
 const KEEPALIVE_MS = 30_000;
 
@@ -35,7 +34,7 @@ export function openClient(
   });
   return createClient({
     ...others,
-    masters: parseAddresses(addresses ?? environment("KV_ADDR") ?? DEFAULT_ADDRESS),
+    masters: clusterAddresses(addresses),
     clock,
     random: systemRandom,
     transport,

@@ -1,8 +1,10 @@
 import { KvError } from "./errors.ts";
 import type { Address } from "./ports.ts";
+import { environment } from "./system.ts";
 
 const FORMS = 'an address is HOST:PORT, ":PORT" for 127.0.0.1, "HOST:" for a free port, or "[IPv6]:PORT"';
 const DEFAULT_HOST = "127.0.0.1";
+const DEFAULT_ADDRESS = `${DEFAULT_HOST}:9666`;
 
 interface HostPort {
   /** A name or an IP address, without brackets. */
@@ -50,6 +52,11 @@ export function isLoopback(address: Address): boolean {
 export function parseAddresses(text: string): Address[] {
   const addresses = text.split(",").map((part) => parseAddress(part.trim()));
   return [...new Set(addresses)];
+}
+
+/** The servers that a client asks first: those that are named, or those in the environment variable KV_ADDR. */
+export function clusterAddresses(named = environment("KV_ADDR") ?? DEFAULT_ADDRESS): Address[] {
+  return parseAddresses(named);
 }
 
 /** Host and port of an address, in any form that {@link parseAddress} reads. */
