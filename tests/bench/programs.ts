@@ -74,30 +74,33 @@ async function latency(writer: Client, watcher: Client): Promise<void> {
   show(`its change reaches a watch, at ${WRITES_PER_SECOND} writes/s`, takenMs);
 }
 
-await using folder = await TempFolder.make(".");
-await using ensemble = await Ensemble.start(folder.path);
-await using cluster = await Cluster.start({
-  zk: ensemble.addresses,
-  folder: folder.path,
-  data: 1,
-  standbys: 1,
-});
-using observer = openObserver(cluster.masterAddresses);
-await inSync(observer, cluster.nodes, 2);
-using workload = new Workload(cluster.masterAddresses, seconds);
-const watcher = connect(cluster.masterAddresses.join());
-await workload.fill(keyCount);
-await lists(workload.client);
-await latency(workload.client, watcher);
-const value = new Uint8Array(100).fill(0x76);
-const put = (key: Uint8Array) => workload.client.put(key, value);
-const alone = await workload.show("puts, 64 in flight, nobody watches", 64, put);
-await Promise.all(Array.from({ length: WATCHES }, async (_, i) => {
-  const changes = watcher.watch(`key-${String(i).padStart(12, "0")}`);
-  while ((await changes.next()).value?.type !== "ready");
-  void Array.fromAsync(changes);
-}));
-const watched = await workload.show(`the same, with ${WATCHES} watches of a key each`, 64, put);
-console.log(`${(100 * watched.perSecond / alone.perSecond).toFixed()} % of the speed is left`);
-watcher.close();
-Deno.exit(0);
+async function main(): Promise<void> {
+  await using folder = await TempFolder.make(".");
+  await using ensemble = await Ensemble.start(folder.path);
+  await using cluster = await Cluster.start({
+    zk: ensemble.addresses,
+    folder: folder.path,
+    data: 1,
+    standbys: 1,
+  });
+  using observer = openObserver(cluster.masterAddresses);
+  await inSync(observer, cluster.nodes, 2);
+  using workload = new Workload(cluster.masterAddresses, seconds);
+  const watcher = connect(cluster.masterAddresses.join());
+  await workload.fill(keyCount);
+  await lists(workload.client);
+  await latency(workload.client, watcher);
+  const value = new Uint8Array(100).fill(0x76);
+  const put = (key: Uint8Array) => workload.client.put(key, value);
+  const alone = await workload.show("puts, 64 in flight, nobody watches", 64, put);
+  await Promise.all(Array.from({ length: WATCHES }, async (_, i) => {
+    const changes = watcher.watch(`key-${String(i).padStart(12, "0")}`);
+    while ((await changes.next()).value?.type !== "ready");
+    Array.fromAsync(changes).catch(() => {}); // it ends with the client
+  }));
+  const watched = await workload.show(`the same, with ${WATCHES} watches of a key each`, 64, put);
+  console.log(`${(100 * watched.perSecond / alone.perSecond).toFixed()} % of the speed is left`);
+  watcher.close();
+}
+
+await main();
