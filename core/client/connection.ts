@@ -9,6 +9,7 @@
 import type { Carrier, Operation, WriteIds } from "./operation.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { NumberMap } from "../platform/number_map.ts";
 import type { Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import type { RingNode } from "../ring/ring.ts";
@@ -57,8 +58,8 @@ export class Connection implements Carrier {
   #stream: Outgoing<OperationBatch> | undefined = undefined;
   /** The transport has asked to wait for `drained`. */
   #blocked = false;
-  /** Sendings on this stream without an answer, oldest first. */
-  #unanswered = new Map<number, Operation>();
+  /** Sendings on this stream without an answer, by their ids. */
+  #unanswered = new NumberMap<Operation>();
   #lastSendingId = 0;
   #gathering: Cancel | undefined = undefined;
   #heard = false;
@@ -101,7 +102,8 @@ export class Connection implements Carrier {
 
   readonly #flush = (): void => {
     this.#flushScheduled = false;
-    if (this.#phase === "idle" && this.#queue.length > 0) this.#open();
+    if (this.#queue.length === 0) return;
+    if (this.#phase === "idle") this.#open();
     if (this.#phase !== "open") return;
     if (2 * this.#queue.length >= this.#unanswered.size) return this.#send();
     this.#gathering ??= this.ports.clock.after(GATHER_MS, () => {
@@ -155,7 +157,7 @@ export class Connection implements Carrier {
   #takeSendingId(): number {
     do {
       this.#lastSendingId = this.#lastSendingId === SENDING_ID_MAX ? 1 : this.#lastSendingId + 1;
-    } while (this.#unanswered.has(this.#lastSendingId));
+    } while (this.#unanswered.get(this.#lastSendingId) !== undefined);
     return this.#lastSendingId;
   }
 
@@ -206,12 +208,11 @@ export class Connection implements Carrier {
     this.#failures = 0;
     this.#lastError = undefined;
     for (const reply of replies) {
-      const operation = this.#unanswered.get(reply.id);
+      const operation = this.#unanswered.take(reply.id);
       if (operation === undefined) continue;
-      this.#unanswered.delete(reply.id);
       this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
     }
-    if (this.#queue.length > 0) this.#flush();
+    this.#flush();
   }
 
   #drained(): void {
@@ -240,16 +241,16 @@ export class Connection implements Carrier {
     // Who has no right here will have none a moment later.
     const hopeless = error.code === "forbidden" ? this.#queue.splice(0) : [];
     for (const operation of hopeless) this.listener.lost(operation, error);
-    for (const [id, operation] of unanswered) {
+    for (const [id, operation] of unanswered.entries()) {
       if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
     }
   }
 
   /** Cancels what belongs to the present phase; returns the sendings that will not be answered any more. */
-  #leaveStream(): Map<number, Operation> {
+  #leaveStream(): NumberMap<Operation> {
     const unanswered = this.#unanswered;
     const stream = this.#stream;
-    this.#unanswered = new Map();
+    this.#unanswered = new NumberMap();
     this.#stream = undefined;
     this.#blocked = false;
     this.#generation++;

@@ -7,6 +7,7 @@ import { Connection, type ConnectionListener, type ConnectionPorts } from "./con
 import { answerOf, changedNothing, type Operation, WriteIds } from "./operation.ts";
 import type { RingListener, RingSource } from "./ring_source.ts";
 import { KvError } from "../platform/errors.ts";
+import { NumberMap } from "../platform/number_map.ts";
 import type { Cancel } from "../platform/ports.ts";
 import { backoffMs, uuidV7 } from "../platform/system.ts";
 import { keyOf, membersOf, type Ring } from "../ring/ring.ts";
@@ -22,10 +23,11 @@ const RING_WAIT_MS = 250;
 
 /** The operations of a client, from their start to their end. */
 export class Dispatcher implements ConnectionListener, RingListener {
-  /** All that are not done. */
-  readonly #operations = new Set<Operation>();
+  /** All that are not done, by their numbers. */
+  readonly #operations = new NumberMap<Operation>();
   /** Sum over them. */
   #bytes = 0;
+  #started = 0;
   /** The operations in state "waiting". */
   readonly #waiting = new Set<Operation>();
   /** No operation's deadline lies before; so most sweeps need not look at each of them. */
@@ -51,7 +53,8 @@ export class Dispatcher implements ConnectionListener, RingListener {
   }
 
   start(operation: Operation): void {
-    this.#operations.add(operation);
+    operation.number = ++this.#started;
+    this.#operations.set(operation.number, operation);
     this.#bytes += operation.bytes;
     if (operation.deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = operation.deadlineMs;
     this.#sweeper ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
@@ -61,7 +64,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
   /** An operation cannot be done with the present ring, as it seems. */
   get needsRing(): boolean {
     return this.#waiting.size > 0 ||
-      [...this.#operations].some((operation) => this.#ownerOf(operation)?.lastError !== undefined);
+      this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== undefined);
   }
 
   /** Operations on their way to a node that is no longer the owner go to the new owner at once. */
@@ -75,7 +78,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
       }),
     );
     this.#owners = ring.slots.map(({ owner }) => owner && this.#connections.get(keyOf(owner)));
-    for (const operation of this.#operations) {
+    for (const operation of this.#operations.values()) {
       const moved = operation.state === "waiting"
         ? operation.ringVersionMin <= ring.version
         : operation.carrier !== this.#ownerOf(operation);
@@ -88,7 +91,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
 
   /** There never was a ring, so nothing has been sent. */
   noServer(error: KvError): void {
-    for (const operation of this.#operations) this.#fail(operation, error);
+    for (const operation of this.#operations.values()) this.#fail(operation, error);
   }
 
   replied(operation: Operation, reply: Reply, latest: boolean): void {
@@ -124,7 +127,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
 
   close(): void {
     const closed = new KvError("unavailable", "the client was closed");
-    for (const operation of this.#operations) this.#fail(operation, closed);
+    for (const operation of this.#operations.values()) this.#fail(operation, closed);
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();
     this.#owners = [];
@@ -182,7 +185,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
 
   #end(operation: Operation): void {
     if (operation.state === "waiting") this.#waiting.delete(operation);
-    this.#operations.delete(operation);
+    this.#operations.take(operation.number);
     this.#bytes -= operation.bytes;
     operation.end();
   }
@@ -207,7 +210,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
 
   #expire(nowMs: number): void {
     let next = Infinity;
-    for (const operation of this.#operations) {
+    for (const operation of this.#operations.values()) {
       if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#tooLate(operation));
       else if (operation.deadlineMs < next) next = operation.deadlineMs;
     }

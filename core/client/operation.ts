@@ -34,6 +34,7 @@ import type { Versioned, WriteOutcome, WriteResult } from "./api.ts";
 import { assert } from "../platform/assert.ts";
 import { copyOf } from "../platform/bytes.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
+import { NumberMap } from "../platform/number_map.ts";
 import type { RingNode } from "../ring/ring.ts";
 import { fnv1a32 } from "../ring/keys.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
@@ -65,6 +66,8 @@ const NAMES: readonly string[] = ["", "get", "put", "delete", "add"];
 const OVERHEAD_BYTES = 64;
 
 export class Operation {
+  /** Counts the operations of a client in the order of their start. */
+  number = 0;
   state: OperationState = "waiting";
   /** Defined <=> state is "queued" or "sent". */
   carrier: Carrier | undefined = undefined;
@@ -227,7 +230,7 @@ export class WriteIds {
   #next = 1;
   #lowestUnfinished = 1;
   /** Finished sequences above the lowest unfinished one. */
-  readonly #finished = new Set<number>();
+  readonly #finished = new NumberMap<true>();
 
   /** `clientId`: 16 bytes, a UUID version 7. */
   constructor(readonly clientId: Uint8Array) {}
@@ -240,11 +243,11 @@ export class WriteIds {
   /** Nobody waits for this write any more; it is never sent again. */
   finish(sequence: number): void {
     if (sequence !== this.#lowestUnfinished) {
-      this.#finished.add(sequence);
+      this.#finished.set(sequence, true);
       return;
     }
     this.#lowestUnfinished++;
-    while (this.#finished.delete(this.#lowestUnfinished)) this.#lowestUnfinished++;
+    while (this.#finished.take(this.#lowestUnfinished)) this.#lowestUnfinished++;
   }
 
   /** Servers may forget the results of all sequences below. */
