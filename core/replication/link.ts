@@ -6,7 +6,7 @@ import { Patience } from "../platform/own_time.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
-import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
+import { type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { SnapshotSender, type TransferBudget, type TransferProgress } from "./snapshot_sender.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -89,7 +89,7 @@ interface SentBatch {
 export class Link implements Incoming<ReplicateReply> {
   readonly #slots = new Map<number, Progress>();
   /** Copies for which there may be records to send. */
-  readonly #ready = new Set<Progress>();
+  #ready = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
@@ -345,15 +345,20 @@ export class Link implements Incoming<ReplicateReply> {
   #flushSoon(): void {
     if (this.#flushing) return;
     this.#flushing = true;
-    queueMicrotask(() => this.#flush());
+    queueMicrotask(() => {
+      this.#flushing = false;
+      this.#ask();
+      this.#flush();
+    });
   }
 
   /** Sends what is due, one batch after the other, as long as the stream takes it. True: there were records. */
   #flush(): boolean {
-    this.#flushing = false;
-    this.#ask();
     let sent = false;
-    while (!this.#blocked && this.#outgoing !== undefined && this.#unackedBytes < WINDOW_BYTES) {
+    while (
+      this.#ready.size > 0 && !this.#blocked && this.#outgoing !== undefined &&
+      this.#unackedBytes < WINDOW_BYTES
+    ) {
       const { records, marks } = this.#collect();
       if (records.length === 0) break;
       this.#sendRecords(joined(records), marks);
@@ -367,7 +372,11 @@ export class Link implements Incoming<ReplicateReply> {
     const records: EncodedRecord[] = [];
     const marks: Mark[] = [];
     let bytes = 0;
-    for (const progress of this.#ready) {
+    // A new Set costs far less than to empty this one.
+    const ready = [...this.#ready];
+    let taken = 0;
+    while (taken < ready.length && bytes < BATCH_BYTES) {
+      const progress = ready[taken++]!;
       const first = progress.nextLsn;
       while (bytes < BATCH_BYTES) {
         const record = progress.next();
@@ -378,14 +387,11 @@ export class Link implements Incoming<ReplicateReply> {
       if (progress.nextLsn > first) {
         marks.push({ progress, session: progress.session, lsn: progress.nextLsn - 1 });
       }
-      this.#ready.delete(progress);
-      if (bytes >= BATCH_BYTES) {
-        // Behind the others: one slot that always has more to send must not keep them waiting.
-        this.#ready.add(progress);
-        break;
-      }
-      if (progress.fallenBehind) progress.restart();
+      // Behind the others: one slot that always has more to send must not keep them waiting.
+      if (bytes >= BATCH_BYTES) ready.push(progress);
+      else if (progress.fallenBehind) progress.restart();
     }
+    this.#ready = new Set(ready.slice(taken));
     return { records, marks };
   }
 
@@ -425,17 +431,15 @@ export class Link implements Incoming<ReplicateReply> {
     const count = this.#sent.findLastIndex((batch) => batch.number <= number) + 1;
     const acked = this.#sent.splice(0, count);
     const nowMs = this.parts.clock.monotonicMs();
-    const owners = new Set<Owner>();
     for (const { bytes, marks } of acked) {
       this.#unackedBytes -= bytes;
       assert(this.#unackedBytes >= 0, "no more bytes are acknowledged than were sent");
       for (const { progress, session, lsn } of marks) {
         if (progress.session !== session) continue;
         progress.acked(lsn, nowMs);
-        owners.add(progress.owner);
       }
     }
-    for (const owner of owners) owner.advance();
+    for (const { marks } of acked) for (const { progress } of marks) progress.owner.advance();
     this.#snapshots.acked(acked.filter(({ isOfSnapshot }) => isOfSnapshot).length);
     this.#flush();
   }

@@ -2,8 +2,9 @@
 
 import { assert } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { crc32Within } from "../platform/checksum.ts";
+import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
+import { NumberMap } from "../platform/number_map.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { type LogRecord, Outcome } from "../storage/log/record.ts";
 
@@ -37,27 +38,30 @@ export interface PendingRecord {
   heldBytes: number;
   /** Retries of the same write, and answers that change nothing and were decided on the state this record makes. */
   others: Waiter[] | undefined;
+  /** The one that was appended behind it. */
+  next: PendingRecord | undefined;
 }
 
 /** A slot's records between append and commit. */
 export class PendingRecords {
-  /** In LSN order; those before `#head` are gone. */
-  #queue: PendingRecord[] = [];
-  #head = 0;
+  /** The ends of a list in LSN order; both or none are undefined. */
+  #oldest: PendingRecord | undefined;
+  #newest: PendingRecord | undefined;
   /** The last record of each key, by the key's hash: to find a number costs far less than a string. */
-  readonly #byHash = new Map<number, PendingRecord>();
-  readonly #byWriteId = new Map<string, Map<number, PendingRecord>>();
+  readonly #byHash = new NumberMap<PendingRecord>();
+  readonly #byWriteId = new Map<string, NumberMap<PendingRecord>>();
 
   /** Sum over the records. */
   heldBytes = 0;
 
   constructor(private readonly uncommitted: Uncommitted) {}
 
-  get size(): number {
-    return this.#queue.length - this.#head;
+  get isEmpty(): boolean {
+    return this.#oldest === undefined;
   }
 
   last(key: string, hash: number): PendingRecord | undefined {
+    if (this.isEmpty) return undefined;
     let record = this.#byHash.get(hash | 0);
     while (record !== undefined && record.key !== key) record = record.otherKey;
     return record;
@@ -81,7 +85,6 @@ export class PendingRecords {
     waiter: Waiter,
   ): void {
     const { clientId, sequence } = request;
-    assert(lsn > (this.#queue.at(-1)?.lsn ?? 0), "writes are pending in the order of their records");
     const key = changes(outcome) ? request.key : "";
     const record: PendingRecord = {
       lsn,
@@ -99,14 +102,14 @@ export class PendingRecords {
       waiter,
       heldBytes: 0,
       others: undefined,
+      next: undefined,
     };
     this.#hold(record, key.length + request.value.length);
-    this.#queue.push(record);
-    if (key !== "") this.#setLast(record);
+    this.#link(record);
     if (clientId === "") return;
-    const writes = this.#byWriteId.get(clientId);
-    if (writes === undefined) this.#byWriteId.set(clientId, new Map([[sequence, record]]));
-    else writes.set(sequence, record);
+    let writes = this.#byWriteId.get(clientId);
+    if (writes === undefined) this.#byWriteId.set(clientId, writes = new NumberMap());
+    writes.set(sequence, record);
   }
 
   /** Adds one more who waits for the record. */
@@ -118,26 +121,34 @@ export class PendingRecords {
 
   /** Takes out the oldest record when its LSN is `throughLsn` or below. */
   takeThrough(throughLsn: number): PendingRecord | undefined {
-    const record = this.#queue[this.#head];
+    const record = this.#oldest;
     if (record === undefined || record.lsn > throughLsn) return undefined;
-    this.#head++;
-    if (this.#head === this.#queue.length || this.#head > 4096) {
-      this.#queue = this.#queue.slice(this.#head);
-      this.#head = 0;
-    }
+    this.#oldest = record.next;
+    if (record.next === undefined) this.#newest = undefined;
+    // Otherwise one record in V8's old generation would keep all later ones alive.
+    record.next = undefined;
     this.#forget(record);
     return record;
   }
 
   /** Takes out all records from `fromLsn` on, oldest first. */
   takeFrom(fromLsn: number): PendingRecord[] {
-    const rest = this.#queue.slice(this.#head);
-    const taken = rest.filter((record) => record.lsn >= fromLsn);
-    this.#queue = rest.filter((record) => record.lsn < fromLsn);
-    this.#head = 0;
+    const all: PendingRecord[] = [];
+    for (let record = this.#oldest; record !== undefined; record = record.next) all.push(record);
+    const taken = all.filter((record) => record.lsn >= fromLsn);
     for (const record of taken) this.#forget(record);
-    for (const record of this.#queue) if (record.key !== "") this.#setLast(record);
+    this.#oldest = this.#newest = undefined;
+    for (const record of all) if (record.lsn < fromLsn) this.#link(record);
     return taken;
+  }
+
+  #link(record: PendingRecord): void {
+    assert(record.lsn > (this.#newest?.lsn ?? 0), "writes are pending in the order of their records");
+    if (this.#newest === undefined) this.#oldest = record;
+    else this.#newest.next = record;
+    this.#newest = record;
+    record.next = undefined;
+    if (record.key !== "") this.#setLast(record);
   }
 
   #setLast(record: PendingRecord): void {
@@ -153,7 +164,7 @@ export class PendingRecords {
     const { hash, otherKey } = record;
     let before = this.#byHash.get(hash);
     if (before === record) {
-      if (otherKey === undefined) this.#byHash.delete(hash);
+      if (otherKey === undefined) this.#byHash.take(hash);
       else this.#byHash.set(hash, otherKey);
       return;
     }
@@ -173,7 +184,7 @@ export class PendingRecords {
     if (record.key !== "") this.#unsetLast(record);
     const writes = this.#byWriteId.get(record.clientId);
     if (writes === undefined) return;
-    writes.delete(record.sequence);
+    writes.take(record.sequence);
     // Most clients write again soon, and a new map for each write costs more than the rest of it.
     if (writes.size === 0 && this.#byWriteId.size > IDLE_CLIENTS_MAX) this.#byWriteId.delete(record.clientId);
   }
@@ -249,7 +260,7 @@ const KINDS = { delete: 0, put: 1, add: 2 } as const;
 export function requestHash({ kind, hash, value, condition, clientId, ttlMs }: WriteRequest): number {
   if (clientId === "") return 0;
   const asked = condition === undefined ? 0 : "absent" in condition ? 1 : 2 + condition.version;
-  const asks = mix(crc32Within(value, 0, value.length, hash), 3 * asked + KINDS[kind]);
+  const asks = mix(crc32(value, hash), 3 * asked + KINDS[kind]);
   return ttlMs === 0 ? asks : mix(asks, ttlMs);
 }
 

@@ -205,7 +205,7 @@ export class SlotOwner implements Owner {
 
   /** Nothing waits for its commit. */
   get idle(): boolean {
-    return this.#pending.size === 0;
+    return this.#pending.isEmpty;
   }
 
   /** Takes over what a newer ring of the same epoch says. */
