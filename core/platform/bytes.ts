@@ -16,8 +16,9 @@ export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.lengt
   if (to - from > BYTE_BY_BYTE_MAX) {
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
-  const part = to - from === bytes.length ? bytes : bytes.subarray(from, to);
-  return String.fromCharCode.apply(null, part as unknown as number[]);
+  const codes = new Array<number>(to - from);
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i]!;
+  return String.fromCharCode.apply(null, codes);
 }
 
 /** Writes a binary string to `into`, beginning at `at`. */
@@ -27,7 +28,10 @@ export function writeBinary(text: string, into: Uint8Array, at: number): void {
 
 /** The bytes of a binary string. */
 export function bytesFromBinary(text: string): Uint8Array {
-  return Buffer.from(text, "latin1");
+  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
+  const bytes = newBytes(text.length);
+  writeBinary(text, bytes, 0);
+  return bytes;
 }
 
 const SLAB_BYTES = 16 * 1024;

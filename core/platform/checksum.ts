@@ -1,7 +1,7 @@
 import { crc32 as zlibCrc32 } from "node:zlib";
 
 /** Up to this length the loop below costs less than zlib, which needs a view of the bytes, too. */
-const LOOP_BYTES_MAX = 160;
+const LOOP_BYTES_MAX = 80;
 const STEP_BYTES = 8;
 const TABLES = crcTables();
 

@@ -22,6 +22,8 @@ export const PROMISE_MS_MIN = 100;
  * more writes under way in one slot may not learn the earliest outcomes if the owner fails.
  */
 export const RESULTS_MAX = 8192;
+/** Replies to a watch that may be on their way. The client tells when it has taken half as many. */
+export const UNTAKEN_MAX = 16;
 
 /** By trial division, so for small numbers. */
 export function isPrime(value: number): boolean {

@@ -323,15 +323,13 @@ export class Engine {
   async order(slot: number): Promise<void> {
     const state = this.#slot(slot);
     while (!state.order.grow(() => state.index.anyRows(), ORDERED_AT_ONCE)) {
-      await this.options.clock.nextTurn();
+      await this.options.clock.sleep(0);
     }
   }
 
   /** The first keys that are not below `from`, and below `until`, in the order of their bytes; "": no bound. */
   keysFrom(slot: number, from: string, until: string, max: number): string[] {
-    const { places } = this.recovered.entries;
-    const keys = this.#intact(slot).order.rowsFrom(from, max).map((row) => places.key(row));
-    return until === "" ? keys : keys.filter((key) => key < until);
+    return this.#intact(slot).order.keysFrom(from, until, max);
   }
 
   /** How many keys are not below `from`, and below `until`; "": no bound. */

@@ -102,7 +102,7 @@ export class DataFile {
       const number = Math.floor(this.#size / BLOCK_BYTES);
       const at = this.#size % BLOCK_BYTES;
       const part = Math.min(record.length - done, BLOCK_BYTES - at);
-      this.#dirtyBlock(number).set(record.subarray(done, done + part), at);
+      this.#dirtyBlock(number).set(part === record.length ? record : record.subarray(done, done + part), at);
       done += part;
       this.#size += part;
       completed ||= at + part === BLOCK_BYTES;

@@ -185,7 +185,9 @@ export class DataScan {
     const complete = offset + length <= this.file.storedBytes && (!whole || bytes.length === length);
     const intact = complete && (!whole || dataChecksum(bytes) === head.checksum);
     this.offset = Math.min(offset + length, this.file.size);
-    return { ...head, key, offset, intact, bytes };
+    // Written out: to spread the head costs more than all the rest.
+    const { kind, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
+    return { kind, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, intact, bytes };
   }
 
   #skip(until: number): void {

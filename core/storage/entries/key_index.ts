@@ -1,5 +1,6 @@
 import { assert } from "../../platform/assert.ts";
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
+import { firstCell } from "../../platform/number_map.ts";
 
 const CELLS_MIN = 8;
 const EMPTY = 0;
@@ -64,17 +65,17 @@ export class KeyIndex {
   #find(key: string, hash: number): number {
     const cells = this.#cells;
     const mask = cells.length - 1;
-    for (let cell = startOf(hash, mask);; cell = (cell + 2) & mask) {
+    for (let cell = firstCell(hash, mask);; cell = (cell + 2) & mask) {
       const row = cells[cell + 1]!;
       if (row === EMPTY) return -1;
-      if (row > 0 && cells[cell] === (hash | 0) && this.places.hasKey(row - 1, key)) return cell;
+      if (row > 0 && cells[cell] === (hash | 0) && this.places.compare(row - 1, key) === 0) return cell;
     }
   }
 
   #insert(hash: number, content: number): void {
     const cells = this.#cells;
     const mask = cells.length - 1;
-    let cell = startOf(hash, mask);
+    let cell = firstCell(hash, mask);
     while (cells[cell + 1] !== EMPTY) cell = (cell + 2) & mask;
     cells[cell] = hash;
     cells[cell + 1] = content;
@@ -93,12 +94,6 @@ export class KeyIndex {
     this.#taken = this.#size;
     assert(4 * (this.#taken + 1) <= 3 * cells, "at most 3/4 not EMPTY, with one more key");
   }
-}
-
-/** The hashes of a slot agree modulo MSN: mixing (Knuth's multiplicative hashing) spreads them over the table. */
-function startOf(hash: number, mask: number): number {
-  const mixed = Math.imul(hash, 0x9e3779b1);
-  return ((mixed ^ (mixed >>> 15)) << 1) & mask;
 }
 
 const CHUNK_BITS = 13;
@@ -197,8 +192,9 @@ export class Places {
     return this.#keys.get(this.#f64(row, KEY_AT), this.keyBytes(row));
   }
 
-  hasKey(row: number, key: string): boolean {
-    return this.#keys.equals(this.#f64(row, KEY_AT), this.keyBytes(row), key);
+  /** Below 0 if the row's key comes before this one, 0 if they are the same. */
+  compare(row: number, key: string): number {
+    return this.#keys.compare(this.#f64(row, KEY_AT), this.keyBytes(row), key);
   }
 
   version(row: number): number {
@@ -281,12 +277,14 @@ class KeyArena {
     else free.push(at);
   }
 
-  equals(at: number, length: number, key: string): boolean {
-    if (length !== key.length) return false;
+  compare(at: number, length: number, key: string): number {
     const page = this.#pages[Math.floor(at / PAGE_BYTES)]!;
     const start = at % PAGE_BYTES;
-    for (let i = 0; i < length; i++) if (page[start + i] !== key.charCodeAt(i)) return false;
-    return true;
+    for (let i = 0; i < length && i < key.length; i++) {
+      const difference = page[start + i]! - key.charCodeAt(i);
+      if (difference !== 0) return difference;
+    }
+    return length - key.length;
   }
 
   get(at: number, length: number): string {

@@ -1,26 +1,23 @@
 import { assert } from "../../platform/assert.ts";
 import type { Places } from "./key_index.ts";
 
-/** A list sorts so many at once, at most; fewer would take more blocks. */
+/** A new key moves so many rows aside, at most; fewer would take more blocks. */
 const BLOCK_ROWS = 128;
 
-/** Some neighbouring keys. */
+/** Some neighbouring keys, in order. */
 interface Block {
   /** No key of the block is below, and all keys of the blocks before are. */
   from: string;
   readonly rows: Uint32Array;
   /** size <= BLOCK_ROWS */
   size: number;
-  isSorted: boolean;
 }
 
 /**
  * The keys of a slot in the order of their bytes, as rows of {@link Places}. So a list costs what it returns, and a walk
  * over all keys can rest wherever it likes.
  *
- * It is made when the slot is listed for the first time, in steps; until then it costs nothing. A new key only has to find
- * its block. To look for its place there would cost more than all else, as each key lies somewhere else in memory. So a
- * block is sorted when somebody lists it, or when it is full and becomes two.
+ * It is made when the slot is listed for the first time, in steps; until then it costs nothing.
  */
 export class KeyOrder {
   /** There is always one. */
@@ -65,9 +62,13 @@ export class KeyOrder {
   #put(key: string, row: number): void {
     const at = this.#blockOf(key);
     const block = this.#blocks[at]!;
-    if (block.size < BLOCK_ROWS) return append(block, row);
-    this.#split(at);
-    this.#put(key, row);
+    const place = this.#placeIn(at, key);
+    if (block.size === BLOCK_ROWS) {
+      this.#split(at, place);
+      return this.#put(key, row);
+    }
+    block.rows.copyWithin(place + 1, place, block.size++);
+    block.rows[place] = row;
   }
 
   /** The slot has the key no more. */
@@ -84,16 +85,18 @@ export class KeyOrder {
     this.#blocks[0]!.from = "";
   }
 
-  /** The first rows whose keys are not below `from`, `max` at most. */
-  rowsFrom(from: string, max: number): number[] {
+  /** The first keys that are not below `from`, and below `until`; "": no bound. */
+  keysFrom(from: string, until: string, max: number): string[] {
     assert(this.isComplete, "only a complete order is listed");
-    const rows: number[] = [];
+    const keys: string[] = [];
     let at = this.#blockOf(from);
-    for (let place = this.#placeIn(at, from); at < this.#blocks.length && rows.length < max; place = 0) {
-      const block = this.#sorted(at++);
-      rows.push(...block.rows.subarray(place, Math.min(block.size, place + max - rows.length)));
+    for (let place = this.#placeIn(at, from); at < this.#blocks.length; place = 0) {
+      for (const { rows, size } = this.#blocks[at++]!; place < size; place++) {
+        if (keys.length === max || until !== "" && this.places.compare(rows[place]!, until) >= 0) return keys;
+        keys.push(this.places.key(rows[place]!));
+      }
     }
-    return rows;
+    return keys;
   }
 
   /** How many keys are not below `from`. */
@@ -111,27 +114,14 @@ export class KeyOrder {
 
   /** How many keys of the block are below. */
   #placeIn(at: number, key: string): number {
-    const { rows, size } = this.#sorted(at);
-    return firstWhere(size, (place) => this.places.key(rows[place]!) >= key);
+    const { rows, size } = this.#blocks[at]!;
+    return firstWhere(size, (place) => this.places.compare(rows[place]!, key) >= 0);
   }
 
-  #sorted(at: number): Block {
-    const block = this.#blocks[at]!;
-    if (block.isSorted) return block;
-    const keys = Array.from(
-      block.rows.subarray(0, block.size),
-      (row) => ({ row, key: this.places.key(row) }),
-    );
-    keys.sort((a, b) => a.key < b.key ? -1 : 1);
-    keys.forEach(({ row }, place) => block.rows[place] = row);
-    block.isSorted = true;
-    return block;
-  }
-
-  /** Makes two of a full block. If keys come in order, full blocks stay behind them. */
-  #split(at: number): void {
-    const isLast = at === this.#blocks.length - 1;
-    const { rows } = this.#sorted(at);
+  /** Makes two of a full block, for a key at this place. If keys come in order, full blocks stay behind them. */
+  #split(at: number, place: number): void {
+    const isLast = at === this.#blocks.length - 1 && place === BLOCK_ROWS;
+    const { rows } = this.#blocks[at]!;
     const staying = isLast ? BLOCK_ROWS - 1 : BLOCK_ROWS / 2;
     const next = newBlock(this.places.key(rows[staying]!));
     next.rows.set(rows.subarray(staying));
@@ -142,12 +132,7 @@ export class KeyOrder {
 }
 
 function newBlock(from: string): Block {
-  return { from, rows: new Uint32Array(BLOCK_ROWS), size: 0, isSorted: true };
-}
-
-function append(block: Block, row: number): void {
-  block.rows[block.size++] = row;
-  block.isSorted = block.size === 1;
+  return { from, rows: new Uint32Array(BLOCK_ROWS), size: 0 };
 }
 
 /** The first number below `count` for which it is true, as for all behind it; `count` when there is none. */

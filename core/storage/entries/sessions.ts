@@ -55,14 +55,12 @@ export class ClientSessions {
 
   /** Takes what a committed record says about its client. */
   apply(record: LogRecord): void {
-    if (record.clientId === "") return;
+    const { clientId } = record;
+    if (clientId === "") return;
     if (record.kind === RecordKind.Forget) return this.#forget(record);
-    this.#keep(record.clientId);
-    let session = this.#clients.get(record.clientId);
-    if (session === undefined) {
-      session = new StoredSession();
-      this.#clients.set(record.clientId, session);
-    }
+    this.#keep(clientId);
+    let session = this.#clients.get(clientId);
+    if (session === undefined) this.#clients.set(clientId, session = new StoredSession());
     const { epoch, outcome, requestHash } = record;
     const sum = outcome === Outcome.Added ? Number(readBinary(record.value)) : 0;
     const lsn = record.kind === RecordKind.Note ? noteVersion(record.value) : record.lsn;
@@ -105,7 +103,7 @@ export class ClientSessions {
   }
 
   #keep(clientId: string): void {
-    const { clients } = this.#before ?? {};
+    const clients = this.#before?.clients;
     if (clients === undefined || clients.has(clientId)) return;
     const session = this.#clients.get(clientId);
     clients.set(clientId, session && [clientId, session.lowestUnfinished, session.results.entries()]);
@@ -182,7 +180,7 @@ export class Results {
     const at = this.#firstFrom(sequence);
     if (!this.#holds(at, sequence)) {
       if (this.#used === this.#kept.length) this.#resize(2 * this.#used);
-      this.#kept.copyWithin(at + WIDTH, at, this.#used);
+      if (at < this.#used) this.#kept.copyWithin(at + WIDTH, at, this.#used);
       this.#used += WIDTH;
     }
     this.#kept[at] = sequence;
