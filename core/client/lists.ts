@@ -70,7 +70,9 @@ async function nextPages(
   const from = known(next, "where the next page begins");
   const { parts, failure } = await askOwners(context, kv.list, { ...request, from }, slots);
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {
-    const listed = entries.map(({ ttlMs, ...entry }) => ttlMs === 0 ? entry : { ...entry, ttlMs });
+    const listed = entries.map(({ key, value, version, ttlMs }) =>
+      ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs }
+    );
     return { slots, entries: listed, next: next.length === 0 ? undefined : next };
   });
   return { cursors, failure };

@@ -5,6 +5,7 @@ import type { ListContext } from "./lists.ts";
 import { type Range, rangeOf } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import { UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
 import { addressOf, type Ring } from "../ring/ring.ts";
 import { kv } from "../rpc/messages.ts";
@@ -20,6 +21,8 @@ interface Watched {
   teller: Teller | undefined;
   /** The version of each key that was told. So the end of a gap in the log can be told as changes. */
   readonly versions: Map<string, number>;
+  /** None of these keys is above. */
+  highest: string;
 }
 
 /** The stream from one node. */
@@ -91,7 +94,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
       this.#slots = new Map(
         Array.from(this.slotsOf(ring), (slot) => {
           const place = { slot, lsn: 0, below: EMPTY, asking: 0 };
-          return [slot, { place, teller: undefined, versions: new Map() }];
+          return [slot, { place, teller: undefined, versions: new Map(), highest: "" }];
         }),
       );
       this.#stopLooking = clock.every(LOOK_PERIOD_MS, () => this.#look());
@@ -121,7 +124,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     this.#changes = [];
     this.#taken = 0;
     for (const teller of this.#tellers.values()) {
-      if (teller.taken === teller.told) continue;
+      if (teller.told - teller.taken < UNTAKEN_MAX / 2) continue;
       teller.taken = teller.told;
       teller.stream.send({ ...this.range, places: [], taken: teller.taken });
     }
@@ -185,17 +188,18 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
 
   #receive(teller: Teller, { number, news }: WatchReply): void {
     teller.told = number;
-    for (const { place, ...rest } of news) {
+    for (const ofSlot of news) {
+      const { place } = ofSlot;
       if (place === undefined) continue;
       const watched = this.#slots.get(place.slot);
       // If the slot was asked for again since, the answer to that has the same changes.
-      if (watched?.place.asking === place.asking) this.#take(watched, place, rest);
+      if (watched?.place.asking === place.asking) this.#take(watched, place, ofSlot);
     }
     this.#isReady ||= this.#tellReady();
     this.#give();
   }
 
-  #take(watched: Watched, place: WatchPlace, { refused, changes, stretch }: Omit<SlotNews, "place">): void {
+  #take(watched: Watched, place: WatchPlace, { refused, changes, stretch }: SlotNews): void {
     if (refused !== undefined) {
       this.#leave(watched);
       return void this.context.source.ask();
@@ -215,18 +219,22 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
   /** Takes all keys of a part of the range. If one was told before, and is not there, it has been deleted. */
   #takeStretch(watched: Watched, { from, until, entries }: Stretch, lsn: number): void {
     const [first, end] = [readBinary(from), readBinary(until)];
-    const named = new Set(entries.map(({ key }) => readBinary(key)));
-    for (const name of watched.versions.keys()) {
-      if (name < first || end !== "" && name >= end || named.has(name)) continue;
-      this.#deleted(watched, name, bytesFromBinary(name), lsn, false);
+    // The first time, all that was told lies below.
+    if (first <= watched.highest) {
+      const named = new Set(entries.map(({ key }) => readBinary(key)));
+      for (const name of watched.versions.keys()) {
+        if (name < first || end !== "" && name >= end || named.has(name)) continue;
+        this.#deleted(watched, name, bytesFromBinary(name), lsn, false);
+      }
     }
     for (const { key, value, version, ttlMs } of entries) this.#put(watched, key, value, version, ttlMs);
   }
 
-  #put({ versions }: Watched, key: Uint8Array, value: Uint8Array, version: number, ttlMs: number): void {
+  #put(watched: Watched, key: Uint8Array, value: Uint8Array, version: number, ttlMs: number): void {
     const name = readBinary(key);
-    if (versions.get(name) === version) return;
-    versions.set(name, version);
+    if (watched.versions.get(name) === version) return;
+    watched.versions.set(name, version);
+    if (name > watched.highest) watched.highest = name;
     const stay = ttlMs === 0 ? {} : { ttlMs };
     this.#changes.push({ type: "put", key: copyOf(key), value: copyOf(value), version, ...stay });
   }
@@ -254,24 +262,20 @@ const LOOK_WHETHER_HEARD_MS = 500;
 export async function snapshot(context: ListContext, slot: number): Promise<Listed[]> {
   const { clock, timeoutMs } = context;
   const watch = new Watch(context, rangeOf(EMPTY), () => [slot]);
-  const silence = Promise.withResolvers<never>();
   let heardMs = clock.monotonicMs();
   const stop = clock.every(LOOK_WHETHER_HEARD_MS, () => {
-    if (clock.monotonicMs() - heardMs < timeoutMs) return;
-    silence.reject(new KvError("unavailable", `slot ${slot} cannot be read now: see kv status`));
+    if (clock.monotonicMs() - heardMs >= timeoutMs) void watch.return();
   });
   const found = new Map<string, Listed>();
   try {
-    for (;;) {
-      const { value: change } = await Promise.race([watch.next(), silence.promise]);
+    for await (const change of watch) {
       heardMs = clock.monotonicMs();
-      if (change === undefined || change.type === "ready") break;
+      if (change.type === "ready") return [...found.keys()].sort().map((name) => found.get(name)!);
       if (change.type === "put") found.set(readBinary(change.key), change);
       if (change.type === "delete") found.delete(readBinary(change.key));
     }
   } finally {
     stop();
-    await watch.return();
   }
-  return [...found].sort(([a], [b]) => a < b ? -1 : 1).map(([, listed]) => listed);
+  throw new KvError("unavailable", `slot ${slot} cannot be read now: see kv status`);
 }

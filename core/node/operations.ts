@@ -356,6 +356,8 @@ export class OperateStream implements Incoming<OperationBatch> {
   #batches: { readonly batch: OperationBatch; readonly cameAtMs: number }[] = [];
   #next = 0;
   #beginning = false;
+  /** That of the last message. A Map finds the very same string far sooner than an equal one. */
+  #clientId = "";
   /** In this turn; {@link FEW_OPERATIONS} at most may be of earlier ones. */
   #begun = 0;
   #paused = false;
@@ -461,7 +463,9 @@ export class OperateStream implements Incoming<OperationBatch> {
   /** Begins operations of the first message. */
   #beginNext(): void {
     const { batch, cameAtMs } = this.#batches[0]!;
-    const clientId = readBinary(batch.clientId);
+    const told = readBinary(batch.clientId);
+    if (told !== this.#clientId) this.#clientId = told;
+    const clientId = this.#clientId;
     const { operations, lowestUnfinished } = batch;
     while (this.#mayBegin && this.#next < operations.length) {
       const operation = operations[this.#next++]!;

@@ -1,5 +1,6 @@
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Caller, Clock, Incoming, Replies, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -19,8 +20,6 @@ import type {
 
 /** After some were told, further changes wait for so long, and go together. */
 const GATHER_MS = 5;
-/** Replies that may be on their way: the client tells how many it has taken. */
-const UNTAKEN_MAX = 16;
 /** A reply is sent when it has reached this. */
 const REPLY_BYTES = 64 * 1024;
 /** A long list leaves the others so many times the time that it takes. */
@@ -116,7 +115,7 @@ class WatchStream implements Incoming<WatchRequest> {
   #until = "";
   readonly #slots = new Map<number, SlotWatch>();
   /** They may have news. */
-  readonly #awake = new Set<SlotWatch>();
+  #awake = new Set<SlotWatch>();
   #number = 0;
   #taken = 0;
   #blocked = false;
@@ -195,6 +194,8 @@ class WatchStream implements Incoming<WatchRequest> {
       const startMs = clock.monotonicMs();
       const news: SlotNews[] = [];
       let bytes = 0;
+      // A copy, because to empty an old Set leaves garbage that stays long: see `NumberMap`.
+      this.#awake = new Set(this.#awake);
       for (const watch of this.#awake) {
         if (bytes >= REPLY_BYTES) break;
         this.#awake.delete(watch);
@@ -265,7 +266,7 @@ class WatchStream implements Incoming<WatchRequest> {
       if (record === undefined) break;
       watch.lsn++;
       if (!this.#isTold(watch, record)) continue;
-      changes.push({ ...changeOf(record), ttlMs: owner.ttlToTell(record.dueMs) });
+      changes.push(changeOf(record, owner.ttlToTell(record.dueMs)));
       bytes += record.byteLength;
     }
     if (isKnown) return changes;
@@ -303,9 +304,16 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 }
 
-function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord): Omit<Change, "ttlMs"> {
+function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: number): Change {
   const deleted = kind === RecordKind.Delete;
-  return { key: bytesFromBinary(key), value, version: lsn, deleted, expired: outcome === Outcome.Expired };
+  return {
+    key: bytesFromBinary(key),
+    value,
+    version: lsn,
+    deleted,
+    expired: outcome === Outcome.Expired,
+    ttlMs,
+  };
 }
 
 function bytesOf({ changes, stretch }: SlotNews): number {
