@@ -13,7 +13,7 @@ kv_permissions=(
 )
 
 # How kv runs. V8's young generation is two halves of 8 MB at most, not of 32: nodes with many keys take far less memory.
-kv_runtime=(--v8-flags=--max-semi-space-size=8)
+kv_runtime=(--v8-flags=--max-semi-space-size=8,--single-threaded-gc)
 
 # True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {

@@ -6,14 +6,13 @@
 
 import { createHash } from "node:crypto";
 import { field } from "../export.ts";
-import { jsonLine, linesOf } from "../framework/io.ts";
-import { LANES } from "../import/puts.ts";
+import { jsonLine, LINE_BYTES_MAX } from "../framework/io.ts";
+import { KEYS_AT_ONCE } from "../import/puts.ts";
 import type { Imported } from "../import/source.ts";
 import type { Listed } from "../../core/client/api.ts";
-import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { jsonField, utf8 } from "../../core/platform/text.ts";
+import { jsonField } from "../../core/platform/text.ts";
 
 interface Head {
   readonly clusterId: string;
@@ -33,9 +32,9 @@ const FORMAT = 1;
 const ENTRY_BEGIN = '{"key';
 const encoder = new TextEncoder();
 
-/** Slots that follow each other belong to different nodes, so that a restore has work for several. */
+/** The order of the slots in the file. Those that follow each other belong to different nodes, which so take turns. */
 export function slotsInTurn(slots: number): readonly number[] {
-  const step = Math.ceil(slots / LANES);
+  const step = Math.ceil(slots / 4);
   return Array.from({ length: slots }, (_, slot) => slot).sort((a, b) => a % step - b % step || a - b);
 }
 
@@ -65,9 +64,8 @@ export class BackupWriter {
       const expiresMs = ttlMs === undefined ? undefined : atMs + ttlMs;
       return jsonLine({ ...jsonField("key", key), ...jsonField("value", value), version, expiresMs });
     }).join("");
-    const sha256 = createHash("sha256").update(text).digest("hex");
     this.#keys += entries.length;
-    await this.#write(text + jsonLine({ slot, keys: entries.length, sha256 }));
+    await this.#write(text + jsonLine({ slot, keys: entries.length, sha256: sha256Of(text) }));
   }
 
   async end(versions: number): Promise<void> {
@@ -96,47 +94,50 @@ export async function verifyBackup(path: string): Promise<Head & End> {
 /** Gives the keys of each slot when its checksum has proved right. Throws if anything is missing. */
 export async function* readBackup(path: string): AsyncGenerator<Imported[]> {
   for await (const lines of linesOfSlots(path)) {
-    yield lines.map(entryOf).filter(({ ttlMs }) => ttlMs === undefined || ttlMs > 0);
+    for (let from = 0; from < lines.length; from += KEYS_AT_ONCE) {
+      const entries = lines.slice(from, from + KEYS_AT_ONCE).map(entryOf);
+      yield entries.filter(({ ttlMs }) => ttlMs === undefined || ttlMs > 0);
+    }
   }
 }
 
-function entryOf(line: Uint8Array): Imported {
-  const document = JSON.parse(utf8(line) ?? "");
+function entryOf(line: string): Imported {
+  const document = JSON.parse(line);
   const { expiresMs } = document as { readonly expiresMs?: number };
   const time = expiresMs === undefined ? {} : { ttlMs: expiresMs - systemClock.wallMs() };
   return { key: field(document, "key"), value: field(document, "value"), ...time };
 }
 
-async function* linesOfSlots(path: string): AsyncGenerator<Uint8Array[], Head & End> {
+async function* linesOfSlots(path: string): AsyncGenerator<string[], Head & End> {
   const damaged = (why: string) => new KvError("invalid", `${path} is no complete backup: ${why}`);
   let head: Head | undefined;
   let end: End | undefined;
   let order: readonly number[] = [];
   let [slots, keys] = [0, 0];
-  let hash = createHash("sha256");
-  let lines: Uint8Array[] = [];
-  for await (const line of textLines(path, damaged)) {
-    if (head !== undefined && end === undefined && isEntry(line)) {
-      hash.update(line).update("\n");
-      lines.push(line);
-      continue;
-    }
-    const document = parsed(line, damaged);
-    if (head === undefined) {
-      if (document["kvBackup"] !== FORMAT) throw damaged("it does not begin as one of this version of kv");
-      head = document as unknown as Head;
-      order = slotsInTurn(head.slots);
-    } else if (end !== undefined) {
-      throw damaged("something stands behind its end");
-    } else if ("end" in document) {
-      end = document as unknown as End;
-    } else {
-      const isRight = document["slot"] === order[slots++] && document["keys"] === lines.length &&
-        document["sha256"] === hash.digest("hex");
-      if (!isRight) throw damaged(`slot ${document["slot"]} is not as it was written`);
-      keys += lines.length;
-      yield lines;
-      [hash, lines] = [createHash("sha256"), []];
+  let lines: string[] = [];
+  for await (const some of textLines(path, damaged)) {
+    for (const line of some) {
+      if (head !== undefined && end === undefined && line.startsWith(ENTRY_BEGIN)) {
+        lines.push(line);
+        continue;
+      }
+      const document = parsed(line, damaged);
+      if (head === undefined) {
+        if (document["kvBackup"] !== FORMAT) throw damaged("it does not begin as one of this version of kv");
+        head = document as unknown as Head;
+        order = slotsInTurn(head.slots);
+      } else if (end !== undefined) {
+        throw damaged("something stands behind its end");
+      } else if ("end" in document) {
+        end = document as unknown as End;
+      } else {
+        const isRight = document["slot"] === order[slots++] && document["keys"] === lines.length &&
+          document["sha256"] === sha256Of([...lines, ""].join("\n"));
+        if (!isRight) throw damaged(`slot ${document["slot"]} is not as it was written`);
+        keys += lines.length;
+        yield lines;
+        lines = [];
+      }
     }
   }
   if (head === undefined || end === undefined) throw damaged("its end is missing");
@@ -144,23 +145,32 @@ async function* linesOfSlots(path: string): AsyncGenerator<Uint8Array[], Head & 
   return { ...head, ...end };
 }
 
-/** To look at the line costs far less than to parse it. */
-function isEntry(line: Uint8Array): boolean {
-  return readBinary(line.subarray(0, ENTRY_BEGIN.length)) === ENTRY_BEGIN;
+function sha256Of(text: string): string {
+  return createHash("sha256").update(text).digest("hex");
 }
 
-async function* textLines(path: string, damaged: (why: string) => KvError): AsyncIterable<Uint8Array> {
+/** Gives many at a time: to wait for each line would cost more than to read it. */
+async function* textLines(path: string, damaged: (why: string) => KvError): AsyncIterable<string[]> {
   const file = await Deno.open(path);
+  const bytes = file.readable.pipeThrough(new DecompressionStream("gzip"));
+  let rest = "";
   try {
-    yield* linesOf(file.readable.pipeThrough(new DecompressionStream("gzip")));
+    for await (const piece of bytes.pipeThrough(new TextDecoderStream())) {
+      const lines = piece.split("\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop()!;
+      if (rest.length > LINE_BYTES_MAX) throw damaged(`a line has more than ${LINE_BYTES_MAX} bytes`);
+      yield lines;
+    }
+    if (rest !== "") yield [rest];
   } catch (error) {
     throw error instanceof KvError ? error : damaged(messageOf(error));
   }
 }
 
-function parsed(line: Uint8Array, damaged: (why: string) => KvError): Readonly<Record<string, unknown>> {
+function parsed(line: string, damaged: (why: string) => KvError): Readonly<Record<string, unknown>> {
   try {
-    return JSON.parse(utf8(line) ?? "");
+    return JSON.parse(line);
   } catch {
     throw damaged("a line is no JSON");
   }

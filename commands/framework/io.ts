@@ -106,7 +106,7 @@ export async function readValue(io: Io): Promise<Uint8Array> {
 }
 
 /** Room for the longest key and value, each byte written as \xHH, and for words and quotes around them. */
-const LINE_BYTES_MAX = 4 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
+export const LINE_BYTES_MAX = 4 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
 
 const LINE_END = 10, RETURN = 13;
 

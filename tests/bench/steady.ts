@@ -6,6 +6,7 @@
  */
 
 import { parseArgs } from "@std/cli";
+import { measureBackup, WRITES_PER_SECOND } from "./steady/backup.ts";
 import { BUSY, keepBusy } from "./steady/busy.ts";
 import { measureConnections, measureIdle } from "./steady/connections.ts";
 import { measureCopies } from "./steady/copies.ts";
@@ -34,7 +35,7 @@ async function steady(): Promise<Row[]> {
     ["p99 of the writes of a second, median", ms(p99MedianMs), ""],
     ["the highest", ms(p99HighestMs), ""],
     ["the highest, divided by the median", (p99HighestMs / p99MedianMs).toFixed(1), "4 at most"],
-    ["the longest pause of an event loop", ms(figures.longestPauseMs), "100 ms"],
+    ["the longest pause of an event loop", ms(figures.longestPauseMs), "20 ms"],
     ...memory.map(({ name, startMiB, endMiB }): Row => [
       `memory of ${name}`,
       `${count(startMiB)} MiB, in the end ${count(endMiB)} MiB`,
@@ -105,7 +106,26 @@ async function copies(): Promise<Row[]> {
   ];
 }
 
-const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = { steady, overload, busy, clients, copies };
+async function backup(): Promise<Row[]> {
+  const commands = Object.entries(await measureBackup(keyCount));
+  return commands.flatMap(([name, { seconds, p99BeforeMs, p99MeanwhileMs }]): Row[] => [
+    [`\`kv ${name}\` of ${count(keyCount)} keys`, `${seconds.toFixed(1)} s`, "60 s"],
+    [
+      `p99 of ${count(WRITES_PER_SECOND)} other writes/s, before and meanwhile`,
+      `${ms(p99BeforeMs)} and ${ms(p99MeanwhileMs)}`,
+      "twice as much",
+    ],
+  ]);
+}
+
+const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = {
+  steady,
+  overload,
+  busy,
+  clients,
+  copies,
+  backup,
+};
 
 const wanted = args.only === undefined ? Object.keys(PARTS) : String(args.only).split(",");
 const unknown = wanted.filter((name) => !Object.hasOwn(PARTS, name));
