@@ -1,22 +1,17 @@
-import {
-  type ChannelCredentials,
-  Client,
-  type ClientDuplexStream,
-  credentials,
-  Metadata,
-  type StatusObject,
-} from "@grpc/grpc-js";
-import { isIP } from "node:net";
+import { type ChannelCredentials, Client, credentials, Metadata, type StatusObject } from "@grpc/grpc-js";
+import net, { isIP, type Socket } from "node:net";
+import tls from "node:tls";
 import { splitAddress } from "../platform/address.ts";
-import type { Certificates } from "../platform/certificates.ts";
+import { type Certificates, SERVER_NAME } from "../platform/certificates.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, Cancel, Clock, Incoming, Method, Outgoing } from "../platform/ports.ts";
 import { CLIENT_OPTIONS, KEEPALIVE_MS, type TransportOptions } from "./connections.ts";
+import { DIRECT_PATHS, DirectClient, type Wire, type WireListener } from "./direct.ts";
 import { asKvError, cannotHandle, DETAILS_KEY, errorFromStatus, Status } from "./errors.ts";
 import { asBuffer, asBytes, encodeMessage, OPEN_TIMEOUT_MS } from "./messages.ts";
 
-/** Calls other servers. All calls to one address share a connection. */
+/** Calls other servers. All calls to one address share a connection, but for direct streams. */
 export class RpcClient {
   readonly #connections = new Map<Address, Connection>();
   #closed = false;
@@ -84,31 +79,28 @@ export class RpcClient {
 
 /** A stream at the end that opened it. Open until `replies.closed` was called. */
 class ClientStream<Q, A> implements Outgoing<Q> {
-  readonly #call: ByteStream;
+  readonly #wire: Wire;
   readonly #cancelOpenTimer: Cancel;
   /** Why this end cancelled the stream. */
   #reason: KvError | undefined;
-  #status: StatusObject | undefined;
   #open = true;
   #ended = false;
 
   constructor(
     private readonly connection: Connection,
     private readonly method: Method<Q, A>,
-    private readonly replies: Incoming<A>,
+    replies: Incoming<A>,
     timedOut: () => void,
   ) {
-    this.#call = connection.stream(method.path, (status) => {
-      this.#status = status;
-      this.#closeIfOver();
+    this.#wire = connection.stream(method.path, () => this.#cancelOpenTimer(), {
+      message: (bytes) => this.#guard(() => replies.message(method.decodeReply(bytes))),
+      drained: () => this.#guard(() => replies.drained?.()),
+      closed: (error) => {
+        this.#open = false;
+        this.#cancelOpenTimer();
+        replies.closed(this.#reason ?? error);
+      },
     });
-    this.#call.on("data", (bytes: Buffer) => {
-      this.#guard(() => replies.message(method.decodeReply(asBytes(bytes))));
-    });
-    this.#call.on("end", () => this.#closeIfOver());
-    this.#call.on("drain", () => this.#guard(() => replies.drained?.()));
-    this.#call.on("metadata", () => this.#cancelOpenTimer());
-    this.#call.on("error", () => {}); // the status says the same
     this.#cancelOpenTimer = connection.clock.after(OPEN_TIMEOUT_MS, () => {
       this.cancel(new UnreachableError(`${connection.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
       timedOut();
@@ -118,7 +110,7 @@ class ClientStream<Q, A> implements Outgoing<Q> {
   send(message: Q): boolean {
     if (!this.#open || this.#ended) return false;
     const { encodeRequest, requestStream } = this.method;
-    const more = this.#call.write(asBuffer(encodeMessage(encodeRequest, message)));
+    const more = this.#wire.send(encodeMessage(encodeRequest, message));
     if (!requestStream) this.end();
     return more;
   }
@@ -126,14 +118,14 @@ class ClientStream<Q, A> implements Outgoing<Q> {
   end(): void {
     if (!this.#open || this.#ended) return;
     this.#ended = true;
-    this.#call.end();
+    this.#wire.end();
   }
 
   cancel(error?: Error): void {
     if (!this.#open || this.#reason !== undefined) return;
     const reason = error?.message ?? `the stream to ${this.connection.address} was cancelled`;
     this.#reason = error instanceof KvError ? error : new UnreachableError(reason);
-    this.#call.cancel();
+    this.#wire.cancel(this.#reason);
   }
 
   #guard(step: () => void): void {
@@ -144,18 +136,6 @@ class ClientStream<Q, A> implements Outgoing<Q> {
       this.cancel(cannotHandle(this.connection.address, error));
     }
   }
-
-  /** After an orderly end, messages that wait to be read still come. After any other end they do not matter. */
-  #closeIfOver(): void {
-    const status = this.#status;
-    if (!this.#open || status === undefined) return;
-    const orderly = status.code === Status.OK && this.#reason === undefined;
-    if (orderly && !this.#call.readableEnded) return;
-    this.#open = false;
-    this.#cancelOpenTimer();
-    const error = this.#reason ?? (orderly ? undefined : errorOf(status, this.connection.address));
-    this.replies.closed(error);
-  }
 }
 
 function errorOf({ code, details, metadata }: StatusObject, address: Address): KvError {
@@ -163,22 +143,22 @@ function errorOf({ code, details, metadata }: StatusObject, address: Address): K
   return errorFromStatus({ code, details, packed: Buffer.isBuffer(packed) ? packed : undefined }, address);
 }
 
-type ByteStream = ClientDuplexStream<Buffer, Buffer>;
-
 const same = (bytes: Buffer): Buffer => bytes;
 
 /** A connection to one address. The library makes it with the first call, and again whenever it is lost. */
 class Connection {
   readonly #client: Client;
-  readonly #calls = new Set<{ cancel(): void }>();
+  readonly #calls = new Set<Pick<Wire, "cancel">>();
   readonly #metadata = new Metadata();
   readonly clock: Clock;
   /** The first request since anything came; undefined: nothing is waited for. */
   #askedMs: number | undefined;
   /** Closes with the end of the last call. */
   #closing = false;
+  /** The server did not know the last direct stream, so the next one goes by gRPC. */
+  #knowsDirect = true;
 
-  constructor(readonly address: Address, options: TransportOptions) {
+  constructor(readonly address: Address, private readonly options: TransportOptions) {
     const { clock, keepaliveMs = KEEPALIVE_MS, certificates, token } = options;
     this.clock = clock;
     if (token !== undefined) this.#metadata.set("authorization", `Bearer ${token}`);
@@ -215,17 +195,47 @@ class Connection {
     });
   }
 
+  stream(path: string, accepted: () => void, listener: WireListener): Wire {
+    const closed = (error: KvError | undefined) => {
+      this.#ended(wire);
+      listener.closed(error);
+    };
+    const wire = DIRECT_PATHS.has(path) && this.#knowsDirect
+      ? this.#directStream(path, accepted, { ...listener, closed })
+      : this.#grpcStream(path, accepted, { ...listener, closed });
+    if (DIRECT_PATHS.has(path)) this.#knowsDirect = true;
+    this.#calls.add(wire);
+    return wire;
+  }
+
+  #directStream(path: string, accepted: () => void, listener: WireListener): Wire {
+    const { address, options: { certificates, token } } = this;
+    const opening = { address, path, token, accepted, unknown: () => void (this.#knowsDirect = false) };
+    return new DirectClient(socketTo(address, certificates), this.clock, opening, listener);
+  }
+
   /** On the wire, a method that takes one request is a stream of one request. */
-  stream(path: string, closed: (status: StatusObject) => void): ByteStream {
+  #grpcStream(path: string, accepted: () => void, listener: WireListener): Wire {
     const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata);
-    this.#calls.add(call);
     this.#askedMs ??= this.clock.monotonicMs();
-    call.on("metadata", () => this.#askedMs = undefined);
-    call.on("status", (status: StatusObject) => {
-      this.#ended(call);
-      closed(status);
+    call.on("metadata", () => {
+      this.#askedMs = undefined;
+      accepted();
     });
-    return call;
+    call.on("data", (bytes: Buffer) => listener.message(asBytes(bytes)));
+    call.on("drain", listener.drained);
+    call.on("error", () => {}); // the status says the same
+    // After an orderly end, messages that wait to be read still come. After any other end they do not matter.
+    call.on("status", (status: StatusObject) => {
+      if (status.code !== Status.OK) listener.closed(errorOf(status, this.address));
+      else if (call.readableEnded) listener.closed(undefined);
+      else call.once("end", () => listener.closed(undefined));
+    });
+    return {
+      send: (bytes) => call.write(asBuffer(bytes)),
+      end: () => call.end(),
+      cancel: () => call.cancel(),
+    };
   }
 
   closeWhenIdle(): void {
@@ -234,14 +244,29 @@ class Connection {
   }
 
   close(): void {
-    for (const call of this.#calls) call.cancel();
+    for (const call of this.#calls) call.cancel(new UnreachableError("the transport has been closed"));
     this.closeWhenIdle();
   }
 
-  #ended(call: { cancel(): void }): void {
+  #ended(call: Pick<Wire, "cancel">): void {
     this.#calls.delete(call);
     if (this.#closing && this.#calls.size === 0) this.#client.close();
   }
+}
+
+function socketTo(address: Address, certificates: Certificates | undefined): Socket {
+  const to = splitAddress(address);
+  if (certificates === undefined) return net.connect(to).setNoDelay();
+  const { ca, cert, key } = certificates.pems;
+  const own = cert === "" ? {} : { cert, key };
+  return tls.connect({
+    ...to,
+    ...own,
+    ca,
+    servername: SERVER_NAME,
+    ALPNProtocols: ["h2"],
+    minVersion: "TLSv1.3",
+  }).setNoDelay();
 }
 
 function credentialsOf(certificates: Certificates | undefined): ChannelCredentials {

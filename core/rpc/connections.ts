@@ -18,8 +18,10 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Clock, World } from "../platform/ports.ts";
 import { systemClock } from "../platform/system.ts";
 import { type Certificates, SERVER_NAME } from "../platform/certificates.ts";
+import { Frame } from "./direct.ts";
 import { Handshakes } from "./handshakes.ts";
-import { MESSAGE_BYTES_MAX } from "./messages.ts";
+import { MESSAGE_BYTES_MAX, WINDOW_BYTES } from "./messages.ts";
+import { limitUnfinishedGrpc } from "./unfinished.ts";
 
 export interface TransportOptions extends Pick<World, "clock" | "log"> {
   /** The end that makes a connection asks so often whether the other one is there; default: {@link KEEPALIVE_MS}. */
@@ -34,12 +36,6 @@ export interface TransportOptions extends Pick<World, "clock" | "log"> {
 export const KEEPALIVE_MS = 2000;
 /** A closing server waits so long for its running calls. */
 export const DRAIN_TIMEOUT_MS = 1000;
-
-/**
- * Bytes that may be on their way unread, for a stream and for a connection. With HTTP/2's own 64 KiB, large
- * messages wait half of the time. The receiver then says after every other read that there is room again.
- */
-export const WINDOW_BYTES = 1 << 20;
 
 /**
  * Options of servers; those of clients are based on them. A server may have thousands of connections. It looks after
@@ -72,6 +68,9 @@ export const CLIENT_OPTIONS: ChannelOptions = {
   "grpc.ssl_target_name_override": SERVER_NAME,
 };
 
+/** Clients speak first. A connection ends if nothing comes for so long. */
+const FIRST_BYTE_MS = 10_000;
+
 /** The listening socket of a server, and the connections that came in. */
 export interface Connections {
   /** With the port that was really taken. */
@@ -82,14 +81,14 @@ export interface Connections {
 }
 
 /**
- * Listens, and passes each connection to the gRPC server. The sockets are opened here, not in the library, so that
- * they can be closed without HTTP/2's farewell.
+ * Listens, and passes each connection to the gRPC server, or to `direct` if it begins as a direct stream.
  *
  * @throws KvError `refused` when nobody can listen on the address
  */
 export function acceptConnections(
   address: Address,
   grpc: Server,
+  direct: (socket: Socket) => void,
   { clock, log, certificates }: TransportOptions,
 ): Promise<Connections> {
   const { host, port } = splitAddress(address);
@@ -98,7 +97,16 @@ export function acceptConnections(
   const enter = (socket: Socket) => {
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
-    injector.injectConnection(socket);
+    socket.on("error", () => {});
+    const cancel = clock.after(FIRST_BYTE_MS, () => socket.destroy());
+    socket.once("close", cancel);
+    socket.once("data", (first: Buffer) => {
+      cancel();
+      socket.pause().unshift(first);
+      if (first[0] === Frame.Open) direct(socket);
+      else injector.injectConnection(socket);
+      socket.resume();
+    });
   };
   const handshakes = certificates && new Handshakes(certificates, { clock, log }, enter);
   const listener = createTcpServer((socket) => {
@@ -204,6 +212,7 @@ function limitStreams(session: ServerHttp2Session): void {
       session.on("stream", ignoreErrors);
       return session.destroy();
     }
+    limitUnfinishedGrpc(stream);
     stream.once("close", () => {
       open--;
       const isOfUse = stream.rstCode === 0 &&

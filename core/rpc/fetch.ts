@@ -10,12 +10,10 @@ import { splitAddress } from "../platform/address.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Clock, Incoming, Listener, Method, Outgoing, Transport } from "../platform/ports.ts";
 import { cannotHandle, DETAILS_KEY, errorFromStatus, Status } from "./errors.ts";
-import { asBytes, encodeMessage, MESSAGE_BYTES_MAX, OPEN_TIMEOUT_MS } from "./messages.ts";
+import { asBytes, encodeMessage, MESSAGE_BYTES_MAX, OPEN_TIMEOUT_MS, WINDOW_BYTES } from "./messages.ts";
 
 /** Before each message: whether it is compressed, and four bytes for its length. */
 const HEADER_BYTES = 5;
-/** A stream asks to wait when more is on its way. */
-const UNSENT_BYTES_MAX = 1 << 20;
 
 export class FetchTransport implements Transport {
   readonly #clients = new Map<Address, Deno.HttpClient>();
@@ -151,7 +149,7 @@ class Requests {
         drained();
       },
       cancel: () => void (this.#isOpen = false),
-    }, { highWaterMark: UNSENT_BYTES_MAX, size: (message) => message!.length });
+    }, { highWaterMark: WINDOW_BYTES, size: (message) => message!.length });
   }
 
   /** False: wait for `drained`. */

@@ -21,7 +21,7 @@ import {
   type World,
 } from "../platform/ports.ts";
 import { systemClock } from "../platform/system.ts";
-import { DRAIN_TIMEOUT_MS, WINDOW_BYTES } from "./connections.ts";
+import { DRAIN_TIMEOUT_MS } from "./connections.ts";
 import {
   asKvError,
   cannotHandle,
@@ -32,7 +32,7 @@ import {
   PlainStatus,
   Status,
 } from "./errors.ts";
-import { encodeMessage } from "./messages.ts";
+import { encodeMessage, WINDOW_BYTES } from "./messages.ts";
 import { logUnexpected, stopping } from "./server.ts";
 
 /** The servers of this process, by their addresses. */

@@ -61,6 +61,12 @@ export const OPEN_TIMEOUT_MS = 2000;
  */
 export const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
+/**
+ * Bytes that may be on their way unread, for a stream and for a connection. With HTTP/2's own 64 KiB, large
+ * messages wait half of the time. The receiver then says after every other read that there is room again.
+ */
+export const WINDOW_BYTES = 1 << 20;
+
 /** @throws KvError `too-large`, before a library sees the message and breaks its whole stream */
 export function encodeMessage<M>(encode: (message: M) => Uint8Array, message: M): Uint8Array {
   const bytes = encode(message);

@@ -11,6 +11,8 @@ import {
   type UntypedHandleCall,
 } from "@grpc/grpc-js";
 import type { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { assert } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
@@ -38,9 +40,11 @@ import {
   DRAIN_TIMEOUT_MS,
   type TransportOptions,
 } from "./connections.ts";
+import { DIRECT_PATHS, DirectServer, type ServerWire } from "./direct.ts";
 import { asKvError, DETAILS_KEY, errorToStatus, PlainStatus, Status } from "./errors.ts";
 import { asBuffer, asBytes, encodeMessage } from "./messages.ts";
 import { health } from "./server_messages.ts";
+import { limitUnfinished } from "./unfinished.ts";
 import {
   type HealthCheckResponse,
   HealthCheckResponse_ServingStatus as ServingStatus,
@@ -64,6 +68,8 @@ export class RpcServer implements Services {
   readonly #grpc: Server;
   /** With a function that throws if the caller has other rights by now. */
   readonly #streams = new Map<{ cancel(error: Error): void }, () => void>();
+  /** By path: each begins a direct stream. */
+  readonly #direct = new Map<string, (wire: ServerWire, peer: Peer | undefined) => void>();
   /** Calls and streams whose answer has not yet gone out completely. */
   #openCalls = 0;
   /** Called when there is none left. */
@@ -83,7 +89,7 @@ export class RpcServer implements Services {
       try {
         if (this.#stopping) throw new KvError("unavailable", "the server is stopping; nothing was done");
         const caller = this.#admit(this.#peerOf(call), method.path);
-        const reply = await handler(decodeRequest(method, call.request), caller);
+        const reply = await handler(decodeRequest(method, asBytes(call.request)), caller);
         done(null, asBuffer(encodeMessage(method.encodeReply, reply)));
       } catch (error) {
         logUnexpected(this.options.log, method.path, error);
@@ -94,15 +100,13 @@ export class RpcServer implements Services {
   }
 
   stream<Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>): void {
-    const answer = (call: StreamCall) => {
-      this.#opened(call);
-      const stream = new ServerStream(call, method, {
+    const begin = (wire: ServerWire, peer: Peer | undefined) => {
+      const stream = new ServerStream(wire, method, {
         failed: (error) => logUnexpected(this.options.log, method.path, error),
         closed: () => this.#streams.delete(stream),
       });
       try {
         if (this.#stopping) throw stopping();
-        const peer = this.#peerOf(call);
         const caller = this.#admit(peer, method.path);
         this.#checkStreams(peer);
         this.#streams.set(stream, () => {
@@ -114,7 +118,26 @@ export class RpcServer implements Services {
         stream.cancel(asKvError(error));
       }
     };
+    const answer = (call: StreamCall) => {
+      this.#opened(call);
+      begin(wireOf(call), this.#peerOf(call));
+    };
     this.#register(method.path, answer, method.requestStream ? "bidi" : "serverStream");
+    if (DIRECT_PATHS.has(method.path)) this.#direct.set(method.path, begin);
+  }
+
+  #answerDirect(socket: Socket): void {
+    const { clock, certificates } = this.options;
+    const wire = new DirectServer(socket, clock, limitUnfinished(socket), (path, token) => {
+      const begin = this.#direct.get(path);
+      if (begin !== undefined) return begin(wire, certificates && peerAt(socket as TLSSocket, token));
+      wire.cancel(
+        new KvError(
+          "refused",
+          "the server does not know this request: it has another role, or another version",
+        ),
+      );
+    });
   }
 
   /** Looks at the rights before the message comes: until it is complete, its parts lie in memory. */
@@ -169,7 +192,12 @@ export class RpcServer implements Services {
 
   /** Call it when all methods are bound. */
   async listen(address: Address): Promise<Listener> {
-    const connections = await acceptConnections(address, this.#grpc, this.options);
+    const connections = await acceptConnections(
+      address,
+      this.#grpc,
+      (socket) => this.#answerDirect(socket),
+      this.options,
+    );
     let closing: Promise<void> | undefined;
     return { address: connections.address, close: () => closing ??= this.#close(connections) };
   }
@@ -213,6 +241,11 @@ export class RpcServer implements Services {
   }
 }
 
+/** A certificate counts only if the cluster's authority has signed it. */
+function peerAt(socket: TLSSocket, token: string | undefined): Peer {
+  return { ...peerNamed(socket.authorized ? socket.getPeerCertificate().subjectaltname : undefined), token };
+}
+
 /** The caller is told of every error. An unexpected one is also written to this server's log, with its stack. */
 export function logUnexpected(log: Log, path: string, error: unknown): void {
   if (error instanceof PlainStatus) return;
@@ -237,37 +270,48 @@ function statusOf(error: unknown): StatusObject {
 /** A call with one request, or with many. */
 type StreamCall = ServerWritableStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
 
+function wireOf(call: StreamCall): ServerWire {
+  return {
+    accept({ message, ended, drained, closed }) {
+      call.on("drain", drained);
+      call.on("cancelled", () => closed(new UnreachableError(`the client ${call.getPeer()} has gone`)));
+      call.sendMetadata(new Metadata());
+      if ("request" in call) return queueMicrotask(() => (message(asBytes(call.request)), ended()));
+      call.on("data", (bytes: Buffer) => message(asBytes(bytes)));
+      call.on("end", ended);
+    },
+    send: (bytes) => call.write(asBuffer(bytes)),
+    pause: () => "request" in call || call.pause(),
+    resume: () => "request" in call || call.resume(),
+    end: () => call.end(),
+    cancel: (error) => call.emit("error", statusOf(error)),
+  };
+}
+
 /** A stream at the end that answers. Open until `closed` of the handler was called. */
 class ServerStream<Q, A> implements Replies<A> {
   #incoming: Incoming<Q> | undefined;
+  /** Why this end cancelled the stream. */
+  #reason: KvError | undefined;
   #open = true;
   #ended = false;
 
   constructor(
-    private readonly call: StreamCall,
+    private readonly wire: ServerWire,
     private readonly method: Method<Q, A>,
     private readonly server: { failed(error: unknown): void; closed(): void },
   ) {}
 
   start(handler: StreamHandler<Q, A>, caller: Caller): void {
-    const { call } = this;
-    call.on("drain", () => {
-      if (this.#open) this.#guard(() => this.#incoming?.drained?.());
+    this.wire.accept({
+      message: (bytes) => {
+        if (!this.#ended) this.#guard(() => this.#incoming?.message(decodeRequest(this.method, bytes)));
+      },
+      ended: () => this.#guard(() => this.#incoming?.ended?.()),
+      drained: () => this.#guard(() => this.#incoming?.drained?.()),
+      closed: (error) => this.#close(this.#reason ?? (this.#ended ? undefined : error)),
     });
-    call.on("cancelled", () => {
-      this.#close(this.#ended ? undefined : new UnreachableError(`the client ${call.getPeer()} has gone`));
-    });
-    call.sendMetadata(new Metadata()); // tells the other side that the stream is accepted
-    this.#guard(() => {
-      this.#incoming = handler(this, caller);
-    });
-    if ("request" in call) {
-      this.#onMessage(call.request);
-      this.#onEnd();
-    } else {
-      call.on("data", (bytes: Buffer) => this.#onMessage(bytes));
-      call.on("end", () => this.#onEnd());
-    }
+    this.#guard(() => this.#incoming = handler(this, caller));
   }
 
   /** If a message cannot be sent, the stream is cancelled. Otherwise the other side would wait for it for ever. */
@@ -275,43 +319,35 @@ class ServerStream<Q, A> implements Replies<A> {
     if (!this.#open || this.#ended) return false;
     let more = false;
     this.#guard(() => {
-      more = this.call.write(asBuffer(encodeMessage(this.method.encodeReply, message)));
+      more = this.wire.send(encodeMessage(this.method.encodeReply, message));
     });
     return more;
   }
 
   pause(): void {
-    if (!("request" in this.call)) this.call.pause();
+    this.wire.pause();
   }
 
   resume(): void {
-    if (!("request" in this.call)) this.call.resume();
+    this.wire.resume();
   }
 
   end(): void {
     if (!this.#open || this.#ended) return;
     this.#ended = true;
-    this.call.end();
+    this.wire.end();
   }
 
   cancel(error: Error = new UnreachableError("the server cancelled the stream")): void {
     if (!this.#open) return;
-    const reason = asKvError(error);
-    if (!this.#ended) this.call.emit("error", statusOf(reason));
+    const reason = this.#reason ??= asKvError(error);
+    if (!this.#ended) this.wire.cancel(reason);
     this.#ended = true;
     queueMicrotask(() => this.#close(reason));
   }
 
-  #onMessage(bytes: Buffer): void {
-    if (!this.#open || this.#ended) return;
-    this.#guard(() => this.#incoming?.message(decodeRequest(this.method, bytes)));
-  }
-
-  #onEnd(): void {
-    if (this.#open) this.#guard(() => this.#incoming?.ended?.());
-  }
-
   #guard(step: () => void): void {
+    if (!this.#open) return;
     try {
       step();
     } catch (error) {
@@ -328,9 +364,9 @@ class ServerStream<Q, A> implements Replies<A> {
   }
 }
 
-function decodeRequest<Q>(method: Pick<Method<Q, unknown>, "path" | "decodeRequest">, bytes: Buffer): Q {
+function decodeRequest<Q>(method: Pick<Method<Q, unknown>, "path" | "decodeRequest">, bytes: Uint8Array): Q {
   try {
-    return method.decodeRequest(asBytes(bytes));
+    return method.decodeRequest(bytes);
   } catch (error) {
     throw new KvError("invalid", `${method.path}: the request cannot be decoded`, {}, { cause: error });
   }

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import http2 from "node:http2";
 import { createConnection, type Socket } from "node:net";
 import { TestAuthority } from "./certificates.ts";
-import { bindFixture, key, newFetchTransport, newTransport } from "./fixture.ts";
+import { batch, bindFixture, key, newFetchTransport, newTransport } from "./fixture.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
@@ -89,6 +89,32 @@ Deno.test("encryption: servers and users are let in by their certificates, other
   });
 });
 
+Deno.test("encryption: a direct stream needs a token, or a certificate that the authority has signed", async () => {
+  using authority = await TestAuthority.make();
+  using other = await TestAuthority.make();
+  await withServer(authority, async (address, rings) => {
+    rings.offer(ringWith(2, user("ci", { tokenHash: hashOfToken("secret") })));
+    const [own, foreign] = [authority.open("node"), other.open("node")];
+    const operate = async (identity: { cert: string; key: string }, token?: string) => {
+      // Real ones refuse to be loaded if another authority has signed them.
+      const forged = { pems: { ...identity, ca: own.pems.ca }, onChange() {}, close() {} };
+      const client = newTransport({ certificates: forged as unknown as Certificates, token });
+      const result = await new Promise((resolve) => {
+        const closed = (error?: Error) => resolve((error as KvError).code);
+        client.stream(address, kv.operate, { message: () => resolve("done"), closed }).send(batch(1));
+      });
+      client.close();
+      return result;
+    };
+    const nobody = { cert: "", key: "" };
+    assertEquals([await operate(own.pems), await operate(nobody, "secret")], ["done", "done"]);
+    assertEquals([await operate(nobody), await operate(nobody, "guess")], ["forbidden", "forbidden"]);
+    assertEquals(await operate(foreign.pems), "forbidden");
+    own.close();
+    foreign.close();
+  });
+});
+
 Deno.test("encryption: what servers say to each other is not for users, nor for admins; health is for all", async () => {
   using authority = await TestAuthority.make("alice");
   await withServer(authority, async (address, rings) => {
@@ -128,7 +154,7 @@ Deno.test("encryption: the streams of a user end when it loses rights, those of 
     rings.offer(ringWith(4, user("bob")));
     assertEquals((await again.closed as KvError).code, "forbidden");
     bob.client.close();
-    assertStringIncludes(String(await bob.closed), "Cancelled on client");
+    assertStringIncludes(String(await bob.closed), "the transport has been closed");
     [alice, again].forEach(({ client }) => client.close());
   });
 });

@@ -8,7 +8,6 @@ import { once } from "node:events";
 import { ExitCode } from "../../../commands/framework/command.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Method } from "../../../core/platform/ports.ts";
-import { WINDOW_BYTES } from "../../../core/rpc/connections.ts";
 import {
   asKvError,
   errorFromDetail,
@@ -17,7 +16,7 @@ import {
   errorToStatus,
   PlainStatus,
 } from "../../../core/rpc/errors.ts";
-import { kv, routing } from "../../../core/rpc/messages.ts";
+import { kv, routing, WINDOW_BYTES } from "../../../core/rpc/messages.ts";
 import { health } from "../../../core/rpc/server_messages.ts";
 import { Health } from "../../../core/rpc/server.ts";
 import {

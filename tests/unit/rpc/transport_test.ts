@@ -7,6 +7,7 @@ import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Address, Method, Outgoing, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import { CHANNEL_OPTIONS } from "../../../core/rpc/connections.ts";
+import { DIRECT_PATHS } from "../../../core/rpc/direct.ts";
 import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { batch, bindFixture, key, newFetchTransport, newTransport, page, withServer } from "./fixture.ts";
@@ -39,6 +40,12 @@ type Test = Parameters<typeof withServer>[0];
 /** A test of what servers of one process do without the network, too. */
 function withNeighbours(name: string, test: Test): void {
   Deno.test(`transport: ${name}`, () => withServer(test));
+  // Programs in other languages know no direct streams.
+  Deno.test(`transport by gRPC alone: ${name}`, () => {
+    const paths = DIRECT_PATHS as Set<string>;
+    paths.delete(kv.operate.path);
+    return withServer(test).finally(() => paths.add(kv.operate.path));
+  });
   Deno.test(`transport in one process: ${name}`, () => {
     const neighbours = new Neighbours();
     return withServer(
@@ -220,6 +227,8 @@ withNeighbours("who pauses is sent no more, and then all in order", async ({ add
   const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
   let sent = 1;
   while (stream.send(large)) sent++;
+  // More than the buffers of the system take.
+  for (; sent < 64; sent++) stream.send(large);
   await noticed.paused.promise;
   // Answers to calls pass it.
   await client.call(address, kv.get, key("a"), TIMEOUT_MS);
