@@ -1,5 +1,6 @@
 /** `kv backup` and `kv restore`: all keys in a file, and back. */
 
+import { constants, setPriority } from "node:os";
 import { BackupWriter, readBackup, slotsInTurn, verifyBackup } from "./backup/file.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { Bar } from "./framework/bar.ts";
@@ -26,6 +27,7 @@ To read it yourself: zcat FILE | head`,
   arity: [1, 1],
   flags: [...clientFlags, flag("verify", "read the file, and check that nothing is missing")],
   async run(context) {
+    giveWay();
     const path = context.args[0]!;
     if (context.flags.boolean("verify")) {
       const { keys, atMs } = await verifyBackup(path);
@@ -35,6 +37,15 @@ To read it yourself: zcat FILE | head`,
     return await save(context, path);
   },
 };
+
+/** Servers on the same machine get the processor first. */
+function giveWay(): void {
+  try {
+    setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
+  } catch {
+    // It was started with a still lower priority.
+  }
+}
 
 async function save({ io, connect }: Context, path: string): Promise<number> {
   const client = await connect();
@@ -71,6 +82,7 @@ All versions are higher than before. So a condition on an old version holds for 
   arity: [1, 1],
   flags: [...clientFlags, flag("into-existing", "put only the keys that have no value now")],
   async run({ io, args: [path], flags, connect }) {
+    giveWay();
     const { keys, versions } = await verifyBackup(path!);
     const client = await connect();
     const present = await client.count("");

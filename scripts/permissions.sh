@@ -1,18 +1,19 @@
 # What kv may do, for scripts/kv and scripts/build. Data folders and files are named by the user, and so are the
 # addresses: reading, writing and the network cannot be narrowed. Of the environment only these names are seen, the
-# rest reads as absent; statfs tells how much room a disk has.
+# rest reads as absent; statfs tells how much room a disk has, and by setPriority a backup gives way to servers.
 # shellcheck shell=bash disable=SC2034
 kv_permissions=(
   --no-prompt
   --allow-net
   --allow-read
   --allow-write
-  --allow-sys=statfs
+  --allow-sys=statfs,setPriority
   --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_SELF,HOME,XDG_STATE_HOME
   --ignore-env
 )
 
 # How kv runs. V8's young generation is two halves of 8 MB at most, not of 32: nodes with many keys take far less memory.
+# One thread collects it: on a busy machine it would wait for its helpers.
 kv_runtime=(--v8-flags=--max-semi-space-size=8,--single-threaded-gc)
 
 # True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
