@@ -27,6 +27,7 @@ export class Expiry {
   }
 
   #sweep(): void {
+    if (!this.engine.hasDue) return;
     const { owners, clocks } = this.ownership;
     const startMs = this.clock.monotonicMs();
     // The slots' clocks may be apart: each owner looks at its own.

@@ -1,5 +1,6 @@
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
 import type { Caller, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -19,6 +20,10 @@ import type {
 const KEYS_PER_ENTRY = 8;
 /** It ends behind the entry that makes it so long. */
 const PAGE_BYTES = 256 * 1024;
+
+/** The first list among millions of keys takes longer than a client waits. After this time it gets the slots that are ready. */
+const ORDERING_MS = 1000;
+const NOT_ORDERED = new KvError("unavailable", "the node is still putting its keys in order; try again");
 
 const EMPTY = new Uint8Array(0);
 
@@ -75,7 +80,13 @@ export class Lists {
   /** Waits until keys are in order, and answers of the slots' owners confirmed. What counts is the turn after that. */
   async #open({ slots }: ListRequest): Promise<AskedSlots> {
     const asked = new AskedSlots(slots.length > 0 ? slots : this.slots.owned);
-    for (const slot of asked.slots) if (!this.engine.isOrdered(slot)) await this.engine.order(slot);
+    const { clock } = this.engine.options;
+    const untilMs = clock.monotonicMs() + ORDERING_MS;
+    for (const slot of asked.slots) {
+      if (this.engine.isOrdered(slot)) continue;
+      if (clock.monotonicMs() < untilMs) await this.engine.order(slot);
+      else asked.refuse(slot, NOT_ORDERED);
+    }
     const confirm = (slot: number) =>
       new Promise<void>((resolve) => {
         const failed = (error: unknown) => resolve(asked.refuse(slot, error));

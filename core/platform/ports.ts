@@ -27,11 +27,6 @@ export interface Clock {
   every(periodMs: number, fire: () => void): Cancel;
   /** Resolves after `delayMs`. */
   sleep(delayMs: number): Promise<void>;
-  /**
-   * Resolves at once, but only after the messages of this turn of the event loop have left the process. Those that come
-   * may have to wait for dozens of such turns: to let others go first, use `after`.
-   */
-  nextTurn(): Promise<void>;
 }
 
 export interface Random {

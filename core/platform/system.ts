@@ -21,8 +21,6 @@ export const systemClock: Clock = {
     return () => clearTimeout(timer);
   },
   sleep: (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs)),
-  // The library writes to the socket at the end of this turn, or at the beginning of the next one.
-  nextTurn: () => new Promise((resolve) => setImmediate(setImmediate, resolve)),
 };
 
 /**

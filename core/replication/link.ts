@@ -148,8 +148,8 @@ export class Link implements Incoming<ReplicateReply> {
     this.#outgoing?.end();
   }
 
-  /** Records of the slots were written to the own log; they go out before that is synced. True: some did. */
-  written(slots: Iterable<number>): boolean {
+  /** Records of the slots were written to the own log; they go out before that is synced. */
+  written(slots: Iterable<number>): void {
     let isFollowed = false;
     for (const slot of slots) {
       const progress = this.#slots.get(slot);
@@ -158,7 +158,7 @@ export class Link implements Incoming<ReplicateReply> {
       if (progress.phase === "streaming") this.#ready.add(progress);
     }
     if (isFollowed) this.#snapshots.clientWrote();
-    return this.#ready.size > 0 && this.#flush();
+    this.#flush();
   }
 
   /** The follower's copy of the slot is wrong: it has to be replaced. */
@@ -352,9 +352,8 @@ export class Link implements Incoming<ReplicateReply> {
     });
   }
 
-  /** Sends what is due, one batch after the other, as long as the stream takes it. True: there were records. */
-  #flush(): boolean {
-    let sent = false;
+  /** Sends what is due, one batch after the other, as long as the stream takes it. */
+  #flush(): void {
     while (
       this.#ready.size > 0 && !this.#blocked && this.#outgoing !== undefined &&
       this.#unackedBytes < WINDOW_BYTES
@@ -362,9 +361,7 @@ export class Link implements Incoming<ReplicateReply> {
       const { records, marks } = this.#collect();
       if (records.length === 0) break;
       this.#sendRecords(joined(records), marks);
-      sent = true;
     }
-    return sent;
   }
 
   /** The records of the next batch, which must be used at once. */

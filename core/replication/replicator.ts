@@ -67,9 +67,7 @@ export class Replicator {
       for (const link of this.#links.values()) link.leave(slot);
     });
     engine.onWritten((slots) => {
-      let sent = false;
-      for (const link of this.#links.values()) sent = link.written(slots) || sent;
-      return sent;
+      for (const link of this.#links.values()) link.written(slots);
     });
   }
 

@@ -17,6 +17,9 @@ export const MANIFEST_NAME = "checkpoint";
 const CARRY_RECORDS = 1024;
 const RETRY_AFTER_MS = 2000;
 
+/** Whenever so much was logged, one data file is synced. If all wait, the system writes them at once, and the log waits. */
+const SYNC_EVERY_BYTES = 1 << 20;
+
 /** While room is short. */
 const GIVE_BACK_EVERY_MS = 5000;
 
@@ -63,6 +66,8 @@ export class Checkpoints {
   /** Slots whose new copies no manifest names yet, and who waits for that. The slots stay busy until then. */
   readonly #replaced = new Map<SlotState, PromiseWithResolvers<void>>();
   #lastPosition = 0;
+  /** Where the log stood when a data file was last synced in advance. */
+  #syncedPosition = 0;
   #lastMs = 0;
   #notBeforeMs = 0;
   #retry: Cancel | undefined;
@@ -82,10 +87,23 @@ export class Checkpoints {
     return this.#next;
   }
 
-  /** Begins one when it is due, until {@link stop}. */
+  /** Begins one when it is due, or prepares it; until {@link stop}. */
   maybe(): void {
     if (this.#isStopped || this.#waiting > 0 || this.parts.clock.monotonicMs() < this.#notBeforeMs) return;
-    if (this.#isDue()) this.#begin();
+    if (this.#isDue()) return this.#begin();
+    const { position } = this.parts.writer;
+    if (position - Math.max(this.#lastPosition, this.#syncedPosition) < SYNC_EVERY_BYTES) return;
+    this.#syncedPosition = position;
+    void this.#alone(() => this.#syncOneFile());
+  }
+
+  async #syncOneFile(): Promise<void> {
+    const [fullest] = [...this.parts.files.files()].sort((a, b) => b.unsyncedBytes - a.unsyncedBytes);
+    try {
+      await fullest?.sync();
+    } catch (error) {
+      if (!isRefusal(error)) this.parts.groups.fail(error);
+    }
   }
 
   /**

@@ -32,11 +32,8 @@ export type { SlotView } from "./entries/entries.ts";
 export class Engine {
   /** For copies for which there is no better one. */
   readonly rescue: Rescue;
-  readonly #writes = new Listeners<[slots: ReadonlySet<number>], boolean>();
-  /**
-   * Told before each sync which slots have new records in the log's file. No lack of room can take these back.
-   * True: some of them were sent, and should leave before the sync.
-   */
+  readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
+  /** Told before each sync which slots have new records in the log's file. No lack of room can take these back. */
   readonly onWritten = this.#writes.add;
   readonly #durable = new Listeners<[slots: ReadonlySet<number>]>();
   /** Told after each sync which slots' durableLsn has been raised. */
@@ -56,6 +53,9 @@ export class Engine {
   readonly #copies: ReplacingParts;
   /** Counts the copies that were begun to be received. */
   #incoming = 0;
+  /** The last step that puts keys in order, and at most how many that were since the last rest. */
+  #ordering = Promise.resolve();
+  #orderedKeys = 0;
   #failure: Error | undefined;
   #closed = false;
 
@@ -72,7 +72,7 @@ export class Engine {
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
     this.#space = new SpaceGate(clock, disk, folder, limits.reserveBytes, () => this.#checkpoints.maybe());
     this.#groups = new GroupCommit(writer, clock, limits, slots, {
-      written: (touched) => this.#writes.tell(touched).includes(true),
+      written: (touched) => this.#writes.tell(touched),
       durable: (touched) => this.#onGroup(touched),
       rejected: (slot, fromLsn, error) => this.#onRejection(slot, fromLsn, error),
       failed: (error) => this.#onFailed(error),
@@ -223,7 +223,7 @@ export class Engine {
       state.sessions.replace({ forgotten: "", clients: [] });
       state.blurredThroughLsn = 0;
       state.goOnBehind(0, 0);
-      await this.options.clock.nextTurn();
+      await this.options.clock.sleep(0);
     });
   }
 
@@ -287,6 +287,11 @@ export class Engine {
     return row < 0 ? 0 : entries.places.dueMs(row);
   }
 
+  /** Whether any committed value has a time. */
+  get hasDue(): boolean {
+    return this.recovered.entries.places.hasDue;
+  }
+
   /** Committed keys that are due by `nowMs`, found among `max` rows from `from` on, and the row where to go on. */
   dueKeys(from: number, max: number, nowMs: number): { readonly keys: string[]; readonly next: number } {
     const { places } = this.recovered.entries;
@@ -319,12 +324,18 @@ export class Engine {
     return this.#slot(slot).order.isComplete;
   }
 
-  /** Resolves when they are. */
+  /** Resolves when they are. Slots take turns: a watch asks for all of them at once. */
   async order(slot: number): Promise<void> {
     const state = this.#slot(slot);
-    while (!state.order.grow(() => state.index.anyRows(), ORDERED_AT_ONCE)) {
+    const step = async () => {
+      if (state.order.isComplete) return;
+      state.order.grow(() => state.index.anyRows(), ORDERED_AT_ONCE);
+      this.#orderedKeys += state.keys;
+      if (this.#orderedKeys < ORDERED_AT_ONCE) return;
+      this.#orderedKeys = 0;
       await this.options.clock.sleep(0);
-    }
+    };
+    while (!state.order.isComplete) await (this.#ordering = this.#ordering.then(step));
   }
 
   /** The first keys that are not below `from`, and below `until`, in the order of their bytes; "": no bound. */

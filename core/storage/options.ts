@@ -21,7 +21,7 @@ export interface EngineLimits extends GroupLimits {
 }
 
 export const DEFAULT_LIMITS: EngineLimits = {
-  syncNowBytesMax: 64 << 10,
+  syncNowBytesMax: 4 << 10,
   segmentBytes: 32 << 20,
   cacheBytesMax: 16 << 20,
   checkpointBytes: 64 << 20,

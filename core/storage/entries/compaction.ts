@@ -18,7 +18,7 @@ const REST_TIMES = 8;
 const REST_MS_MIN = 1;
 const REST_MS_MAX = 100;
 /** At most this much is copied between two syncs, so that none of them takes long. */
-const SYNC_EVERY_BYTES = 4 << 20;
+const SYNC_EVERY_BYTES = 1 << 20;
 
 interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly folder: string;

@@ -24,7 +24,7 @@ import { Histogram } from "../../platform/metrics.ts";
 import type { SlotLog, Undo } from "./slot_log.ts";
 
 /** On a disk whose syncs take longer than this the event loop is never held up. */
-const SYNC_NOW_MS_MAX = 1;
+const SYNC_NOW_MS_MAX = 2;
 
 /** After this long without a group, a mark covers the last one. */
 const QUIET_MS = 50;
@@ -40,11 +40,8 @@ export interface GroupLimits {
 }
 
 interface GroupListener {
-  /**
-   * The records of these slots stand in the log's file, and are about to be synced. True: some were sent to others.
-   * They can sync at the same time, if the sync here does not hold them up.
-   */
-  written(slots: ReadonlySet<number>): boolean;
+  /** The records of these slots stand in the log's file, and are about to be synced. Others can sync them at the same time. */
+  written(slots: ReadonlySet<number>): void;
   /** The records of these slots are on stable storage; the slots' durableLsn has been raised. */
   durable(slots: ReadonlySet<number>): void;
   /** The records were taken out of the slots again, as if never appended. */
@@ -65,6 +62,8 @@ export class GroupCommit {
   #failed = false;
   #closed = false;
   #syncMs = 0;
+  /** The size of the largest recent group; it fades with each further one. */
+  #largestBytes = 0;
   #bytesSinceMarks = 0;
   /** Slots that were committed further since the last commit marks. */
   readonly #unmarked = new Map<number, SlotLog>();
@@ -176,11 +175,9 @@ export class GroupCommit {
       const group = this.#underWay = this.#open;
       this.#open = new Group();
       if (!this.#write(group)) continue;
-      const now = this.#syncsNow(group);
-      if (now && group.sent) await this.clock.nextTurn();
       const startMs = this.clock.monotonicMs();
       try {
-        if (now) this.writer.syncNow();
+        if (this.#syncsNow(group)) this.writer.syncNow();
         else await this.writer.sync();
       } catch (error) {
         this.fail(error);
@@ -212,7 +209,7 @@ export class GroupCommit {
       this.writer.write(marks.length > 0 ? [...marks, ...group.records] : group.records);
       this.#groups++;
       for (const record of group.records) this.slots[record.slot]!.written(record);
-      group.sent = this.listener.written(group.slots);
+      this.listener.written(group.slots);
       return true;
     } catch (error) {
       if (isRefusal(error)) this.#reject(group, error);
@@ -221,8 +218,10 @@ export class GroupCommit {
     }
   }
 
+  /** Not between large groups either: the event loop has other work then, and small ones can share a sync. */
   #syncsNow(group: Group): boolean {
-    return group.bytes <= this.limits.syncNowBytesMax && this.#syncMs < SYNC_NOW_MS_MAX;
+    this.#largestBytes = Math.max(group.bytes, this.#largestBytes * 7 / 8);
+    return this.#largestBytes <= this.limits.syncNowBytesMax && this.#syncMs < SYNC_NOW_MS_MAX;
   }
 
   #durable(group: Group): void {
@@ -291,17 +290,16 @@ class Group {
   sinceMs = 0;
   /** To be called when it is durable or rejected. */
   readonly waiting: (() => void)[] = [];
-  /** Some of the records were sent to others. */
-  sent = false;
 }
 
 const KEPT_BUFFER_BYTES = 1 << 20;
 
 /**
- * The file grows by steps of this size, or of a whole segment if that is smaller. The new part is zeros, which take no
- * room yet. A sync is faster if the file has kept its length.
+ * The file grows by steps of this size, or of a whole segment if that is smaller. A sync is faster if the file has
+ * kept its length.
  */
-const STEP_BYTES_MAX = 1 << 20;
+const STEP_BYTES_MAX = 512 << 10;
+const ZEROS = new Uint8Array(STEP_BYTES_MAX);
 
 /** At most two former segments are kept, to be written again. */
 const SPARES_MAX = 2;
@@ -348,10 +346,10 @@ export class LogWriter {
     segment: number,
     position: number,
     synced: number,
-    segmentBytes: number,
+    private readonly segmentBytesMax: number,
   ) {
     this.#segment = segment;
-    this.#stepBytes = Math.min(STEP_BYTES_MAX, segmentBytes);
+    this.#stepBytes = Math.min(STEP_BYTES_MAX, segmentBytesMax);
     this.#start = this.#position = position;
     this.#synced = synced;
     this.#file = disk.open(segmentPath(folder, segment), "new");
@@ -458,7 +456,7 @@ export class LogWriter {
   /** Fills what was written of the file with zeros, on stable storage. */
   async #clear(path: string, bytes: number): Promise<void> {
     const file = this.disk.open(path, "never");
-    const zeros = new Uint8Array(Math.min(bytes, this.#stepBytes));
+    const zeros = ZEROS.subarray(0, this.#stepBytes);
     try {
       for (let at = 0; at < bytes; at += zeros.length) {
         file.write(zeros.subarray(0, bytes - at), at);
@@ -472,6 +470,15 @@ export class LogWriter {
   #makeRoom(bytes: number): void {
     if (bytes <= this.#fileBytes) return;
     const fileBytes = Math.ceil(bytes / this.#stepBytes) * this.#stepBytes;
+    try {
+      // Zeros take their room now, so that later syncs need not note it. A first or last step is seldom used up.
+      if (this.#fileBytes > 0 && fileBytes <= this.segmentBytesMax) {
+        this.#file.write(ZEROS.subarray(0, fileBytes - bytes), bytes);
+      }
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      this.#file.truncate(bytes);
+    }
     this.#file.truncate(fileBytes);
     this.#fileBytes = fileBytes;
   }

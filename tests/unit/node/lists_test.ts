@@ -105,3 +105,31 @@ Deno.test("lists: a slot that is not served is refused, with the reason, and the
   assertEquals([counted.keys, counted.refused.map(({ slot }) => slot)], [600, [2]]);
   await engine.close();
 });
+
+/** Makes each rest of the engine last so long, and tells how many slots were in order before each. */
+async function withRests(restMs: number) {
+  const { engine, lists } = await listing();
+  await written(engine, () => NAMES.forEach((name, i) => put(engine, slotFor(i), `more-${name}`, "v")));
+  const clock = engine.options.clock as TestClock;
+  const ordered: number[] = [];
+  clock.sleep = () => {
+    ordered.push(SLOTS.filter((slot) => engine.isOrdered(slot)).length);
+    return Promise.resolve(clock.advance(restMs));
+  };
+  return { engine, lists, ordered };
+}
+
+Deno.test("lists: many small slots are not put in order in one turn", async () => {
+  const { engine, ordered } = await withRests(0);
+  await Promise.all(SLOTS.map((slot) => engine.order(slot)));
+  assertEquals(ordered, [2]);
+  await engine.close();
+});
+
+Deno.test("lists: if it takes long to put keys in order, the slots that are ready are told first", async () => {
+  const { engine, lists } = await withRests(1000);
+  const { keys, refused } = await lists.count(messageWith(ListRequest, {}));
+  assertEquals([keys, refused.map(({ slot, code }) => [slot, code])], [1200, [[3, ErrorCode.UNAVAILABLE]]]);
+  assertEquals(await lists.count(messageWith(ListRequest, { slots: [3] })), { keys: 600, refused: [] });
+  await engine.close();
+});

@@ -242,26 +242,15 @@ const recordOf = {
   ...{ clientId: "", sequence: 0, lowestUnfinished: 0, outcome: 1, requestHash: 0, dueMs: 0 },
 };
 
-Deno.test("storage: what was sent to others leaves before a sync that holds up the event loop", async () => {
-  const seen: string[] = [];
-  class Turns extends TestClock {
-    override nextTurn(): Promise<void> {
-      return Promise.resolve().then(() => void seen.push("left"));
-    }
-  }
-  const engine = await openOn(new SimDisk(new Turns(), seeded(1)));
-  let sends = true;
-  engine.onWritten(() => {
-    seen.push(sends ? "sent" : "written");
-    return sends;
-  });
-  engine.onDurable(() => seen.push("durable"));
+Deno.test("storage: records can be sent to others before their sync begins", async () => {
+  const engine = await openOn(new SimDisk(new TestClock(), seeded(1)));
+  const syncs: number[] = [];
+  const count = () => void syncs.push(engine.syncTimes.samples().at(-1)![2]);
+  engine.onWritten(count);
+  engine.onDurable(count);
   put(engine, 1, "a", "1");
   await nextGroup(engine);
-  sends = false;
-  put(engine, 1, "b", "1");
-  await nextGroup(engine);
-  assertEquals(seen, ["sent", "left", "durable", "written", "durable"]);
+  assertEquals(syncs, [0, 1]);
   await engine.close();
 });
 

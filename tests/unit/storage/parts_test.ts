@@ -168,6 +168,18 @@ Deno.test("log: a segment grows in steps, and begins again where a full disk has
   assertEquals([...scanSegment(disk.content(segmentPath("d", 1)), "f", 0, SALT).records()].length, 6);
 });
 
+Deno.test("log: a long segment takes its room in advance, and does without if the disk is nearly full", () => {
+  const disk = new SimDisk(new TestClock(), seeded(1));
+  disk.makeFolder("d");
+  const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 32 << 20);
+  const record = encoded({ ...bareRecord(COMMIT_MARK, 1, 1, 1), value: new Uint8Array(300_000).fill(1) });
+  const spareBytes = () => (writer.write([record]), disk.usedBytes() - writer.position);
+  assertEquals([spareBytes() > 100_000, spareBytes() > 100_000, spareBytes() > 100_000], [false, true, true]);
+  disk.faults.capacityBytes = writer.position + 310_000;
+  assertEquals(spareBytes() > 10_000, false);
+  assertEquals([...scanSegment(disk.content(segmentPath("d", 1)), "f", 0, SALT).records()].length, 4);
+});
+
 Deno.test("log: former segments are written again, but not if a backup shares them", async () => {
   const folder = await Deno.makeTempDir();
   const backup = `${folder}/backup`;

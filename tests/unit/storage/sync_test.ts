@@ -281,3 +281,12 @@ Deno.test("system disk: the engine keeps what it was given, and its folder for i
     await again.close();
   });
 });
+
+Deno.test("sync: data files reach the disk little by little, long before the checkpoint", async () => {
+  const limits = { segmentBytes: 32 * MIB, checkpointBytes: 64 * MIB, compactBytesMin: 64 * MIB };
+  const engine = await openOn(new SimDisk(new TestClock(), seeded(1)), limits);
+  for (let i = 0; i < 80; i++) await written(engine, () => put(engine, 1, "key", "v".repeat(100_000)));
+  const unsynced = [...engine.recovered.files.files()].map(({ unsyncedBytes }) => unsyncedBytes);
+  assertEquals(unsynced.filter((bytes) => bytes > 2 * MIB), []);
+  await engine.close();
+});
