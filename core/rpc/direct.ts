@@ -32,6 +32,8 @@ const SHORT_BYTES_MAX = 16 << 10;
  * before. Otherwise all messages melt into one, and client, owner and copies take turns instead of working together.
  */
 const TURN_MS = 0.25;
+/** The same while most of what has come still waits. Who is behind catches up if many messages share a sync. */
+const LONG_TURN_MS = 2;
 const EMPTY = new Uint8Array(0);
 
 /** Time is counted in ticks: a process that stood still then blames nobody. */
@@ -136,7 +138,8 @@ abstract class Framed {
       this.#wantedBytes = HEAD_BYTES + length;
       if (at + this.#wantedBytes > bytes.length) break;
       this.take(bytes[at]!, bytes.subarray(at + HEAD_BYTES, at += this.#wantedBytes));
-      if (this.isPaused || this.clock.monotonicMs() - startMs > TURN_MS) {
+      const turnMs = 3 * at < bytes.length ? LONG_TURN_MS : TURN_MS;
+      if (this.isPaused || this.clock.monotonicMs() - startMs > turnMs) {
         return this.#giveWay(bytes.subarray(at));
       }
     }

@@ -89,7 +89,8 @@ export class FetchTransport implements Transport {
     signal: AbortSignal,
     accepted: () => void = () => {},
   ): AsyncGenerator<Uint8Array> {
-    const { status, headers, body } = await fetch(`http://kv${path}`, {
+    // The client knows the real address. For a name here, `fetch` would ask a name server first.
+    const { status, headers, body } = await fetch(`http://127.0.0.1${path}`, {
       method: "POST",
       client: this.#clientTo(to),
       headers: { "content-type": "application/grpc", te: "trailers" },
