@@ -130,11 +130,11 @@ export class Lists {
 
   /**
    * The first keys of all slots together, in order, and where the next ones begin. Keys are spread evenly. So it takes
-   * from each slot a little more than its share, and ends where the first slot may have more.
+   * from each slot more than its share, and ends where the first slot may have more.
    */
   #find(request: ListRequest, asked: AskedSlots, limit: number): { found: Found[]; next: Uint8Array } {
     const [from, until] = [readBinary(request.from), readBinary(request.until)];
-    const share = Math.ceil(1.5 * limit / asked.slots.length) + 1;
+    const share = Math.min(limit, Math.ceil(2.5 * limit / asked.slots.length)) + 1;
     const found: Found[] = [];
     let next: string | undefined;
     for (const slot of asked.slots) {
