@@ -18,13 +18,13 @@ import { errorFromDetail, errorFromStatus, errorToDetail, Status } from "./error
 import { asBuffer, asBytes, MESSAGE_BYTES_MAX, WINDOW_BYTES } from "./messages.ts";
 import { ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 
-/** A program may have thousands of other streams, such as watches. Those share a connection. */
+/** Programs and servers use them for these. They may have thousands of other streams, which share a connection. */
 export const DIRECT_PATHS: ReadonlySet<string> = new Set(["/kv.v1.KV/Operate", "/kv.v1.Cluster/Replicate"]);
 
 /** Neither HTTP nor TLS begins with such a byte. */
 export const Frame = { Open: 0xf1, Message: 0xf2, Beat: 0xf3, End: 0xf4 } as const;
 
-const HEAD_BYTES = 5;
+export const HEAD_BYTES = 5;
 /** For all frames but messages. So a stranger, who gets no further, fills no memory. */
 const SHORT_BYTES_MAX = 16 << 10;
 /**

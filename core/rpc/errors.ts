@@ -118,12 +118,12 @@ export function cannotHandle(from: Address, error: unknown): KvError {
 /** The library's reasons for having no connection, in plain words. */
 const ABSENCES: readonly (readonly [pattern: RegExp, words: string])[] = [
   [/ECONNREFUSED|Connection refused/, "connection refused"],
-  [/ENOTFOUND|Name resolution failed|dns error/, "unknown host"],
+  [/ENOTFOUND|Name resolution failed|failed to lookup address/, "unknown host"],
   [/wrong version number/, "nothing is encrypted there: leave --tls and KV_TLS out"],
   [/altnames/, "its certificate is not that of a server"],
   [/certificate/i, "its certificate is not from the authority in ca.crt"],
   [
-    /Last error: Failed to connect|frame with invalid size/,
+    /Last error: Failed to connect|TLS alert/,
     "it ends the connection. If it has certificates, name yours with KV_TLS",
   ],
 ];

@@ -10,7 +10,6 @@ import {
   type StatusObject,
   type UntypedHandleCall,
 } from "@grpc/grpc-js";
-import type { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { assert } from "../platform/assert.ts";
@@ -52,6 +51,9 @@ import {
 
 const same = (bytes: Buffer): Buffer => bytes;
 
+/** The library emits this once for every call: its status has gone out, or its connection broke. */
+const ENDED = "cancelled";
+
 /** Each takes some kilobytes. Servers of the cluster may always open more. */
 const STREAMS_OF_USERS_MAX = 8192;
 
@@ -84,19 +86,30 @@ export class RpcServer implements Services {
   }
 
   unary<Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>): void {
-    const answer = async (call: ServerUnaryCall<Buffer, Buffer>, done: sendUnaryData<Buffer>) => {
-      this.#opened(call);
+    const answer = async (request: Uint8Array, peer: Peer | undefined) => {
       try {
         if (this.#stopping) throw new KvError("unavailable", "the server is stopping; nothing was done");
-        const caller = this.#admit(this.#peerOf(call), method.path);
-        const reply = await handler(decodeRequest(method, asBytes(call.request)), caller);
-        done(null, asBuffer(encodeMessage(method.encodeReply, reply)));
+        const caller = this.#admit(peer, method.path);
+        return encodeMessage(method.encodeReply, await handler(decodeRequest(method, request), caller));
       } catch (error) {
         logUnexpected(this.options.log, method.path, error);
-        done(statusOf(error));
+        throw error;
       }
     };
-    this.#register(method.path, answer, "unary");
+    const byGrpc = (call: ServerUnaryCall<Buffer, Buffer>, done: sendUnaryData<Buffer>) => {
+      call.once(ENDED, this.#opened());
+      answer(asBytes(call.request), this.#peerOf(call))
+        .then((reply) => done(null, asBuffer(reply)), (error) => done(statusOf(error)));
+    };
+    this.#register(method.path, byGrpc, "unary");
+    this.#direct.set(method.path, (wire, peer) => {
+      const message = (request: Uint8Array) =>
+        answer(request, peer).then(
+          (reply) => (wire.send(reply), wire.end()),
+          (error) => wire.cancel(asKvError(error)),
+        );
+      wire.accept({ message, ended() {}, drained() {}, closed: this.#opened() });
+    });
   }
 
   stream<Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>): void {
@@ -119,22 +132,23 @@ export class RpcServer implements Services {
       }
     };
     const answer = (call: StreamCall) => {
-      this.#opened(call);
+      call.once(ENDED, this.#opened());
       begin(wireOf(call), this.#peerOf(call));
     };
     this.#register(method.path, answer, method.requestStream ? "bidi" : "serverStream");
-    if (DIRECT_PATHS.has(method.path)) this.#direct.set(method.path, begin);
+    this.#direct.set(method.path, begin);
   }
 
   #answerDirect(socket: Socket): void {
     const { clock, certificates } = this.options;
     const wire = new DirectServer(socket, clock, limitUnfinished(socket), (path, token) => {
-      const begin = this.#direct.get(path);
+      // The others are for commands that end soon, which know no certificates.
+      const begin = certificates === undefined || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
       if (begin !== undefined) return begin(wire, certificates && peerAt(socket as TLSSocket, token));
       wire.cancel(
         new KvError(
           "refused",
-          "the server does not know this request: it has another role, or another version",
+          `${socket.localAddress}:${socket.localPort} does not know this request: it has another role, or another version`,
         ),
       );
     });
@@ -227,12 +241,12 @@ export class RpcServer implements Services {
     });
   }
 
-  /** The library emits `cancelled` once for every call: its status has gone out, or its connection broke. */
-  #opened(call: EventEmitter): void {
+  /** Returns what is to be called at the end of the call. */
+  #opened(): () => void {
     this.#openCalls++;
-    call.once("cancelled", () => {
+    return () => {
       if (--this.#openCalls === 0) this.#quiet?.();
-    });
+    };
   }
 
   #register(path: string, handler: UntypedHandleCall, kind: "unary" | "serverStream" | "bidi"): void {
@@ -274,7 +288,7 @@ function wireOf(call: StreamCall): ServerWire {
   return {
     accept({ message, ended, drained, closed }) {
       call.on("drain", drained);
-      call.on("cancelled", () => closed(new UnreachableError(`the client ${call.getPeer()} has gone`)));
+      call.on(ENDED, () => closed(new UnreachableError(`the client ${call.getPeer()} has gone`)));
       call.sendMetadata(new Metadata());
       if ("request" in call) return queueMicrotask(() => (message(asBytes(call.request)), ended()));
       call.on("data", (bytes: Buffer) => message(asBytes(bytes)));

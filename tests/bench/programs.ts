@@ -8,12 +8,9 @@
 import { parseArgs } from "@std/cli";
 import type { Client } from "../../core/client/api.ts";
 import { connect } from "../../core/client/connect.ts";
-import { Cluster } from "../e2e/harness/cluster.ts";
-import { inSync } from "../e2e/harness/health.ts";
-import { openObserver } from "../e2e/harness/load.ts";
-import { pause, TempFolder } from "../e2e/harness/process.ts";
-import { Ensemble } from "../e2e/harness/zookeepers.ts";
+import { pause } from "../e2e/harness/process.ts";
 import { percentile } from "./failover/figures.ts";
+import { startPair } from "./steady/mixed.ts";
 import { Workload } from "./workload.ts";
 
 const WRITES_PER_SECOND = 5000;
@@ -75,16 +72,8 @@ async function latency(writer: Client, watcher: Client): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  await using folder = await TempFolder.make(".");
-  await using ensemble = await Ensemble.start(folder.path);
-  await using cluster = await Cluster.start({
-    zk: ensemble.addresses,
-    folder: folder.path,
-    data: 1,
-    standbys: 1,
-  });
-  using observer = openObserver(cluster.masterAddresses);
-  await inSync(observer, cluster.nodes, 2);
+  await using parts = new AsyncDisposableStack();
+  const { cluster } = await startPair(parts);
   using workload = new Workload(cluster.masterAddresses, seconds);
   const watcher = connect(cluster.masterAddresses.join());
   await workload.fill(keyCount);

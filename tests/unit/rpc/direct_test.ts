@@ -84,7 +84,7 @@ Deno.test("direct: a frame that is too long or out of order is refused before it
     ) {
       assertMatch(String(await exchange(address, parts)), /no known kind, out of order, or longer/);
     }
-    const other = frame(Frame.Open, Buffer.from(kv.get.path));
+    const other = frame(Frame.Open, Buffer.from(kv.put.path));
     assertMatch(String(await exchange(address, [other])), /does not know this request/);
     // The server also hangs up on who never finishes the first frame.
     await exchange(address, [OPEN.subarray(0, 9)]);

@@ -8,7 +8,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Address, Listener, Log, Outgoing, Services, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import type { TransportOptions } from "../../../core/rpc/connections.ts";
-import { FetchTransport } from "../../../core/rpc/fetch.ts";
+import { BriefTransport } from "../../../core/rpc/brief.ts";
 import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcTransport } from "../../../core/rpc/transport.ts";
@@ -24,8 +24,8 @@ export function newTransport(options: Partial<TransportOptions> = {}): Transport
 }
 
 /** That of commands that end soon. */
-export function newFetchTransport(clock = systemClock): Transport {
-  return new FetchTransport(clock);
+export function newBriefTransport(clock = systemClock): Transport {
+  return new BriefTransport(clock);
 }
 
 export interface Noticed {

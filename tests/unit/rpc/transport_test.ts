@@ -10,7 +10,7 @@ import { CHANNEL_OPTIONS } from "../../../core/rpc/connections.ts";
 import { DIRECT_PATHS } from "../../../core/rpc/direct.ts";
 import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
-import { batch, bindFixture, key, newFetchTransport, newTransport, page, withServer } from "./fixture.ts";
+import { batch, bindFixture, key, newBriefTransport, newTransport, page, withServer } from "./fixture.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -59,7 +59,7 @@ function withNeighbours(name: string, test: Test): void {
 /** A test of what the transport of commands does, too. */
 function withAll(name: string, test: Test): void {
   withNeighbours(name, test);
-  Deno.test(`transport by fetch: ${name}`, () => withServer(test, newFetchTransport()));
+  Deno.test(`transport of commands: ${name}`, () => withServer(test, newBriefTransport()));
 }
 
 Deno.test("transport in one process: nothing goes over the network", () => {
@@ -351,20 +351,20 @@ withAll("after its close nothing goes out", async ({ address, client }) => {
   assert(await late.closed instanceof UnreachableError);
 });
 
-Deno.test("transport by fetch: a stream brings all messages, and ends with an error", () =>
+Deno.test("transport of commands: a stream brings all messages, and ends in good order", () =>
   withServer(async ({ address, client }) => {
     const { stream, messages, closed } = open(client, address, kv.operate);
     for (let id = 1; id <= 5; id++) stream.send(batch(id));
     stream.end();
-    assertEquals((await closed)?.message, `${address} does not answer (it ended the stream)`);
+    assertEquals(await closed, undefined);
     assertEquals(messages.map(({ replies }) => replies[0]?.id), [1, 2, 3, 4, 5]);
     const rings = open(client, address, routing.watchRing);
     rings.stream.send({ aboveVersion: 200 });
     await rings.closed;
     assertEquals(rings.messages.length, 200);
-  }, newFetchTransport()));
+  }, newBriefTransport()));
 
-Deno.test("transport by fetch: who sends too fast is told to wait", () =>
+Deno.test("transport of commands: who sends too fast is told to wait", () =>
   withServer(async ({ address, client }) => {
     const { stream, messages, drained, closed } = open(client, address, kv.operate, () => {
       if (drained.length > 0) stream.end();
@@ -373,7 +373,7 @@ Deno.test("transport by fetch: who sends too fast is told to wait", () =>
     while (stream.send(batch(1))) sent++;
     await closed;
     assertEquals([messages.length, drained[0]], [sent, stream]);
-  }, newFetchTransport()));
+  }, newBriefTransport()));
 
 Deno.test("transport: who is connected and asks for nothing is let go, who has a stream open stays", async () => {
   const name = "grpc.max_connection_idle_ms";
