@@ -33,7 +33,8 @@ function newProgress(engine: Engine, clock: TestClock, slot: number): Progress {
 async function sending(bytesPerSecond: number, values = 10) {
   const budget = new TransferBudget(bytesPerSecond);
   const clock = new TestClock();
-  const disk = new SimDisk(clock, seeded(7));
+  // Syncs in the background move the clock of the disk, so the sender has another.
+  const disk = new SimDisk(new TestClock(), seeded(7));
   const engine = await openOn(disk, { cacheBytesMax: 1 << 20 });
   await written(engine, () => {
     for (const slot of [1, 2]) for (let i = 0; i < values; i++) put(engine, slot, `${i}`, "v".repeat(79_999));
