@@ -128,6 +128,8 @@ export class SlotOwner implements Owner {
   /** Each is tried once more as soon as there is a chance for it, or after a while. */
   #deferred: Deferred[] = [];
   #cancelDeferred: Cancel | undefined;
+  /** The last one is used again: thousands may ask at once, and an error costs more than a write. */
+  #refusal: KvError | undefined;
   awaitedMs = -1;
 
   /** @param lineage see `SlotEntry.lineage`; 0: none */
@@ -536,7 +538,11 @@ export class SlotOwner implements Owner {
   }
 
   #notNow(why: string): KvError {
-    return new KvError("unavailable", `slot ${this.slot} is not served now: ${why}`, { slot: this.slot });
+    const message = `slot ${this.slot} is not served now: ${why}`;
+    if (this.#refusal?.message !== message) {
+      this.#refusal = new KvError("unavailable", message, { slot: this.slot });
+    }
+    return this.#refusal;
   }
 
   // Operations that wait until the slot is served, and answers that wait to be confirmed.
