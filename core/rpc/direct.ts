@@ -34,6 +34,8 @@ const SHORT_BYTES_MAX = 16 << 10;
 const TURN_MS = 0.25;
 /** The same while most of what has come still waits. Who is behind catches up if many messages share a sync. */
 const LONG_TURN_MS = 2;
+/** Between turns without a timer, Deno looks at other sockets only now and then. So few may follow each other. */
+const QUICK_TURNS_MAX = 2;
 const EMPTY = new Uint8Array(0);
 
 /** Time is counted in ticks: a process that stood still then blames nobody. */
@@ -74,6 +76,8 @@ abstract class Framed {
   #bytes = 0;
   #wantedBytes = HEAD_BYTES;
   #isFull = false;
+  /** In a row, after each of which frames were waiting. */
+  #turns = 0;
   /** Whatever comes is dropped. */
   protected isDeaf = false;
   protected isAccepted = false;
@@ -144,6 +148,7 @@ abstract class Framed {
       }
     }
     this.#bytes = bytes.length - at;
+    if (this.#bytes === 0) this.#turns = 0;
     // A copy: a few bytes must not keep a long message in memory.
     this.#chunks = this.#bytes === 0 ? [] : [at === 0 ? bytes : bytes.slice(at)];
   }
@@ -162,7 +167,12 @@ abstract class Framed {
     [this.#chunks, this.#bytes, this.#wantedBytes] = [[], 0, HEAD_BYTES];
     this.socket.pause();
     if (rest.length > 0) this.socket.unshift(rest);
-    setImmediate(() => this.isPaused || this.socket.resume());
+    const goOn = () => {
+      if (this.socket.readableLength === 0) this.#turns = 0;
+      if (!this.isPaused) this.socket.resume();
+    };
+    if (++this.#turns <= QUICK_TURNS_MAX) setImmediate(goOn);
+    else this.clock.after(0, goOn);
   }
 }
 

@@ -183,3 +183,29 @@ for (const [name, bytes] of Object.entries(ATTACKS)) {
       assertEquals(await modest.closed, undefined);
     }));
 }
+
+Deno.test("direct: while many messages of one stream wait, others are heard", async () => {
+  const [client, transport] = [newTransport(), newTransport()];
+  const heardAfter = Promise.withResolvers<number>();
+  let taken = 0;
+  const server = await transport.listen(
+    "127.0.0.1:0",
+    (services) =>
+      services.stream(kv.operate, (replies) => ({
+        message({ lowestUnfinished: id }) {
+          if (id === 1) return void replies.send({ replies: [], nodeId: "" });
+          if (id === 3) return heardAfter.resolve(taken);
+          if (++taken === 1) modest.stream.send(batch(3));
+          for (const untilMs = performance.now() + 3; performance.now() < untilMs;);
+        },
+        closed() {},
+      })),
+  );
+  const [greedy, modest] = [operate(client, server.address), operate(client, server.address)];
+  await Promise.all([greedy.answered, modest.answered]);
+  for (let i = 0; i < 100; i++) greedy.stream.send(batch(2));
+  const messages = await heardAfter.promise;
+  client.close();
+  await server.close();
+  assert(messages < 25, `${messages} messages went first`);
+});
