@@ -18,6 +18,8 @@ let used = 0;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+/** A ring names the same few ids hundreds of times. To compare one costs less than to decode it. */
+const recentTexts = new Array<string>(256).fill("");
 
 /** Writes one message, in one go: two writers at the same time would write over each other. */
 export class Writer {
@@ -242,7 +244,15 @@ export class Reader {
   }
 
   string(): string {
-    return decoder.decode(this.bytes());
+    const { buf } = this;
+    const length = this.uint32();
+    const from = this.#take(length);
+    if (length === 0 || length > SHORT_TEXT) return decoder.decode(buf.subarray(from, this.pos));
+    const place = (31 * buf[from]! + 7 * buf[from + (length >> 1)]! + buf[this.pos - 1]!) %
+      recentTexts.length;
+    const recent = recentTexts[place]!;
+    if (recent.length === length && isAsciiAt(recent, buf, from)) return recent;
+    return recentTexts[place] = decoder.decode(buf.subarray(from, this.pos));
   }
 
   /** Passes over a field that is not known here. */
@@ -270,6 +280,14 @@ export class Reader {
     this.pos = from + bytes;
     return from;
   }
+}
+
+function isAsciiAt(text: string, bytes: Uint8Array, from: number): boolean {
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code > 0x7f || code !== bytes[from + i]) return false;
+  }
+  return true;
 }
 
 function cutOff(): RangeError {

@@ -122,7 +122,7 @@ export function childPath(parent: string, name: string): string {
 export function checkPath(path: string): void {
   // deno-lint-ignore no-control-regex -- they are what is looked for
   const wellFormed = /^(\/|(\/[^/\u0000-\u001f\u007f-\u009f]+)+)$/.test(path);
-  if (!wellFormed || path.split("/").some((part) => part === "." || part === "..")) {
+  if (!wellFormed || /\/\.\.?(\/|$)/.test(path)) {
     throw new CoordinatorError("bad-arguments", path, "not a path like /a/b of printable names");
   }
 }

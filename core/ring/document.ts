@@ -81,8 +81,8 @@ export function ringToMessage(ring: Ring): RingMessage {
     if (previous !== undefined && sameEntry(previous, entry)) {
       runs[runs.length - 1]!.last = slot;
     } else {
-      const { isr, lineage = 0, alone = [] } = entry;
-      runs.push({ ...entry, first: slot, last: slot, isr: [...isr], lineage, alone: [...alone] });
+      const { owner, epoch, isr, isrSeq, lineage = 0, alone = [] } = entry;
+      runs.push({ first: slot, last: slot, owner, epoch, isr: [...isr], isrSeq, lineage, alone: [...alone] });
     }
     previous = entry;
   }
@@ -171,7 +171,6 @@ function expandRuns<R extends { readonly first: number; readonly last: number },
  * value of their type may be left out.
  */
 function firstDifference(actual: unknown, read: unknown, path: string): string | undefined {
-  if (actual === read) return undefined;
   if (read === undefined) {
     const isDefault = actual === 0 || actual === "" || Array.isArray(actual) && actual.length === 0;
     return isDefault ? undefined : path;
@@ -179,8 +178,10 @@ function firstDifference(actual: unknown, read: unknown, path: string): string |
   if (!isContainer(actual) || !isContainer(read) || Array.isArray(actual) !== Array.isArray(read)) {
     return path;
   }
-  for (const [key, value] of Object.entries(actual)) {
+  for (const key of Object.keys(actual)) {
+    const value = actual[key];
     const known = Object.hasOwn(read, key) ? read[key] : undefined;
+    if (value === known) continue;
     const found = firstDifference(
       value,
       known,

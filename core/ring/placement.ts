@@ -4,6 +4,7 @@
  */
 
 import { known } from "../platform/assert.ts";
+import { bytesFromText } from "../platform/bytes.ts";
 import { fnv1a32 } from "./keys.ts";
 import {
   membersOf,
@@ -30,12 +31,20 @@ export interface Placement {
 /** Members that leave get nothing. */
 export function placementOf(ring: Ring): Placement {
   let placement = placements.get(ring);
-  if (placement === undefined) placements.set(ring, placement = computePlacement(ring));
+  if (placement !== undefined) return placement;
+  const { settings, nodes, standbys, assigned, copies } = ring;
+  const given = JSON.stringify([settings.msn, nodes, standbys, assigned, copies]);
+  placement = given === last?.given ? last.placement : computePlacement(ring);
+  // Where no owner is wanted, the copies depend on the present one.
+  if (!placement.wanted.includes(undefined)) last = { given, placement };
+  placements.set(ring, placement);
   return placement;
 }
 
 /** Rings never change, and each is asked about many times. */
 const placements = new WeakMap<Ring, Placement>();
+/** Most rings differ from the one before only in their slots. */
+let last: { readonly given: string; readonly placement: Placement } | undefined;
 
 function computePlacement(ring: Ring): Placement {
   const { settings, assigned } = ring;
@@ -167,7 +176,7 @@ function standbysFor({ standbys }: Ring, slot: number, owner: NodeRef | undefine
 }
 
 function weightOf(slot: number, id: string): number {
-  const hash = fnv1a32(new TextEncoder().encode(`${slot}/${id}`));
+  const hash = fnv1a32(bytesFromText(`${slot}/${id}`));
   // FNV leaves the last characters in the low bits; a multiplication spreads them.
   return Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0;
 }

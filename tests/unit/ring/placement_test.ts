@@ -353,6 +353,13 @@ Deno.test("followers: a nodeAt that leaves is wanted nowhere, and its slots go t
   assertEquals(ids(followersOf(ring, 0, placement)), ["b"]);
 });
 
+Deno.test("copies: while no data node stays, they depend on the owner, also in rings with the same members", () => {
+  const ring = ringWith(["s", "t"], { nodes: [nodeAt("a", 0, true)] });
+  assertEquals(ids(placementOf(ring).copies[0]!), ["s", "t"]);
+  const slots = ring.slots.map((entry) => ({ ...entry, owner: ref("s"), isr: [ref("s")] }));
+  assertEquals(ids(placementOf({ ...ring, slots }).copies[0]!), ["t"]);
+});
+
 Deno.test("followers: a standby that leaves is chosen for nothing, and followed while it is in sync", () => {
   const [s, t] = ringWith(["s", "t"]).standbys;
   const ring = ringWith([], { standbys: [{ ...s!, leaving: true }, t!], copies: 2 });

@@ -71,3 +71,10 @@ Deno.test("wire: what is cut off, too large or unknown is refused", () => {
   assertThrows(() => Reader.create(Uint8Array.of(5, 1)).bytes(), RangeError, "cut off");
   assertThrows(() => Reader.create(Uint8Array.of(1)).skipType(3), RangeError, "type 3");
 });
+
+Deno.test("wire: a text is never taken for a similar one that was read before", () => {
+  for (const inner of [[0x61], [0x61], [0x62], [], [0x61], [0xc3, 0xa9], [0xe9]]) {
+    const bytes = Uint8Array.of(0x61, ...inner, ...new Array(8).fill(0x61));
+    assertEquals(new Reader(new Writer().bytes(bytes).finish()).string(), new TextDecoder().decode(bytes));
+  }
+});
