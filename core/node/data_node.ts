@@ -555,8 +555,11 @@ export class Copies {
       highestEpoch: this.ownership.highest(slot),
       notBeforeMs: this.ownership.notBeforeMs(slot),
       owner: owner && {
-        ...{ epoch: owner.epoch, startLsn: owner.startLsn, canAnswer: owner.canAnswer },
-        ...{ isrSeq: owner.inSync.isrSeq, effectiveIsr: owner.inSync.members },
+        epoch: owner.epoch,
+        startLsn: owner.startLsn,
+        canAnswer: owner.canAnswer,
+        isrSeq: owner.inSync.isrSeq,
+        effectiveIsr: owner.inSync.members,
       },
     };
   }

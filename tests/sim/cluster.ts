@@ -391,8 +391,9 @@ export class Cluster {
     if (process === undefined) return;
     const machine = this.#nodeMachines.get(process.name);
     const live = machine?.process === process ? liveNode(machine) : undefined;
-    if (machine === undefined || live === undefined || live.node.replica(0) === undefined) return;
-    if (!this.#ids.has(machine) && !machine.borrows) this.#ids.set(machine, live.node.self.id);
+    if (machine === undefined || live === undefined) return;
+    const isNew = !this.#ids.has(machine) && !machine.borrows && live.node.replica(0) !== undefined;
+    if (isNew) this.#ids.set(machine, live.node.self.id);
     this.invariants.look(live);
   }
 

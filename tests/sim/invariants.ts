@@ -37,6 +37,7 @@ import { placeInLineage, SlotTruth } from "./invariants/truth.ts";
 export class Invariants {
   readonly #truths: readonly SlotTruth[];
   readonly #copies: readonly Map<string, Copy>[];
+  readonly #copiesByNode = new Map<string, readonly Copy[]>();
   /** The nodes that were looked at, by id: the last process of each. */
   readonly #nodes = new Map<string, LiveNode>();
   /** By slot: the last node that was seen to answer. */
@@ -70,9 +71,9 @@ export class Invariants {
     const { self } = live.node;
     this.#nodes.set(self.id, live);
     const contexts = this.#contextsOf(live.name);
-    for (let slot = 0; slot < this.options.msn; slot++) {
+    for (const copy of this.#copiesAt(self.id)) {
+      const { slot } = copy;
       const view = live.node.replica(slot)!;
-      const copy = this.#copy(slot, self.id);
       if (copy.had !== undefined) copy.lackedMs = live.nowMs();
       const committedBefore = copy.incarnation === self.incarnation ? copy.committedLsn : Infinity;
       const changed = !copy.isAt(self.incarnation, view);
@@ -101,12 +102,12 @@ export class Invariants {
 
   /** The disk of the node is gone: nothing is expected of it any more. */
   lost(id: string): void {
-    for (let slot = 0; slot < this.options.msn; slot++) this.#copy(slot, id).unusable = true;
+    for (const copy of this.#copiesAt(id)) copy.unusable = true;
   }
 
   /** The disk of the node comes back with less than it had, perhaps. */
   reduced(id: string): void {
-    for (let slot = 0; slot < this.options.msn; slot++) this.#copy(slot, id).reduced();
+    for (const copy of this.#copiesAt(id)) copy.reduced();
   }
 
   /** Whether the copies of all other members in sync are good as far as is known, and there is one. */
@@ -202,6 +203,15 @@ export class Invariants {
     let copy = copies.get(nodeId);
     if (copy === undefined) copies.set(nodeId, copy = new Copy(nodeId, slot));
     return copy;
+  }
+
+  #copiesAt(nodeId: string): readonly Copy[] {
+    let copies = this.#copiesByNode.get(nodeId);
+    if (copies === undefined) {
+      copies = this.#truths.map((_, slot) => this.#copy(slot, nodeId));
+      this.#copiesByNode.set(nodeId, copies);
+    }
+    return copies;
   }
 
   #contextsOf(name: string): readonly OwnerContext[] {

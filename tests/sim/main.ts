@@ -5,6 +5,8 @@
 
 import { parseArgs } from "@std/cli";
 import { availableParallelism } from "node:os";
+import { CoordinatorError } from "../../core/coordination/coordinator.ts";
+import { KvError } from "../../core/platform/errors.ts";
 import { neverHit } from "./faults.ts";
 import { drawProfile } from "./plan.ts";
 import { type RunReport, runSeed } from "./run.ts";
@@ -92,15 +94,29 @@ async function runHere(
   { first, seeds, stride, operations, profile = "" }: Seeds,
   found: (report: RunReport) => void,
 ): Promise<void> {
-  // Errors are everyday things here; their stacks would take a tenth of the time. A replay has them.
-  Error.stackTraceLimit = 0;
+  dropStacks();
   for (let seed = first; seed < first + seeds * stride; seed += stride) {
     if (profile !== "" && drawProfile(new SeededRandom(seed)) !== profile) continue;
     found(await runSeed(seed, { operations }));
   }
 }
 
-/** Does the same in `jobs` processes, each of which takes every `jobs`-th seed. */
+/** Errors are everyday things here; their stacks would take a sixth of the time. A replay has them. */
+function dropStacks(): void {
+  Error.stackTraceLimit = 0;
+  // Even so Deno walks the stack in the constructor of Error. The commonest errors pass it by, and are Errors still.
+  class Stackless {
+    readonly stack: string;
+    readonly cause: unknown;
+    constructor(readonly message: string, options?: ErrorOptions) {
+      this.stack = message;
+      this.cause = options?.cause;
+    }
+  }
+  for (const kind of [KvError, CoordinatorError]) Object.setPrototypeOf(kind, Stackless);
+}
+
+/** Runs the seeds in `jobs` processes, each of which takes every `jobs`-th seed. */
 async function runInWorkers(
   { first, seeds, operations, profile = "" }: Seeds,
   jobs: number,
@@ -121,8 +137,12 @@ async function runInWorkers(
   }));
 }
 
-/** With much room for young objects, and no threads for them that other workers would miss, a seed takes a seventh less. */
-const V8_FLAGS = "--v8-flags=--min-semi-space-size=64,--max-semi-space-size=64,--single-threaded-gc";
+const V8_FLAGS = "--v8-flags=" + [
+  // Much room for young objects, and no threads for them that other workers would miss.
+  "--min-semi-space-size=64,--max-semi-space-size=64,--single-threaded-gc",
+  // All objects of a seed die with it. The next one needs their shapes again, and the code that was compiled for them.
+  "--no-flush-bytecode,--retain-maps-for-n-gc=1000,--max-valid-polymorphic-map-count=10",
+].join();
 
 /**
  * Runs seeds in a process of their own, by the copy of this file at `main`. Gives each report to `take`, until that

@@ -205,7 +205,8 @@ export class SimDisk implements Disk {
   }
 
   freeBytes(): number {
-    return Math.max(0, this.faults.capacityBytes - this.usedBytes());
+    const { capacityBytes } = this.faults;
+    return capacityBytes === Infinity ? Infinity : Math.max(0, capacityBytes - this.usedBytes());
   }
 
   /** Bytes that the files take. */

@@ -76,7 +76,7 @@ export interface Server<L> {
  * stream waits until the partition ends or the connection is given up, what belongs to a call is lost.
  */
 export class SimNetwork<L> {
-  readonly settings: NetworkSettings = { ...CALM };
+  readonly settings: NetworkSettings = structuredClone(CALM);
   readonly links = new Set<Link>();
   readonly servers = new Map<Address, Server<L>>();
   /** Called with every message, for a readable trace. */

@@ -25,6 +25,11 @@ export class SimProcess {
     return this.#state === "paused";
   }
 
+  /** True time from which it can handle an event. */
+  get freeMs(): number {
+    return Math.max(this.busyUntilMs, this.heldUntilMs);
+  }
+
   pause(): void {
     if (this.#state === "running") this.#state = "paused";
   }
@@ -71,7 +76,9 @@ export class Scheduler {
   #fired = 0;
   #hash = 0x811c9dc5;
   #requeued = 0;
-  readonly #heap: ScheduledEvent[] = [];
+  #heap: ScheduledEvent[] = [];
+  /** When the heap has grown to so many events, the cancelled ones are taken out. */
+  #weedAt = 0;
   /** Called after each event and its microtasks, with the process that it belonged to. */
   afterStep: (process: SimProcess | undefined) => void = () => {};
   /** Called with what an event threw: in a real process an uncaught exception. */
@@ -141,6 +148,7 @@ export class Scheduler {
   }
 
   #step(): boolean {
+    if (this.#heap.length >= this.#weedAt) this.#weed();
     for (;;) {
       const event = this.#pop();
       if (event === undefined) return false;
@@ -150,9 +158,9 @@ export class Scheduler {
         event.process.hold(event);
         continue;
       }
-      const { busyUntilMs = 0, heldUntilMs = 0 } = event.process ?? {};
-      if (busyUntilMs > this.#nowMs || heldUntilMs > this.#nowMs) {
-        this.requeue(event, Math.max(busyUntilMs, heldUntilMs));
+      const freeMs = event.process?.freeMs ?? 0;
+      if (freeMs > this.#nowMs) {
+        this.requeue(event, freeMs);
         continue;
       }
       this.#fire(event, event.fire);
@@ -179,6 +187,14 @@ export class Scheduler {
     } catch (error) {
       this.onError(error, event);
     }
+  }
+
+  /** Most time limits are cancelled long before their time. They would make the heap deep. */
+  #weed(): void {
+    const events = this.#heap;
+    this.#heap = [];
+    for (const event of events) if (event.fire !== undefined) this.#push(event);
+    this.#weedAt = 2 * this.#heap.length;
   }
 
   #push(event: ScheduledEvent): void {
