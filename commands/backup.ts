@@ -4,15 +4,19 @@ import { constants, setPriority } from "node:os";
 import { BackupWriter, readBackup, slotsInTurn, verifyBackup } from "./backup/file.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { Bar } from "./framework/bar.ts";
+import type { Io } from "./framework/io.ts";
 import { putAll } from "./import/puts.ts";
 import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
-import { SKIPPED_LSNS } from "../core/ring/ring.ts";
+import { sameRef } from "../core/ring/ring.ts";
+import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
+/** The versions of so many slots are raised together. They take no writes for a moment, and their copies are made anew. */
+const SLOTS_AT_ONCE = 28;
 /** A cluster that was just started takes its time. */
-const RAISE_WITHIN_MS = 60_000;
+const SETTLE_WITHIN_MS = 60_000;
 
 export const backupCommand: Command = {
   summary: "save all keys in a file, while the cluster is used",
@@ -85,13 +89,13 @@ All versions are higher than before. So a condition on an old version holds for 
     giveWay();
     const { keys, versions } = await verifyBackup(path!);
     const client = await connect();
-    const present = await client.count("");
+    const present = (await settled(client)).reduce((sum, { keys }) => sum + keys, 0);
     if (present > 0 && !flags.boolean("into-existing")) {
       throw new UsageError(
         `the cluster has ${present} keys. Restore into a new one, or add --into-existing: then these stay as they are`,
       );
     }
-    await raise(client, versions);
+    await raise(client, io, versions);
     const bar = new Bar(io, keys);
     let [read, put] = [0, 0];
     await putAll(client, readBackup(path!), { ifAbsent: true }, (results) => {
@@ -110,20 +114,39 @@ All versions are higher than before. So a condition on an old version holds for 
 };
 
 /** Clients may know versions of the cluster that was lost. No other write may get one of them. */
-async function raise(client: Client, versions: number): Promise<void> {
-  await client.admin.raiseVersions(versions);
-  const least = versions + SKIPPED_LSNS;
-  const untilMs = systemClock.monotonicMs() + RAISE_WITHIN_MS;
-  for (;;) {
+async function raise(client: Client, io: Io, versions: number): Promise<void> {
+  const order = slotsInTurn((await client.ring()).slots.length);
+  for (let done = 0; done < order.length; done += SLOTS_AT_ONCE) {
+    io.progress?.(`raising versions: ${done} of ${order.length} slots`);
+    const slots = order.slice(done, done + SLOTS_AT_ONCE);
+    const ring = await client.admin.raiseVersions(versions, slots);
+    await settled(client, ({ slot, epoch }) => epoch >= ring.slots[slot]!.epoch);
+  }
+}
+
+/** Waits until all slots are served and ready, and each living node has its copies. Returns the slots. */
+async function settled(client: Client, isReady = (_: SlotStatus) => true): Promise<SlotStatus[]> {
+  let fewestBytes = Infinity;
+  for (let sinceMs = systemClock.monotonicMs();; await systemClock.sleep(LOOK_MS)) {
     const { ring, servers } = await client.status();
-    const slots = servers.flatMap(({ reply }) => reply?.slots ?? []);
-    const ready = new Set(
-      slots.filter(({ serving, lastLsn }) => serving && lastLsn > least).map(({ slot }) => slot),
+    const replies = servers.flatMap(({ reply }) => reply ?? []);
+    const slots = replies.flatMap(({ slots }) => slots).filter((each) => each.serving && isReady(each));
+    const behind = replies.flatMap(({ followers }) => followers).filter(({ node, inSync, slots }) =>
+      inSync < slots && replies.some((reply) => sameRef(reply.node, node))
     );
-    if (ring !== undefined && ready.size === ring.slots.length) return;
-    if (systemClock.monotonicMs() > untilMs) {
-      throw new KvError("unavailable", "the cluster does not serve all slots: see kv status, and try again");
+    if (new Set(slots.map(({ slot }) => slot)).size === ring?.slots.length && behind.length === 0) {
+      return slots;
     }
-    await systemClock.sleep(LOOK_MS);
+    // Large slots may take longer, as long as their copies get on.
+    const bytesLeft = behind.reduce((sum, { transfer }) => sum + (transfer?.bytesLeft ?? 0), 0);
+    if (bytesLeft > 0 && bytesLeft < fewestBytes) {
+      [fewestBytes, sinceMs] = [bytesLeft, systemClock.monotonicMs()];
+    }
+    if (systemClock.monotonicMs() - sinceMs > SETTLE_WITHIN_MS) {
+      throw new KvError(
+        "unavailable",
+        "some slots are not served, or lack a copy: see kv status, and try again",
+      );
+    }
   }
 }

@@ -257,14 +257,16 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
 }
 
 /**
- * Begins a new lineage of each slot whose versions do not lie far above this one yet. Their other copies are made anew. So
- * it is for a cluster that has few keys.
+ * Begins a new lineage of each slot whose versions do not lie far above this one yet. Their other copies are made anew.
+ *
+ * @param only these slots; empty: all
  */
-export function withHigherVersions(ring: Ring, above: number): Ring | string {
+export function withHigherVersions(ring: Ring, above: number, only: readonly number[]): Ring | string {
   const least = Math.floor(above / SKIPPED_LSNS) + 2;
   if (!Number.isSafeInteger((least + 1) * SKIPPED_LSNS)) return `${above} is no version`;
   if (ring.slots.some(({ owner }) => owner === undefined)) return "no data node has joined the cluster yet";
-  const slots = ring.slots.map((entry) => {
+  const slots = ring.slots.map((entry, slot) => {
+    if (only.length > 0 && !only.includes(slot)) return entry;
     const { owner, epoch: before, isrSeq, lineage = 0 } = entry;
     if (owner === undefined || lineage >= least) return entry;
     const epoch = Math.max(before + 1, least);

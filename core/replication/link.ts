@@ -408,9 +408,10 @@ export class Link implements Incoming<ReplicateReply> {
   #sendPart(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void {
     const { slot, owner: { epoch } } = progress;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
+    const salvaged = this.parts.ownership.salvages.report(slot)?.start;
     const begin = since === undefined
       ? undefined
-      : { since, ringVersion, alone: [...progress.owner.alone ?? []] };
+      : { since, ringVersion, alone: [...progress.owner.alone ?? []], salvaged };
     if (end !== undefined) progress.phase = "asked";
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });
   }

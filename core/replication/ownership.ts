@@ -6,7 +6,7 @@ import type { Cancel, Clock, Log } from "../platform/ports.ts";
 import { type GivenPromises, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
-import { type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { type LoneStart, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
@@ -239,12 +239,17 @@ export function whyUnusable({ damage, busy }: SlotView): string {
 const TOLD_MAX = 1000;
 const RETRY_MS = 1000;
 
+interface Salvage extends SalvageReport {
+  /** See `SnapshotBegin.salvaged`. */
+  readonly start: LoneStart | undefined;
+}
+
 /**
  * Makes this node's copies the state of their slots, because an operator forced it to be the owner. Remembers what
  * became of each as long as the process lives.
  */
 class Salvages {
-  readonly #reports = new Map<number, SalvageReport>();
+  readonly #reports = new Map<number, Salvage>();
   readonly #running = new Set<number>();
   readonly #retries = new Set<Cancel>();
   #stopped = false;
@@ -257,7 +262,7 @@ class Salvages {
     private readonly ended: (slot: number) => void,
   ) {}
 
-  report(slot: number): SalvageReport | undefined {
+  report(slot: number): Salvage | undefined {
     return this.#reports.get(slot);
   }
 
@@ -273,7 +278,7 @@ class Salvages {
       const before = this.engine.slot(slot);
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
-      const { kept, lost } = await this.engine.rescue.salvage(slot, lineage);
+      const { kept, lost, start } = await this.engine.rescue.salvage(slot, lineage);
       const keys = lost.slice(0, TOLD_MAX).map((key) => bytesFromBinary(key));
       const report = {
         lineage,
@@ -284,7 +289,7 @@ class Salvages {
         keysLost: lost.length,
         lost: keys,
       };
-      this.#reports.set(slot, report);
+      this.#reports.set(slot, { ...report, start });
       this.#tell(slot, report);
       this.#running.delete(slot);
       if (!this.#stopped) this.ended(slot);

@@ -1,13 +1,14 @@
 /** Backups of a cluster that is used, and keys from other databases. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { SKIPPED_LSNS } from "../../core/ring/ring.ts";
 import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
 
 const KEYS = 3000;
 
 /** A cluster, and a way to run commands on it. */
-async function start(dir: string) {
-  const up = new KvProcess(["up", "--addr", "127.0.0.1:", "--http", "127.0.0.1:", "--dir", dir]);
+async function start(dir: string, ...flags: string[]) {
+  const up = new KvProcess(["up", "--addr", "127.0.0.1:", "--http", "127.0.0.1:", "--dir", dir, ...flags]);
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
   const run = (words: string[], stdin = "") => runKv([...words, "--addr", addr], { stdin });
@@ -61,6 +62,33 @@ Deno.test("backup: all keys come back in a new cluster, and no version does", as
   assertEquals((await run(["del", "key-7"])).code, 0);
   assertMatch((await run(["restore", file, "--into-existing"])).err, /^1 keys were restored; /);
   assertEquals((await run(["get", "lock"])).out, "carol\n");
+});
+
+Deno.test("restore: a cluster that has keys stays healthy, and each slot gets higher versions", async () => {
+  await using folder = await TempFolder.make();
+  const file = `${folder.path}/all.kv`;
+  // With a second data node slots would move at the start, and their old copies be set aside.
+  const { up, addr, run } = await start(`${folder.path}/kv`, "--data", "1");
+  await using _ = up;
+  const lines = (prefix: string) =>
+    Array.from({ length: KEYS }, (_, i) => `{"key":"${prefix}${i}","value":""}\n`).join("");
+  await run(["import"], lines("kept-") + lines("lost-"));
+  assertEquals((await run(["backup", file])).code, 0);
+  assertEquals((await run(["del", "--prefix", "lost-", "--yes"])).code, 0);
+  await using load = new KvProcess(["bench", "crazyloop", "--addr", addr]);
+  await load.line(/./);
+  assertMatch(
+    (await run(["restore", file, "--into-existing"])).err,
+    new RegExp(`^${KEYS} keys were restored`),
+  );
+  assertEquals(load.hasEnded, false);
+  await eventually("healthy", async () => {
+    assertMatch((await run(["status"])).out, /^verdict: healthy/);
+    return true;
+  });
+  assertEquals((await run(["count", "kept-"])).out, `${KEYS}\n`);
+  const versions = (await run(["list", "lost-", "--output", "json"])).out.match(/(?<="version":)\d+/g) ?? [];
+  assertEquals(versions.filter((version) => Number(version) > SKIPPED_LSNS).length, KEYS);
 });
 
 function isInstalled(program: string): boolean {

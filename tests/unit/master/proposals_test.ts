@@ -143,16 +143,18 @@ Deno.test("proposals: over random ones, right and wrong, the ring holds its inva
 Deno.test("raise: all slots go on above a version, in a lineage of its own; what lies there already stays", () => {
   const world = cluster(["a", "b"], ["s"]);
   world.sync(["s"]);
-  const raise = (above: number) => {
-    const raised = withHigherVersions(world.ring, above);
+  const raise = (above: number, slots: number[] = []) => {
+    const raised = withHigherVersions(world.ring, above, slots);
     assert(typeof raised === "object");
     return raised;
   };
+  const some = raise(5e9, [1, 4]).slots;
+  assertEquals([...some.keys()].filter((slot) => some[slot] !== world.ring.slots[slot]), [1, 4]);
   const first = raise(5e9 + 7);
   assert(first.slots.every(({ lineage, epoch, isr }) => lineage === 7 && epoch === 7 && isr.length === 1));
   world.become(first);
   assertEquals(raise(5e9 + 9).slots, world.ring.slots);
   assert(raise(6e9).slots.every(({ lineage, epoch }) => lineage === 8 && epoch === 8));
-  assertEquals(withHigherVersions(world.ring, Number.MAX_SAFE_INTEGER), "9007199254740991 is no version");
-  assertEquals(withHigherVersions(new World().ring, 1), "no data node has joined the cluster yet");
+  assertEquals(withHigherVersions(world.ring, Number.MAX_SAFE_INTEGER, []), "9007199254740991 is no version");
+  assertEquals(withHigherVersions(new World().ring, 1, []), "no data node has joined the cluster yet");
 });

@@ -580,7 +580,8 @@ Deno.test("salvage: what is readable stays, the rest goes, and LSNs go on far ab
   pass(disk, 25);
   const slot = damagedSlot(engine);
   assertThrows(() => engine.digestAt(slot), KvError, path);
-  const { kept, lost } = await engine.rescue.salvage(slot, 0);
+  const { kept, lost, start } = await engine.rescue.salvage(slot, 0);
+  assertEquals(start, undefined, "other copies may have what this one lost");
   assertEquals([kept, lost.length], [6, 1]);
   assertEquals([engine.slot(slot).keys, engine.slot(slot).lastLsn], [6, before + 10 ** 9]);
   await written(engine, () => put(engine, slot, "new", "x"));
