@@ -408,7 +408,7 @@ export class Link implements Incoming<ReplicateReply> {
   #sendPart(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void {
     const { slot, owner: { epoch } } = progress;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
-    const salvaged = this.parts.ownership.salvages.report(slot)?.start;
+    const salvaged = this.parts.ownership.salvages.startFor(slot, progress.ref);
     const begin = since === undefined
       ? undefined
       : { since, ringVersion, alone: [...progress.owner.alone ?? []], salvaged };

@@ -6,7 +6,7 @@ import type { Cancel, Clock, Log } from "../platform/ports.ts";
 import { type GivenPromises, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
-import { type LoneStart, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { type LoneStart, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
@@ -188,6 +188,8 @@ export class Ownership implements GivenPromises {
 
   /** The ring gives the slot to this process in this epoch. */
   #begin(slot: number, { epoch, lineage = 0 }: SlotEntry): void {
+    const before = this.#owners.get(slot);
+    const members = before?.state === "serving" ? before.inSync.members : [];
     this.#end(slot, `the slot is in epoch ${epoch} now`);
     const { engine, log } = this.parts;
     const { lastEpoch, committedEpoch, damage, busy } = engine.slot(slot);
@@ -201,7 +203,7 @@ export class Ownership implements GivenPromises {
     }
     // Given by force: whatever is here becomes the state with which the lineage begins.
     if (committedEpoch < lineage || this.salvages.isRunning(slot)) {
-      return void this.salvages.begin(slot, lineage);
+      return void this.salvages.begin(slot, lineage, members);
     }
     if (damage !== undefined) return;
     assert(busy === undefined, "the copy of a member in sync is never replaced");
@@ -240,8 +242,9 @@ const TOLD_MAX = 1000;
 const RETRY_MS = 1000;
 
 interface Salvage extends SalvageReport {
-  /** See `SnapshotBegin.salvaged`. */
   readonly start: LoneStart | undefined;
+  /** Those that were in sync with this process, if it served the slot until then. */
+  readonly members: readonly NodeRef[];
 }
 
 /**
@@ -262,8 +265,17 @@ class Salvages {
     private readonly ended: (slot: number) => void,
   ) {}
 
-  report(slot: number): Salvage | undefined {
+  report(slot: number): SalvageReport | undefined {
     return this.#reports.get(slot);
+  }
+
+  /**
+   * See `SnapshotBegin.salvaged`. Only those who were in sync are told. Others may have different records with the same
+   * numbers, if the coordinator went back in time.
+   */
+  startFor(slot: number, follower: NodeRef): LoneStart | undefined {
+    const salvage = this.#reports.get(slot);
+    return salvage?.members.some((ref) => sameRef(ref, follower)) ? salvage.start : undefined;
   }
 
   isRunning(slot: number): boolean {
@@ -271,7 +283,7 @@ class Salvages {
   }
 
   /** Makes what the node has of the slot its state at the start of the lineage. */
-  async begin(slot: number, lineage: number): Promise<void> {
+  async begin(slot: number, lineage: number, members: readonly NodeRef[]): Promise<void> {
     if (this.#running.has(slot)) return;
     this.#running.add(slot);
     try {
@@ -289,7 +301,7 @@ class Salvages {
         keysLost: lost.length,
         lost: keys,
       };
-      this.#reports.set(slot, { ...report, start });
+      this.#reports.set(slot, { ...report, start, members });
       this.#tell(slot, report);
       this.#running.delete(slot);
       if (!this.#stopped) this.ended(slot);

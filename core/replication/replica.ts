@@ -308,7 +308,7 @@ export class Replica {
   }
 }
 
-/** Whether a log that ends at `whole` has all of the copy. One process writes an epoch, so its logs differ in length alone. */
+/** Whether the owner's log, which the copy followed and which ended at `whole`, had all of the copy. */
 function isPartOf({ damage, lastEpoch, lastLsn, blurredThroughLsn }: SlotView, whole: LoneStart): boolean {
   return damage === undefined && lastEpoch === whole.lastEpoch &&
     Math.max(lastLsn, blurredThroughLsn) <= whole.lastLsn;

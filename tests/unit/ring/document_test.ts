@@ -615,7 +615,8 @@ Deno.test("history: a node that was away when an old ring was accepted keeps its
   assert(kept.some((content) => new TextDecoder().decode(content).includes('"value":"2"')));
 });
 
-Deno.test("history: an older ring is chosen, which lacks the node that has the newest writes", async () => {
+/** The coordinator and the data node go back in time. Only the standby has the newest write, and has to set it aside. */
+async function olderRingChosen(beforeStandby: (stage: Stage) => Promise<void>): Promise<Stage> {
   const stage = new Stage({
     ...{ name: "older ring", about: "", masters: 1, standbys: 1, script: () => Promise.resolve() },
   });
@@ -631,19 +632,21 @@ Deno.test("history: an older ring is chosen, which lacks the node that has the n
   const { id } = data1.program!.self!;
   stage.start("standby1");
   await stage.until("standby1 is in sync", () => ring()!.slots.every(({ isr }) => isr.length === 2));
+  await stage.pass(1000);
   data1.kill("power");
-  await stage.put("b", "2");
+  assertEquals((await stage.put("b", "2")).kind, "written");
   await stage.pass(1000);
   const latest = ring()!;
   await afterPowerCut(stage, (coordinator) => restore(coordinator, "/kv/ring", old));
   data1.disk!.putBack(folder);
-  stage.start("data1", "standby1", "master1");
+  stage.start("data1", "master1");
+  await beforeStandby(stage);
+  stage.start("standby1");
   await stage.pass(10_000);
 
   const accepted = await accept(stage, { id, incarnation: 0 });
   assert(accepted.version > latest.version);
   assert(accepted.slots.every(({ epoch }, slot) => epoch > latest.slots[slot]!.epoch));
-  assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
   await stage.until("standby1 is in sync", () => ring()!.slots.every(({ isr }) => isr.length === 2));
   let aside: readonly number[] | undefined;
   cluster.clients[0]!.program!.client.status().then(({ servers }) => {
@@ -651,4 +654,19 @@ Deno.test("history: an older ring is chosen, which lacks the node that has the n
   });
   await stage.until("all tell their state", () => aside !== undefined);
   assert(aside!.includes(cluster.slotOf("b")), `${aside}`);
+  return stage;
+}
+
+Deno.test("history: an older ring is chosen, which lacks the node that has the newest writes", async () => {
+  const stage = await olderRingChosen(() => Promise.resolve());
+  assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
+});
+
+Deno.test("history: the same if the data node has written as much meanwhile, in an epoch of the same number", async () => {
+  await olderRingChosen(async (stage) => {
+    stage.machine("client1").kill("process");
+    stage.start("client1");
+    await stage.pass(20_000);
+    assertEquals((await stage.put("b", "3")).kind, "written");
+  });
 });
