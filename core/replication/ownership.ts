@@ -243,7 +243,7 @@ const RETRY_MS = 1000;
 
 interface Salvage extends SalvageReport {
   readonly start: LoneStart | undefined;
-  /** Those that were in sync with this process, if it served the slot until then. */
+  /** The nodes that were in sync with this process, if it served the slot until then. */
   readonly members: readonly NodeRef[];
 }
 
