@@ -13,7 +13,7 @@ import { sameRef } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
-/** The versions of so many slots are raised together. They take no writes for a moment, and their copies are made anew. */
+/** A restore raises so many slots together. They take no writes for a moment, and their owners copy them anew. */
 const SLOTS_AT_ONCE = 28;
 /** A cluster that was just started takes its time. */
 const SETTLE_WITHIN_MS = 60_000;

@@ -308,7 +308,7 @@ export class Replica {
   }
 }
 
-/** Whether the owner's log, which the copy followed and which ended at `whole`, had all of the copy. */
+/** Whether the owner had all of the copy. The copy followed the owner's log, which ended at `whole`. */
 function isPartOf({ damage, lastEpoch, lastLsn, blurredThroughLsn }: SlotView, whole: LoneStart): boolean {
   return damage === undefined && lastEpoch === whole.lastEpoch &&
     Math.max(lastLsn, blurredThroughLsn) <= whole.lastLsn;

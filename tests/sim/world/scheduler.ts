@@ -77,7 +77,7 @@ export class Scheduler {
   #hash = 0x811c9dc5;
   #requeued = 0;
   #heap: ScheduledEvent[] = [];
-  /** When the heap has grown to so many events, the cancelled ones are taken out. */
+  /** When the heap has grown to so many events, the next step takes the cancelled ones out. */
   #weedAt = 0;
   /** Called after each event and its microtasks, with the process that it belonged to. */
   afterStep: (process: SimProcess | undefined) => void = () => {};
