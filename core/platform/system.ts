@@ -3,45 +3,57 @@
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 
 /** The clock of the machine. */
-export const systemClock: Clock = {
-  monotonicMs: () => performance.now(),
-  wallMs: () => Date.now(),
-  after(delayMs: number, fire: () => void): Cancel {
-    const timer = setTimeout(fire, delayMs);
-    return () => clearTimeout(timer);
-  },
-  /** Fires at multiples of the period. So most timers of a process fire together, and it wakes up far less often. */
-  every(periodMs: number, fire: () => void): Cancel {
-    let timer: ReturnType<typeof setTimeout>;
-    const next = () => {
-      const restMs = periodMs - performance.now() % periodMs;
-      timer = setTimeout(() => (next(), fire()), restMs < periodMs / 2 ? restMs + periodMs : restMs);
-    };
-    next();
-    return () => clearTimeout(timer);
-  },
-  sleep: (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs)),
-};
+export const systemClock: Clock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, delayMs);
+  return () => clearTimeout(timer);
+});
 
 /**
  * The clock of commands that end soon. Before the first `setTimeout` Deno loads parts of Node, which takes longer than such
  * a command runs.
  */
-export const briefClock: Clock = {
-  ...systemClock,
-  after(delayMs: number, fire: () => void): Cancel {
-    const signal = AbortSignal.timeout(delayMs);
-    signal.addEventListener("abort", fire);
-    return () => signal.removeEventListener("abort", fire);
-  },
-  every(periodMs: number, fire: () => void): Cancel {
-    let cancel: Cancel;
-    const next = () => void (cancel = briefClock.after(periodMs, () => (next(), fire())));
-    next();
-    return () => cancel();
-  },
-  sleep: (delayMs: number) => new Promise((resolve) => briefClock.after(delayMs, resolve)),
-};
+export const briefClock: Clock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(delayMs);
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+
+/**
+ * Repeats at multiples of each period, and with one timer for all. So the process wakes up far less often. To set a timer
+ * costs more than what most of them do.
+ */
+function clockWith(after: Clock["after"]): Clock {
+  const repeated = new Set<{ readonly periodMs: number; readonly fire: () => void; dueMs: number }>();
+  /** No later than any of them is due. */
+  let timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+  const nextDueMs = (periodMs: number) => (Math.round(performance.now() / periodMs) + 1) * periodMs;
+  const wakeAt = (dueMs: number) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(dueMs - performance.now()));
+    timer = dueMs === Infinity ? undefined : { dueMs, cancel: after(delayMs, () => tick(dueMs)) };
+  };
+  const tick = (dueMs: number) => {
+    const nowMs = Math.max(dueMs, performance.now());
+    const due = [...repeated].filter((each) => each.dueMs <= nowMs);
+    for (const each of due) each.dueMs = nextDueMs(each.periodMs);
+    wakeAt([...repeated].reduce((first, each) => Math.min(first, each.dueMs), Infinity));
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  return {
+    monotonicMs: () => performance.now(),
+    wallMs: () => Date.now(),
+    after,
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    every(periodMs, fire) {
+      const added = { periodMs, fire, dueMs: nextDueMs(periodMs) };
+      repeated.add(added);
+      if (added.dueMs < (timer?.dueMs ?? Infinity)) wakeAt(added.dueMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    },
+  };
+}
 
 /** The random numbers of the machine. */
 export const systemRandom: Random = {

@@ -1,0 +1,24 @@
+import { assertEquals } from "@std/assert";
+import { systemClock } from "../../../core/platform/system.ts";
+
+Deno.test("clock: each repeats until it is cancelled, whatever the periods of others", async () => {
+  const fired: string[] = [];
+  const repeat = async (name: string, times: number) => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancel = systemClock.every(times, () => {
+      fired.push(name);
+      if (--times > 0) return;
+      cancel();
+      resolve();
+    });
+    await promise;
+    return cancel;
+  };
+  const cancelRare = systemClock.every(1e9, () => fired.push("rare"));
+  const [cancelAgain] = await Promise.all([repeat("a", 2), repeat("b", 4)]);
+  cancelRare();
+  const later = repeat("c", 2);
+  cancelAgain();
+  await later;
+  assertEquals(fired.sort().join(""), "aabbbbcc");
+});
