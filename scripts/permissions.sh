@@ -13,8 +13,11 @@ kv_permissions=(
 )
 
 # How kv runs. V8's young generation is two halves of 8 MB at most, not of 32: nodes with many keys take far less memory.
-# One thread collects it: on a busy machine it would wait for its helpers.
-kv_runtime=(--v8-flags=--max-semi-space-size=8,--single-threaded-gc)
+# One thread collects it: on a busy machine it would wait for its helpers. A full collection holds up writes, and by
+# itself V8 begins one whenever its memory has grown by a tenth.
+kv_young=--max-semi-space-size=8,--no-parallel-scavenge
+kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-max-growing-factor=1.4
+kv_runtime=("--v8-flags=$kv_young,$kv_old")
 
 # True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {

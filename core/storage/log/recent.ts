@@ -1,13 +1,14 @@
 import { bufferOf, type EncodedRecord, recordIn } from "./record.ts";
 
-/** A slot's records are forgotten by at least this number at once: those that stay are copied. */
-const FORGOTTEN_MIN = 1024;
+const BEGINS_MIN = 16;
 
 /** The kept records of one slot, without gaps. */
 interface Run {
   firstLsn: number;
+  /** count <= begins.length */
+  count: number;
   /** Where each record begins; the first ones may be gone. */
-  begins: number[];
+  begins: Float64Array;
 }
 
 /**
@@ -41,25 +42,37 @@ export class RecentRecords {
   /** The committed record, until the next one is added; undefined when it is not kept. */
   at(slot: number, lsn: number): EncodedRecord | undefined {
     const run = this.#runs.get(slot);
-    const begin = run?.begins[lsn - run.firstLsn];
+    if (run === undefined || lsn >= run.firstLsn + run.count) return undefined;
+    const begin = run.begins[lsn - run.firstLsn];
     if (begin === undefined || this.#isGone(begin)) return undefined;
-    return recordIn(this.#memory, begin % this.bytesMax);
+    // One place that is no small integer would make V8 keep that of every record as an object.
+    return recordIn(this.#memory, begin % this.bytesMax | 0);
   }
 
   /** The run that the record continues, or a new one. */
   #runFor(slot: number, lsn: number): Run {
     const run = this.#runs.get(slot);
-    if (run === undefined || lsn !== run.firstLsn + run.begins.length) {
-      const begun = { firstLsn: lsn, begins: [] };
+    if (run === undefined || lsn !== run.firstLsn + run.count) {
+      const begun = { firstLsn: lsn, count: 0, begins: new Float64Array(BEGINS_MIN) };
       this.#runs.set(slot, begun);
       return begun;
     }
-    const half = run.begins.length >> 1;
-    if (half >= FORGOTTEN_MIN && this.#isGone(run.begins[half]!)) {
-      run.begins = run.begins.slice(half);
-      run.firstLsn += half;
-    }
+    if (run.count === run.begins.length) this.#makeRoom(run);
     return run;
+  }
+
+  /** Forgets the older half if it is gone. Otherwise the run gets more room. */
+  #makeRoom(run: Run): void {
+    const { begins, count } = run;
+    const half = count / 2;
+    if (this.#isGone(begins[half]!)) {
+      begins.copyWithin(0, half);
+      run.firstLsn += half;
+      run.count = half;
+    } else {
+      run.begins = new Float64Array(2 * count);
+      run.begins.set(begins);
+    }
   }
 
   #put(run: Run, record: EncodedRecord): void {
@@ -69,7 +82,7 @@ export class RecentRecords {
     const begin = this.#end % this.bytesMax;
     if (begin + bytes > this.#memory.bytes.length) this.#grow(begin + bytes);
     record.copyTo(this.#memory.bytes, begin);
-    run.begins.push(this.#end);
+    run.begins[run.count++] = this.#end;
     this.#end += bytes;
   }
 
