@@ -6,7 +6,7 @@ import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } f
 import { Bar } from "./framework/bar.ts";
 import type { Io } from "./framework/io.ts";
 import { putAll } from "./import/puts.ts";
-import type { Client } from "../core/client/api.ts";
+import type { Client, Listed } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { sameRef } from "../core/ring/ring.ts";
@@ -15,6 +15,8 @@ import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 const LOOK_MS = 200;
 /** A restore raises so many slots together. They take no writes for a moment, and their owners copy them anew. */
 const SLOTS_AT_ONCE = 28;
+/** If the cluster holds no more than this, all are raised together: further changes of the ring would disturb more. */
+const ALL_AT_ONCE_BYTES_MAX = 1 << 20;
 /** A cluster that was just started takes its time. */
 const SETTLE_WITHIN_MS = 60_000;
 
@@ -57,16 +59,23 @@ async function save({ io, connect }: Context, path: string): Promise<number> {
   const writer = await BackupWriter.open(path, { clusterId, slots, atMs: systemClock.wallMs() });
   const bar = new Bar(io, slots);
   let [done, keys] = [0, 0];
+  let written = Promise.resolve();
   for (const slot of slotsInTurn(slots)) {
-    const entries = await client.snapshot(slot);
-    await writer.slot(slot, entries, systemClock.wallMs());
+    // The owner gets this slot ready while the one before is written.
+    const [{ entries, atMs }] = await Promise.all([snapshotOf(client, slot), written]);
+    written = writer.slot(slot, entries, atMs);
     keys += entries.length;
     bar.show(++done, keys);
   }
+  await written;
   await writer.end(await highestVersion(client));
   bar.end();
   io.err(`${keys} keys were saved in ${path}`);
   return ExitCode.done;
+}
+
+async function snapshotOf(client: Client, slot: number): Promise<{ entries: Listed[]; atMs: number }> {
+  return { entries: await client.snapshot(slot), atMs: systemClock.wallMs() };
 }
 
 async function highestVersion(client: Client): Promise<number> {
@@ -89,13 +98,15 @@ All versions are higher than before. So a condition on an old version holds for 
     giveWay();
     const { keys, versions } = await verifyBackup(path!);
     const client = await connect();
-    const present = (await settled(client)).reduce((sum, { keys }) => sum + keys, 0);
+    const slots = await settled(client);
+    const present = slots.reduce((sum, { keys }) => sum + keys, 0);
     if (present > 0 && !flags.boolean("into-existing")) {
       throw new UsageError(
         `the cluster has ${present} keys. Restore into a new one, or add --into-existing: then these stay as they are`,
       );
     }
-    await raise(client, io, versions);
+    const isSmall = slots.reduce((sum, { bytes }) => sum + bytes, 0) <= ALL_AT_ONCE_BYTES_MAX;
+    await raise(client, io, versions, isSmall ? slots.length : SLOTS_AT_ONCE);
     const bar = new Bar(io, keys);
     let [read, put] = [0, 0];
     await putAll(client, readBackup(path!), { ifAbsent: true }, (results) => {
@@ -114,11 +125,11 @@ All versions are higher than before. So a condition on an old version holds for 
 };
 
 /** Clients may know versions of the cluster that was lost. No other write may get one of them. */
-async function raise(client: Client, io: Io, versions: number): Promise<void> {
+async function raise(client: Client, io: Io, versions: number, slotsAtOnce: number): Promise<void> {
   const order = slotsInTurn((await client.ring()).slots.length);
-  for (let done = 0; done < order.length; done += SLOTS_AT_ONCE) {
+  for (let done = 0; done < order.length; done += slotsAtOnce) {
     io.progress?.(`raising versions: ${done} of ${order.length} slots`);
-    const slots = order.slice(done, done + SLOTS_AT_ONCE);
+    const slots = order.slice(done, done + slotsAtOnce);
     const ring = await client.admin.raiseVersions(versions, slots);
     await settled(client, ({ slot, epoch }) => epoch >= ring.slots[slot]!.epoch);
   }

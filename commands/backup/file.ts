@@ -30,6 +30,8 @@ interface End {
 const FORMAT = 1;
 /** Lines with a key begin so. */
 const ENTRY_BEGIN = '{"key';
+/** A step writes so many. In between, the next slot comes in, and servers get the processor. */
+const LINES_AT_ONCE = 64;
 const encoder = new TextEncoder();
 
 /** The order of the slots in the file. Those that follow each other belong to different nodes, which so take turns. */
@@ -60,12 +62,15 @@ export class BackupWriter {
 
   /** Writes a slot. They come as in {@link slotsInTurn}. */
   async slot(slot: number, entries: readonly Listed[], atMs: number): Promise<void> {
-    const text = entries.map(({ key, value, version, ttlMs }) => {
-      const expiresMs = ttlMs === undefined ? undefined : atMs + ttlMs;
-      return jsonLine({ ...jsonField("key", key), ...jsonField("value", value), version, expiresMs });
-    }).join("");
+    const hash = createHash("sha256");
+    for (let from = 0; from < entries.length; from += LINES_AT_ONCE) {
+      await systemClock.sleep(0);
+      const text = entries.slice(from, from + LINES_AT_ONCE).map((entry) => lineOf(entry, atMs)).join("");
+      hash.update(text);
+      await this.#write(text);
+    }
     this.#keys += entries.length;
-    await this.#write(text + jsonLine({ slot, keys: entries.length, sha256: sha256Of(text) }));
+    await this.#write(jsonLine({ slot, keys: entries.length, sha256: hash.digest("hex") }));
   }
 
   async end(versions: number): Promise<void> {
@@ -101,6 +106,11 @@ export async function* readBackup(path: string): AsyncGenerator<Imported[]> {
   }
 }
 
+function lineOf({ key, value, version, ttlMs }: Listed, atMs: number): string {
+  const expiresMs = ttlMs === undefined ? undefined : atMs + ttlMs;
+  return jsonLine({ ...jsonField("key", key), ...jsonField("value", value), version, expiresMs });
+}
+
 function entryOf(line: string): Imported {
   const document = JSON.parse(line);
   const { expiresMs } = document as { readonly expiresMs?: number };
@@ -132,7 +142,7 @@ async function* linesOfSlots(path: string): AsyncGenerator<string[], Head & End>
         end = document as unknown as End;
       } else {
         const isRight = document["slot"] === order[slots++] && document["keys"] === lines.length &&
-          document["sha256"] === sha256Of([...lines, ""].join("\n"));
+          document["sha256"] === sha256Of(lines);
         if (!isRight) throw damaged(`slot ${document["slot"]} is not as it was written`);
         keys += lines.length;
         yield lines;
@@ -145,8 +155,13 @@ async function* linesOfSlots(path: string): AsyncGenerator<string[], Head & End>
   return { ...head, ...end };
 }
 
-function sha256Of(text: string): string {
-  return createHash("sha256").update(text).digest("hex");
+/** In steps: all lines of a slot may be more than a string holds. */
+function sha256Of(lines: readonly string[]): string {
+  const hash = createHash("sha256");
+  for (let from = 0; from < lines.length; from += LINES_AT_ONCE) {
+    hash.update(lines.slice(from, from + LINES_AT_ONCE).join("\n") + "\n");
+  }
+  return hash.digest("hex");
 }
 
 /** Gives many at a time: to wait for each line would cost more than to read it. */
