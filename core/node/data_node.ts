@@ -303,7 +303,7 @@ export class DataNode {
       stuck: engine.failure !== undefined || engine.oldestUnsyncedMs() > UNSYNCED_MS_MAX,
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
       unconfirmed: slots.filter((slot) =>
-        entries[slot]!.isr.some(({ id }) => id === this.self.id) && !ownership.isConfirmed(slot)
+        !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)
       ),
       ...{ clusterId, ringVersion: version, ringNonce: nonce },
     };

@@ -30,6 +30,7 @@ import {
   type Operation,
   type OperationBatch,
   OperationKind,
+  Outcome,
   type Reply,
   type ReplyBatch,
   type WriteId,
@@ -129,11 +130,19 @@ export class Operations {
     }
   }
 
-  /** `mayWait`: for the slot to be served again, a little. `isConfirmed`: see {@link SlotOwner.confirm}. */
-  get(key: Uint8Array, reader: Reader, mayWait = true, isConfirmed = false): void {
-    const fault = keyFault(key, KEY_BYTES_MAX);
+  /** `mayWait`: for the slot to be served again, a little. */
+  get(bytes: Uint8Array, reader: Reader, mayWait = true): void {
+    const fault = keyFault(bytes, KEY_BYTES_MAX);
     if (fault !== undefined) return reader.failed(fault);
-    const hash = fnv1a32(key);
+    const key = readBinary(bytes);
+    const hash = fnv1a32(bytes);
+    const fetched = this.engine.prefetch(key, hash);
+    if (fetched === undefined) this.#get(key, hash, reader, mayWait);
+    else void fetched.then(() => reader.resume(() => this.#get(key, hash, reader, mayWait)));
+  }
+
+  /** `isConfirmed`: see {@link SlotOwner.confirm}. */
+  #get(key: string, hash: number, reader: Reader, mayWait: boolean, isConfirmed = false): void {
     const lock = this.engine.lockOf(hash);
     if (lock.tryRead()) this.#read(key, hash, reader, mayWait, isConfirmed);
     else lock.read(() => this.#read(key, hash, reader, mayWait, isConfirmed));
@@ -152,25 +161,25 @@ export class Operations {
   }
 
   /** Under the lock, which it releases. */
-  #read(key: Uint8Array, hash: number, reader: Reader, mayWait: boolean, isConfirmed: boolean): void {
+  #read(key: string, hash: number, reader: Reader, mayWait: boolean, isConfirmed: boolean): void {
     let owner: SlotOwner | undefined;
     try {
       this.#checkTime(reader);
       owner = this.ownership.ownerOf(hash);
       if (owner.mustConfirm && !isConfirmed) {
         owner.checkAnswer();
-        return owner.confirm(reader, () => reader.resume(() => this.get(key, reader, false, true)));
+        return owner.confirm(reader, () => reader.resume(() => this.#get(key, hash, reader, false, true)));
       }
-      const found = owner.read(readBinary(key), hash);
+      const found = owner.read(key, hash);
       if (found === undefined) return reader.notFound();
       const { value, version, dueMs } = found;
       if (owner.ttlMs(dueMs) > 0) return reader.found(value, version, owner.ttlToTell(dueMs));
-      const again = () => reader.resume(() => this.get(key, reader, false));
-      this.expire(readBinary(key), hash, { done: again, failed: (error) => reader.failed(error) });
+      const again = () => reader.resume(() => this.#get(key, hash, reader, false));
+      this.expire(key, hash, { done: again, failed: (error) => reader.failed(error) });
     } catch (cause) {
       const error = asKvError(cause);
       const waits = mayWait && error.code === "unavailable" &&
-        owner?.defer(() => reader.resume(() => this.get(key, reader, false)));
+        owner?.defer(() => reader.resume(() => this.#get(key, hash, reader, false)));
       if (!waits) reader.failed(error);
     } finally {
       this.engine.lockOf(hash).releaseRead();
@@ -315,18 +324,20 @@ function idFrom(
 const REPLY_BYTES = 256 * 1024;
 /** A reply takes at most so much besides its value and the text of its error. */
 const OVERHEAD_BYTES = 64;
-/** At most so many operations of a stream are under way, and begin in one turn of the event loop. */
-const ALONE = { underWayMax: 1024, perTurnMax: 512 };
+/** At most so many writes of a stream are under way, and so many operations begin in one turn of the event loop. */
+const ALONE = { writesMax: 1024, perTurnMax: 512 };
 /** The same while others send too: what they send waits behind it. */
-const SHARED = { underWayMax: 192, perTurnMax: 64 };
+const SHARED = { writesMax: 192, perTurnMax: 128 };
+/** The same while disks and copies are quick. Others feel that wait far more then, and fewer writes keep the node busy. */
+const SHARED_QUICK = { ...SHARED, writesMax: 64 };
 /** Others still count after so long a silence. */
 const SHARED_MS = 1000;
+/** If a put is stored within the first time, disks and copies count as quick for the second. */
+const [QUICK_MS, QUICK_FOR_MS] = [4, 10_000];
 /** At most so many gets of a stream wait for their values: all could get large ones in the same moment. */
 const WAITING_GETS_MAX = 256;
 /** While more gets wait, none waits for its slot to be served: gets of other slots would wait behind it. */
 const DEFERRED_GETS_MAX = 64;
-/** Not before so many is the end of the turn asked for: that would cost a lone operation more than it is worth. */
-const FEW_OPERATIONS = 64;
 
 /** All streams of operations: which of them send at present, and what they were answered. */
 export class Senders {
@@ -335,13 +346,21 @@ export class Senders {
   #lastAtMs = -Infinity;
   /** The last time that any other stream sent. */
   #otherAtMs = -Infinity;
+  #quickAtMs = -Infinity;
 
-  /** Takes notice of a message, and tells whether others send too. */
-  sent(by: OperateStream, nowMs: number): boolean {
+  /** Takes notice of a message, and returns the limits of its stream. */
+  sent(by: OperateStream, nowMs: number): typeof ALONE {
     if (by !== this.#last) this.#otherAtMs = this.#lastAtMs;
     this.#last = by;
     this.#lastAtMs = nowMs;
-    return nowMs - this.#otherAtMs < SHARED_MS;
+    if (nowMs - this.#otherAtMs >= SHARED_MS) return ALONE;
+    return nowMs - this.#quickAtMs < QUICK_FOR_MS ? SHARED_QUICK : SHARED;
+  }
+
+  answered(kind: OperationKind, reply: Reply, cameAtMs: number, nowMs: number): void {
+    this.answers.add(kind, reply, cameAtMs, nowMs);
+    const isStored = reply.outcome === Outcome.CREATED || reply.outcome === Outcome.UPDATED;
+    if (isStored && nowMs - cameAtMs < QUICK_MS) this.#quickAtMs = nowMs;
   }
 }
 
@@ -358,8 +377,9 @@ export class OperateStream implements Incoming<OperationBatch> {
   #beginning = false;
   /** That of the last message. A Map finds the very same string far sooner than an equal one. */
   #clientId = "";
-  /** In this turn; {@link FEW_OPERATIONS} at most may be of earlier ones. */
+  /** In this turn. Up to half of the limit may be of earlier ones: a timer costs as much as several operations. */
   #begun = 0;
+  #awaitsTurn = false;
   #paused = false;
   #replies: Reply[] = [];
   #replyBytes = 0;
@@ -387,7 +407,7 @@ export class OperateStream implements Incoming<OperationBatch> {
 
   message(batch: OperationBatch): void {
     const cameAtMs = this.clock.monotonicMs();
-    this.#limits = this.senders.sent(this, cameAtMs) ? SHARED : ALONE;
+    this.#limits = this.senders.sent(this, cameAtMs);
     this.#batches.push({ batch, cameAtMs });
     this.#begin();
   }
@@ -423,26 +443,30 @@ export class OperateStream implements Incoming<OperationBatch> {
     if (kind === OperationKind.GET) this.#waitingGets--;
     if (this.#closed) return;
     if (this.#replies.length === 0) this.#repliedMs = this.clock.monotonicMs();
-    this.senders.answers.add(kind, reply, cameAtMs, this.#repliedMs);
+    this.senders.answered(kind, reply, cameAtMs, this.#repliedMs);
     this.#replies.push(reply);
     this.#replyBytes += bytesOf(reply);
     if (this.#replyBytes >= REPLY_BYTES) this.#flush();
-    else if (!this.#flushing) {
-      this.#flushing = true;
-      queueMicrotask(() => this.#flush());
-    }
-    if (this.#paused) this.#begin();
+    if (this.#flushing) return;
+    this.#flushing = true;
+    queueMicrotask(() => {
+      this.#flushing = false;
+      this.#flush();
+      // The replies of other streams leave first.
+      if (this.#paused) queueMicrotask(() => this.#begin());
+    });
   }
 
   /** Begins the operations that may begin. While others have to wait, no more messages are read. */
   #begin(): void {
-    if (this.#beginning) return;
+    if (this.#beginning || this.#closed) return;
     this.#beginning = true;
     try {
       while (this.#mayBegin && this.#batches.length > 0) this.#beginNext();
     } finally {
       this.#beginning = false;
     }
+    if (2 * this.#begun > this.#limits.perTurnMax && !this.#awaitsTurn) this.#awaitTurn();
     const rest = this.#batches.length > 0;
     if (rest === this.#paused) return;
     this.#paused = rest;
@@ -451,13 +475,17 @@ export class OperateStream implements Incoming<OperationBatch> {
   }
 
   get #mayBegin(): boolean {
-    return !this.#blocked && this.#underWay < this.#limits.underWayMax &&
+    return !this.#blocked && this.#underWay - this.#waitingGets < this.#limits.writesMax &&
       this.#waitingGets < WAITING_GETS_MAX && this.#begun < this.#limits.perTurnMax;
   }
 
-  #nextTurn(): void {
-    this.#begun = 0;
-    if (this.#paused && !this.#closed) this.#begin();
+  #awaitTurn(): void {
+    this.#awaitsTurn = true;
+    this.clock.after(0, () => {
+      this.#awaitsTurn = false;
+      this.#begun = 0;
+      this.#begin();
+    });
   }
 
   /** Begins operations of the first message. */
@@ -469,7 +497,7 @@ export class OperateStream implements Incoming<OperationBatch> {
     const { operations, lowestUnfinished } = batch;
     while (this.#mayBegin && this.#next < operations.length) {
       const operation = operations[this.#next++]!;
-      if (++this.#begun === FEW_OPERATIONS) this.clock.after(0, () => this.#nextTurn());
+      this.#begun++;
       const isGet = operation.kind === OperationKind.GET;
       const untilMs = operation.timeLeftMs === 0 ? Infinity : cameAtMs + operation.timeLeftMs;
       const answer = new PendingReply(this, operation.id, operation.kind, cameAtMs, untilMs);
@@ -505,7 +533,6 @@ export class OperateStream implements Incoming<OperationBatch> {
   }
 
   #flush(): void {
-    this.#flushing = false;
     while (!this.#closed && !this.#blocked && this.#replies.length > 0) {
       this.#blocked = !this.outgoing.send({ nodeId: "", replies: this.#takeReplies() });
     }

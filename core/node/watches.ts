@@ -23,7 +23,9 @@ const GATHER_MS = 5;
 /** A reply is sent when it has reached this. */
 const REPLY_BYTES = 64 * 1024;
 /** A long list leaves the others so many times the time that it takes. */
-const RESTS = 4;
+const RESTS = 2;
+/** To find and read a listed entry takes as long as so many further bytes of it. */
+const ENTRY_BYTES = 256;
 /** Records of a watched slot that are kept as they are: to read one again costs every watcher. */
 const NEWEST_MAX = 256;
 
@@ -319,5 +321,5 @@ function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: numb
 function bytesOf({ changes, stretch }: SlotNews): number {
   const sum = (all: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[] = []) =>
     all.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
-  return sum(changes) + sum(stretch?.entries);
+  return sum(changes) + sum(stretch?.entries) + ENTRY_BYTES * (stretch?.entries.length ?? 0);
 }

@@ -1,5 +1,9 @@
 import { statfsSync } from "node:fs";
+import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
+import { systemClock } from "./system.ts";
+
+const pageCache = new PageCache(systemClock);
 
 /** The file system of the machine. */
 export const systemDisk: Disk = {
@@ -26,6 +30,8 @@ export const systemDisk: Disk = {
     }
   },
   isShared: (path) => attempt(path, "cannot look at the file", () => Deno.lstatSync(path).nlink !== 1),
+  prefetch: (path, offset, bytes) => pageCache.prefetch(() => readAndDrop(path, offset, bytes)),
+  isCold: () => pageCache.isCold,
   makeFolder: (path) =>
     attempt(path, "cannot make the folder", () => Deno.mkdirSync(path, { recursive: true })),
   rename: (from, to) => attemptAside(to, `cannot rename ${from}`, () => Deno.rename(from, to)),
@@ -59,6 +65,14 @@ export const systemDisk: Disk = {
     }
   },
 };
+
+const dropped = new Uint8Array(512 << 10);
+
+async function readAndDrop(path: string, offset: number, bytes: number): Promise<void> {
+  using file = Deno.openSync(path);
+  file.seekSync(offset, Deno.SeekMode.Start);
+  for (let left = bytes; left > 0;) left -= await file.read(dropped.subarray(0, left)) ?? left;
+}
 
 /** To free this much takes a file system a few milliseconds. A gigabyte takes it a second. */
 const FREED_AT_ONCE_BYTES = 4 << 20;
@@ -126,6 +140,7 @@ class SystemFile implements DiskFile {
   read(into: Uint8Array, offset: number): number {
     return attempt(this.path, "cannot read", () => {
       this.#seek(offset);
+      const startMs = systemClock.monotonicMs();
       let done = 0;
       while (done < into.length) {
         const count = this.file.readSync(into.subarray(done));
@@ -133,6 +148,7 @@ class SystemFile implements DiskFile {
         done += count;
         this.#at += count;
       }
+      pageCache.wasRead(done, startMs);
       return done;
     });
   }

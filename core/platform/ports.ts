@@ -83,6 +83,10 @@ export interface Disk {
   exists(path: string): boolean;
   /** Whether the file has another name too, as backups do that share it. */
   isShared(path: string): boolean;
+  /** Has the system read these bytes into its page cache, beside the event loop. Errors are left to the read that follows. */
+  prefetch(path: string, offset: number, bytes: number): Promise<void>;
+  /** Whether that is worth it for a single value: reads have lately missed the page cache. */
+  isCold(): boolean;
   /** Creates the folder and its parents, unless they exist. Durable only after {@link syncFolder} of the parent. */
   makeFolder(path: string): void;
   /** Beside the event loop. */

@@ -247,13 +247,13 @@ export class Link implements Incoming<ReplicateReply> {
     if (this.#outgoing === undefined || copies.length === 0) return;
     const { clock, ownership } = this.parts;
     const number = ++this.#heartbeatNumber;
-    const sentMs = clock.monotonicMs();
-    this.#heartbeats.set(number, { sentMs, sentWallMs: clock.wallMs(), copies });
+    const [sentMs, sentWallMs] = [clock.monotonicMs(), clock.wallMs()];
+    this.#heartbeats.set(number, { sentMs, sentWallMs, copies });
     for (const progress of copies) progress.askedMs ??= sentMs;
     const slots = copies.map(({ slot }) => slot);
     const epochs = copies.map(({ owner }) => owner.epoch);
     const committedLsns = copies.map(({ owner }) => owner.committedLsn);
-    const clocksMs = slots.map((slot) => ownership.clocks.now(slot));
+    const clocksMs = slots.map((slot) => ownership.clocks.now(slot, sentMs, sentWallMs));
     const { transfer } = this;
     this.#send({ heartbeat: { number, slots, epochs, committedLsns, comparedSlot, transfer, clocksMs } });
   }

@@ -56,7 +56,7 @@ export class Ownership implements GivenPromises {
     this.#entitled = new Float64Array(msn);
     this.#startMs = clock.monotonicMs();
     this.clocks = new SlotClocks(msn, clock);
-    this.salvages = new Salvages(engine, clock, log, (slot) => this.#salvaged(slot));
+    this.salvages = new Salvages(engine, clock, log, (slots) => this.#salvaged(slots));
     engine.onDurable((slots) => {
       for (const slot of slots) this.#owners.get(slot)?.advance();
     });
@@ -150,8 +150,8 @@ export class Ownership implements GivenPromises {
   }
 
   /** Promises the owner that was just heard not to serve the slot, from now on. */
-  promise(slot: number): void {
-    const untilMs = this.parts.clock.monotonicMs() + this.promiseMs;
+  promise(slot: number, nowMs: number): void {
+    const untilMs = nowMs + this.promiseMs;
     this.#notBeforeMs[slot] = Math.max(this.#notBeforeMs[slot]!, untilMs);
   }
 
@@ -222,11 +222,12 @@ export class Ownership implements GivenPromises {
     this.#ends.tell(slot);
   }
 
-  /** The copy is of the lineage now, or it is time to try again. */
-  #salvaged(slot: number): void {
-    if (!this.#isOurs(slot) || this.#owners.has(slot)) return;
-    const ring = known(this.#ring, "the ring that gives the slot to this process");
-    this.#begin(slot, ring.slots[slot]!);
+  /** The copies are of their lineages now, or it is time to try again. */
+  #salvaged(slots: readonly number[]): void {
+    const ring = known(this.#ring, "the ring that gave the slots to this process");
+    for (const slot of slots) {
+      if (this.#isOurs(slot) && !this.#owners.has(slot)) this.#begin(slot, ring.slots[slot]!);
+    }
     this.#rings.tell(ring);
   }
 }
@@ -254,15 +255,17 @@ interface Salvage extends SalvageReport {
 class Salvages {
   readonly #reports = new Map<number, Salvage>();
   readonly #running = new Set<number>();
+  /** Not told yet. */
+  readonly #ended: number[] = [];
   readonly #retries = new Set<Cancel>();
   #stopped = false;
 
-  /** @param ended the slot's copy is of the lineage now, or it is time to try again */
+  /** @param ended the copies are of their lineages now, or it is time to try again */
   constructor(
     private readonly engine: Engine,
     private readonly clock: Clock,
     private readonly log: Log,
-    private readonly ended: (slot: number) => void,
+    private readonly ended: (slots: readonly number[]) => void,
   ) {}
 
   report(slot: number): SalvageReport | undefined {
@@ -303,8 +306,7 @@ class Salvages {
       };
       this.#reports.set(slot, { ...report, start, members });
       this.#tell(slot, report);
-      this.#running.delete(slot);
-      if (!this.#stopped) this.ended(slot);
+      this.#end(slot);
     } catch (error) {
       this.log("error", "a copy could not be made the slot's state", { slot, error: messageOf(error) });
       if (this.engine.failure === undefined && !this.#stopped) this.#retryLater(slot);
@@ -325,11 +327,19 @@ class Salvages {
     this.log(level, "a copy is used as it is, by an operator's will", { slot, ...report, ...losses });
   }
 
+  /** Tells of all together that one checkpoint has ended: whoever hears of it looks at every slot. */
+  #end(slot: number): void {
+    this.#running.delete(slot);
+    if (this.#ended.push(slot) > 1) return;
+    queueMicrotask(() => {
+      if (!this.#stopped) this.ended(this.#ended.splice(0));
+    });
+  }
+
   #retryLater(slot: number): void {
     const cancel = this.clock.after(RETRY_MS, () => {
       this.#retries.delete(cancel);
-      this.#running.delete(slot);
-      this.ended(slot);
+      this.#end(slot);
     });
     this.#retries.add(cancel);
   }

@@ -64,8 +64,11 @@ type CatchUp =
   | { readonly kind: "unusable" }
   | { readonly kind: "ahead" };
 
-/** A follower is told how far the slot is committed after so many commits: to apply each by itself costs more. */
-const TOLD_EVERY_LSNS = 16;
+/**
+ * A follower is told how far the slot is committed after so many bytes of its records. To apply each by itself costs
+ * more. The next heartbeat has it apply the rest of all slots at once.
+ */
+const TOLD_EVERY_BYTES = 3 << 10;
 
 /** How long a copy may lack something, or its node be silent, before it has to leave the in-sync set. */
 export interface Limits {
@@ -95,8 +98,8 @@ export class Progress {
   ackedLsn = 0;
   /** When that last rose. */
   ackedMs: number;
-  /** How far the follower was told, with records, that the slot is committed. */
-  #toldLsn = 0;
+  /** Sent since the follower was last told, with records, how far the slot is committed. */
+  #untoldBytes = 0;
   /** The follower is not asked for its position before. */
   #askAtMs = 0;
 
@@ -183,14 +186,15 @@ export class Progress {
     assert(this.phase === "asked" || this.phase === "snapshot", "records follow a position or a snapshot");
     this.phase = "streaming";
     this.nextLsn = lsn + 1;
-    this.#toldLsn = lsn;
   }
 
   /** Takes the next record to be sent, if the owner's log cannot lose it any more. */
   next(): EncodedRecord | undefined {
     if (this.phase !== "streaming" || this.nextLsn > this.owner.writtenLsn) return undefined;
     const record = this.owner.recordAt(this.nextLsn);
-    if (record !== undefined) this.nextLsn++;
+    if (record === undefined) return undefined;
+    this.nextLsn++;
+    this.#untoldBytes += record.byteLength;
     return record;
   }
 
@@ -202,9 +206,9 @@ export class Progress {
 
   /** How far the slot is committed, if it is time to tell the follower with the records that it gets. */
   commitToTell(): number | undefined {
-    const { committedLsn } = this.owner;
-    if (committedLsn < this.#toldLsn + TOLD_EVERY_LSNS) return undefined;
-    return this.#toldLsn = committedLsn;
+    if (this.#untoldBytes < TOLD_EVERY_BYTES) return undefined;
+    this.#untoldBytes = 0;
+    return this.owner.committedLsn;
   }
 
   /** All through `lsn` is on stable storage there. */

@@ -385,11 +385,12 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       digest: undefined,
       stopping: replica.isStopping,
     };
+    const nowMs = this.parts.clock.monotonicMs();
     for (const [i, slot] of slots.entries()) {
       const epoch = epochs[i]!;
       if (ownership.heard(slot, epoch)) {
-        ownership.promise(slot);
-        ownership.clocks.heard(slot, clocksMs[i]!);
+        ownership.promise(slot, nowMs);
+        ownership.clocks.heard(slot, clocksMs[i]!, nowMs);
         if (ownership.wasEntitledBefore(slot, epoch)) reply.releasedSlots.push(slot);
         replica.committed(this, slot, epoch, committedLsns[i]!);
         if (slot === comparedSlot) reply.digest = replica.digest(this, slot, epoch);
@@ -494,9 +495,8 @@ export class OwnerWatch {
   #look(): void {
     const ring = known(this.ownership.ring, "the ring");
     const nowMs = this.time.nowMs();
-    const owners = ownersCopiedBy(ring, this.self);
     for (const [id, heard] of this.#heard) {
-      if (!owners.has(id)) this.#heard.delete(id);
+      if (!isCopiedBy(ring, id, this.self)) this.#heard.delete(id);
       else if (!heard.broken && nowMs - heard.atMs < ring.promiseMs) continue;
       else if (nowMs - heard.toldMs >= TELL_AGAIN_MS) {
         heard.toldMs = nowMs;
@@ -506,10 +506,9 @@ export class OwnerWatch {
   }
 }
 
-/** The ids of the nodes that own a slot for which the node is in sync. */
-function ownersCopiedBy({ slots }: Ring, self: NodeRef): Set<string | undefined> {
-  const copied = slots.filter(({ isr }) => isr.some(({ id }) => id === self.id));
-  return new Set(copied.map(({ owner }) => owner?.id));
+/** Whether the node is in sync for any slot of this owner. */
+function isCopiedBy({ slots }: Ring, ownerId: string, self: NodeRef): boolean {
+  return slots.some(({ owner, isr }) => owner?.id === ownerId && isr.some(({ id }) => id === self.id));
 }
 
 const TELL_MS = 2000;

@@ -20,14 +20,13 @@ export class SlotClocks {
   }
 
   /** Never falls as long as the owner stays the same. */
-  now(slot: number): number {
-    const wallMs = this.clock.wallMs();
+  now(slot: number, atMs = this.clock.monotonicMs(), wallMs = this.clock.wallMs()): number {
     const before = this.#shownMs[slot]!;
-    if (before === 0) return this.#set(slot, wallMs);
-    const passedMs = this.clock.monotonicMs() - this.#atMs[slot]!;
+    if (before === 0) return this.#set(slot, wallMs, atMs);
+    const passedMs = atMs - this.#atMs[slot]!;
     const most = passedMs * NEARING;
     const apartMs = wallMs - (before + passedMs);
-    return this.#set(slot, before + passedMs + Math.max(-most, Math.min(most, apartMs)));
+    return this.#set(slot, before + passedMs + Math.max(-most, Math.min(most, apartMs)), atMs);
   }
 
   /**
@@ -43,12 +42,12 @@ export class SlotClocks {
    * The owner has told it. If this process gets the slot, its clock is not ahead of that one, so no value expires early.
    * It may be behind, by as long as the message took.
    */
-  heard(slot: number, toldMs: number): void {
-    this.#set(slot, toldMs);
+  heard(slot: number, toldMs: number, atMs: number): void {
+    this.#set(slot, toldMs, atMs);
   }
 
-  #set(slot: number, shownMs: number): number {
-    this.#atMs[slot] = this.clock.monotonicMs();
+  #set(slot: number, shownMs: number, atMs: number): number {
+    this.#atMs[slot] = atMs;
     return this.#shownMs[slot] = shownMs;
   }
 }

@@ -4,6 +4,7 @@ import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { type Cancel, type Clock, type Disk } from "../platform/ports.ts";
 import type { Histogram } from "../platform/metrics.ts";
+import { slotOf } from "../ring/keys.ts";
 import type { ClusterSettings } from "../ring/ring.ts";
 import { Checkpoints } from "./checkpoint.ts";
 import { Compaction } from "./entries/compaction.ts";
@@ -301,7 +302,16 @@ export class Engine {
 
   /** Committed value, not to be changed, and version. Throws KvError damaged when it cannot be read back. */
   read(slot: number, key: string, hash?: number): Entry | undefined {
+    if (this.#closed) throw this.#unavailable();
     return this.recovered.entries.read(this.#intact(slot), key, hash);
+  }
+
+  /** Resolves when {@link read} need not wait for the disk. Undefined: it hardly will. */
+  prefetch(key: string, hash: number): Promise<void> | undefined {
+    if (!this.options.disk.isCold()) return undefined;
+    const { entries } = this.recovered;
+    const row = entries.rowOf(this.#slot(slotOf(hash, this.#slots.length)), key, hash);
+    return row < 0 ? undefined : entries.prefetch(row);
   }
 
   /**
@@ -454,8 +464,8 @@ function parentOf(path: string): string {
   return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
 }
 
-/** To put as many keys in order takes a millisecond or two. */
-const ORDERED_AT_ONCE = 1000;
+/** To put as many keys in order takes about a millisecond. */
+const ORDERED_AT_ONCE = 400;
 
 /** The folder for copies that other nodes send. */
 const INCOMING = "incoming";

@@ -349,6 +349,7 @@ export class MachineDisk implements DiskTrouble {
 
   #succeed(next: SimDisk): void {
     next.faults.syncMsMax = this.slow ? 10 : 1;
+    next.faults.isCold = this.slow;
     next.faults.syncFails = () => {
       const fails = this.#syncFailures > 0;
       this.#syncFailures = 0;

@@ -512,15 +512,14 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "no value by a look at the clock alone",
     file: "core/node/operations.ts",
-    find:
-      "      this.expire(readBinary(key), hash, { done: again, failed: (error) => reader.failed(error) });",
+    find: "      this.expire(key, hash, { done: again, failed: (error) => reader.failed(error) });",
     replace: "      again satisfies () => void;\n      reader.notFound();",
     why: "a key whose time was over is seen again",
   },
   {
     name: "deadlines by the new owner's own clock",
     file: "core/replication/replica.ts",
-    find: "ownership.clocks.heard(slot, clocksMs[i]!);",
+    find: "ownership.clocks.heard(slot, clocksMs[i]!, nowMs);",
     replace: "",
     why: "a value goes before its time when its owner changes",
     profile: "clocks",

@@ -135,6 +135,7 @@ export class Compaction {
     const current = files.currentOf(shard);
     const scan = new DataScan(older);
     while (older.liveBytes > 0) {
+      await scan.prefetch(this.parts.compactStepBytes);
       // Others write meanwhile.
       if (this.#stopped || !this.#hasRoom(shard)) return false;
       const startMs = clock.monotonicMs();

@@ -8,6 +8,9 @@ export const BLOCK_BYTES = 4 << 10;
 /** This many complete blocks are written together: a system call costs more than copying them side by side. */
 const TOGETHER_BLOCKS = 4;
 
+/** A longer value would push many others out of the cache. */
+const CACHED_BYTES_MAX = 4 * BLOCK_BYTES;
+
 const together = new Uint8Array(16 * BLOCK_BYTES);
 
 /** The parts of a {@link DataFile}. */
@@ -118,8 +121,7 @@ export class DataFile {
   read(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
     if (at + length <= BLOCK_BYTES) return copyOf(this.peek(offset, length));
-    // A long value would push many others out of the cache.
-    if (length > 4 * BLOCK_BYTES) return this.readAside(offset, length);
+    if (length > CACHED_BYTES_MAX) return this.readAside(offset, length);
     const bytes = new Uint8Array(length);
     let done = 0;
     while (done < length) {
@@ -131,7 +133,18 @@ export class DataFile {
     return bytes;
   }
 
-  /** The same bytes, but only until the next call: they may be a view of a block. */
+  /** Resolves when to read these bytes needs no disk. Undefined: this process has them. */
+  prefetch(offset: number, length: number): Promise<void> | undefined {
+    const { cache, disk } = this.parts;
+    const end = Math.min(offset + length, this.#dirtyFrom * BLOCK_BYTES);
+    for (let at = offset - offset % BLOCK_BYTES; at < end; at += BLOCK_BYTES) {
+      const isCached = length <= CACHED_BYTES_MAX && cache.get(this.id, at / BLOCK_BYTES) !== undefined;
+      if (!isCached) return disk.prefetch(this.path, at, end - at);
+    }
+    return undefined;
+  }
+
+  /** As {@link read}, but only until the next call: they may be a view of a block. */
   peek(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
     if (at + length > BLOCK_BYTES) return this.readAside(offset, length);

@@ -155,6 +155,7 @@ export class DataScan {
   #start = 0;
   /** Next byte to read. */
   offset = 0;
+  #prefetchedOffset = 0;
   readonly broken: BrokenData[] = [];
   /** Numbers of the blocks that the disk could not read. */
   readonly #unreadable = new Set<number>();
@@ -172,6 +173,13 @@ export class DataScan {
       this.#skip(until);
     }
     return undefined;
+  }
+
+  /** Resolves when to go on by so many bytes needs no disk, unless a long value comes. */
+  async prefetch(bytes: number): Promise<void> {
+    const from = Math.max(this.offset, this.#prefetchedOffset);
+    this.#prefetchedOffset = this.offset + bytes + this.#memory.length;
+    await this.file.prefetch(from, this.#prefetchedOffset - from);
   }
 
   #take(head: DataHead): ScannedData {

@@ -125,10 +125,19 @@ export class Entries {
     return { value: this.#valueAt(slot, key, row), version: places.version(row), dueMs: places.dueMs(row) };
   }
 
+  /** See {@link DataFile.prefetch}. */
+  prefetch(row: number): Promise<void> | undefined {
+    return this.files.byId(this.places.file(row)).prefetch(this.places.offset(row), this.#recordBytes(row));
+  }
+
+  #recordBytes(row: number): number {
+    return dataRecordBytes(this.places.keyBytes(row), this.places.valueBytes(row));
+  }
+
   /** Whether the row's record is on the disk as it was written: past the cache, which may know better. */
   isIntact(row: number): boolean {
     const { places } = this;
-    const length = dataRecordBytes(places.keyBytes(row), places.valueBytes(row));
+    const length = this.#recordBytes(row);
     try {
       const record = this.files.byId(places.file(row)).readAside(places.offset(row), length);
       return dataChecksum(record) === places.checksum(row);
@@ -231,7 +240,7 @@ export class Entries {
     const offset = places.offset(row);
     let reason = "the checksum of a record does not match";
     try {
-      const record = read(file, offset, dataRecordBytes(places.keyBytes(row), places.valueBytes(row)));
+      const record = read(file, offset, this.#recordBytes(row));
       if (dataChecksum(record) === places.checksum(row)) return record;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;

@@ -90,6 +90,7 @@ export class Scrub {
       return undefined;
     }
     for (const range of scan.broken.splice(0)) this.#broken(scan.file, range);
+    void scan.prefetch(STEP_BYTES);
     return scan.offset - from;
   }
 

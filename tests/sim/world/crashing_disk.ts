@@ -39,6 +39,14 @@ export class CrashingDisk implements Disk {
     return this.reading(() => this.disk.exists(path));
   }
 
+  prefetch(path: string, offset: number, bytes: number): Promise<void> {
+    return this.disk.prefetch(path, offset, bytes);
+  }
+
+  isCold(): boolean {
+    return this.disk.isCold();
+  }
+
   isShared(path: string): boolean {
     return this.reading(() => this.disk.isShared(path));
   }

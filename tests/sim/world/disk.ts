@@ -15,6 +15,8 @@ export interface DiskFaults {
   /** A sync takes a time drawn uniformly from this range. */
   syncMsMin: number;
   syncMsMax: number;
+  /** The page cache lacks what is read, and to fetch it takes as long as a sync. */
+  isCold: boolean;
   capacityBytes: number;
   /** When the power fails, so many bytes are written as a whole or not at all. */
   sectorBytes: number;
@@ -40,6 +42,7 @@ export class SimDisk implements Disk {
   readonly faults: DiskFaults = {
     syncMsMin: 0.1,
     syncMsMax: 1,
+    isCold: false,
     capacityBytes: Infinity,
     sectorBytes: 512,
     isBusy: () => false,
@@ -143,6 +146,14 @@ export class SimDisk implements Disk {
   exists(path: string): boolean {
     this.#alive(path);
     return this.#shown.has(path) || this.#folders.has(path);
+  }
+
+  prefetch(_path: string, _offset: number, _bytes: number): Promise<void> {
+    return this.faults.isCold ? this.syncing() : Promise.resolve();
+  }
+
+  isCold(): boolean {
+    return this.faults.isCold;
   }
 
   isShared(path: string): boolean {

@@ -109,7 +109,6 @@ Deno.test("lists: a slot that is not served is refused, with the reason, and the
 /** Makes each rest of the engine last so long, and tells how many slots were in order before each. */
 async function withRests(restMs: number) {
   const { engine, lists } = await listing();
-  await written(engine, () => NAMES.forEach((name, i) => put(engine, slotFor(i), `more-${name}`, "v")));
   const clock = engine.options.clock as TestClock;
   const ordered: number[] = [];
   clock.sleep = () => {
@@ -129,7 +128,7 @@ Deno.test("lists: many small slots are not put in order in one turn", async () =
 Deno.test("lists: if it takes long to put keys in order, the slots that are ready are told first", async () => {
   const { engine, lists } = await withRests(1000);
   const { keys, refused } = await lists.count(messageWith(ListRequest, {}));
-  assertEquals([keys, refused.map(({ slot, code }) => [slot, code])], [1200, [[3, ErrorCode.UNAVAILABLE]]]);
-  assertEquals(await lists.count(messageWith(ListRequest, { slots: [3] })), { keys: 600, refused: [] });
+  assertEquals([keys, refused.map(({ slot, code }) => [slot, code])], [600, [[3, ErrorCode.UNAVAILABLE]]]);
+  assertEquals(await lists.count(messageWith(ListRequest, { slots: [3] })), { keys: 300, refused: [] });
   await engine.close();
 });

@@ -44,7 +44,9 @@ class Answering {
 
   write(write: IncomingWrite, waiter: Waiter): void {
     this.executed++;
-    waiter.done(1, write.value.length, 1);
+    const answer = () => waiter.done(1, write.value.length, 1);
+    if (this.when === "at once") answer();
+    else this.waiting.push(answer);
   }
 }
 
@@ -73,6 +75,9 @@ const batchOf = (operations: Operation[]): OperationBatch => ({
   lowestUnfinished: 1,
 });
 const gets = (count: number) => batchOf(Array.from({ length: count }, (_, i) => getOf(i + 1)));
+const puts = (count: number) =>
+  batchOf(gets(count).operations.map((get) => ({ ...get, kind: OperationKind.PUT })));
+const endOfTurn = () => systemClock.sleep(0);
 
 /** Sends the batches over the real transport, and collects the replies until all are there. */
 async function exchange(operations: Answering, batches: OperationBatch[], count: number): Promise<Reply[]> {
@@ -170,14 +175,16 @@ Deno.test("operate: what was begun before the client stopped to take answers goe
   ]);
 });
 
-Deno.test("operate: of gets that all wait only so many are begun, and then no message is read", () => {
+Deno.test("operate: of gets that all wait only so many are begun, and then no message is read", async () => {
   const [operations, sent] = [new Answering(1, "when told"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   for (let i = 0; i < 2; i++) stream.message(gets(200));
   assertEquals([operations.executed, sent.paused], [256, true]);
   operations.waiting.shift()!();
+  await endOfTurn();
   assertEquals([operations.executed, sent.paused], [257, true]);
   while (operations.waiting.length > 0) operations.waiting.shift()!();
+  await endOfTurn();
   assertEquals([operations.executed, sent.paused], [400, false]);
 });
 
@@ -193,26 +200,45 @@ Deno.test("operate: a stream that has much to do leaves turns of the event loop 
   assertEquals(begun, [[512, true], [1024, true], [1300, false], [1300, false]]);
 });
 
-Deno.test("operate: a stream that asks for much has less under way while another one sends, too", () => {
+for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [64, 64]]] as const) {
+  Deno.test(`operate: a stream that asks for much has less under way while another one sends, too: ${disks} disks`, async () => {
+    const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
+    const open = () => new OperateStream(operations, clock, new Sent(), senders);
+    const [greedy, modest] = [open(), open()];
+    const answerAll = async () => {
+      for (clock.advance(storedMs); operations.waiting.length > 0; clock.advance(0)) {
+        for (const answer of operations.waiting.splice(0)) answer();
+        await endOfTurn();
+      }
+    };
+    const begunOf = (act: () => void): readonly number[] => {
+      const before = operations.executed;
+      act();
+      const atOnce = operations.executed - before;
+      for (let turn = 0; turn < 4; turn++) clock.advance(0);
+      return [atOnce, operations.executed - before];
+    };
+    assertEquals(begunOf(() => greedy.message(puts(300))), [300, 300]);
+    await answerAll();
+    modest.message(gets(1));
+    assertEquals(begunOf(() => greedy.message(puts(300))), begun);
+    for (let i = 0; i < 100; i++) assertEquals(begunOf(() => modest.message(gets(1))), [1, 1]);
+    await answerAll();
+    clock.advance(1000);
+    assertEquals(begunOf(() => greedy.message(puts(300))), [300, 300]);
+  });
+}
+
+Deno.test("operate: the replies of all streams leave before one of them begins further writes", async () => {
   const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
-  const open = () => new OperateStream(operations, clock, new Sent(), senders);
-  const [greedy, modest] = [open(), open()];
-  const answerAll = () => operations.waiting.splice(0).forEach((answer) => answer());
-  const begunOf = (act: () => void) => {
-    const before = operations.executed;
-    act();
-    const atOnce = operations.executed - before;
-    for (let turn = 0; turn < 4; turn++) clock.advance(0);
-    return [atOnce, operations.executed - before];
-  };
-  assertEquals(begunOf(() => greedy.message(gets(200))), [200, 200]);
-  answerAll();
-  modest.message(gets(1));
-  assertEquals(begunOf(() => greedy.message(gets(200))), [64, 192]);
-  assertEquals(begunOf(() => modest.message(gets(1))), [1, 1]);
-  while (operations.waiting.length > 0) answerAll();
-  clock.advance(1000);
-  assertEquals(begunOf(() => greedy.message(gets(200))), [200, 200]);
+  const begunAtReply: number[] = [];
+  const sent = Object.assign(new Sent(), { send: () => begunAtReply.push(operations.executed) > 0 });
+  new OperateStream(operations, clock, sent, senders).message(puts(1));
+  new OperateStream(operations, clock, sent, senders).message(puts(200));
+  clock.advance(0);
+  for (const answer of operations.waiting.splice(0).reverse()) answer();
+  await endOfTurn();
+  assertEquals([begunAtReply, operations.executed], [[193, 193], 201]);
 });
 
 Deno.test("operate: the time that a caller still waits counts from the arrival of the message", () => {
@@ -296,6 +322,25 @@ for (const why of ["to be confirmed", "for the slot to be served"]) {
     await engine.close();
   });
 }
+
+Deno.test("operations: a get reads its value after the prefetch, and only while the client takes answers", async () => {
+  const clock = new TestClock();
+  let read = 0;
+  const { engine, operations } = await operationsOf(
+    clock,
+    () => ({ value: new Uint8Array(MIB), version: ++read, dueMs: 0 }),
+  );
+  const fetched = Promise.withResolvers<void>();
+  engine.prefetch = () => fetched.promise;
+  const sent = Object.assign(new Sent(), { room: 3 });
+  new OperateStream(operations, clock, sent).message(gets(64));
+  await endOfTurn();
+  assertEquals(read, 0);
+  fetched.resolve();
+  await endOfTurn();
+  assertEquals(read, 3);
+  await engine.close();
+});
 
 Deno.test("operations: a write that waits for its file's lock until nobody waits for it is not executed", async () => {
   const clock = new TestClock();

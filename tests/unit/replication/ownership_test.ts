@@ -99,7 +99,7 @@ Deno.test("ownership: a start begins with a promise for every slot, and one slot
   const notBefore = () => [SLOT, SLOT + 1].map((slot) => ownership.notBeforeMs(slot) - startMs);
   assertEquals(notBefore(), [promiseMs, promiseMs]);
   clock.advance(100);
-  ownership.promise(SLOT + 1);
+  ownership.promise(SLOT + 1, clock.monotonicMs());
   ownership.release(SLOT);
   assertEquals(notBefore(), [-startMs, promiseMs + 100]);
   await engine.close();

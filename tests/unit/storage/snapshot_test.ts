@@ -275,10 +275,11 @@ Deno.test("salvage: of a good copy the tail counts too, and the lineage begins w
   assertEquals(late.code, "unavailable");
   assertEquals(await salvaged, { kept: 1, lost: [], start: { epoch: 7, lastEpoch, lastLsn } });
   const base = 7 * 10 ** 9;
-  for (const each of [engine, engine = await openOn(disk.kill())]) {
-    const { committedLsn, committedEpoch, lastEpoch, tail } = each.slot(SLOT);
+  for (const isRestarted of [false, true]) {
+    if (isRestarted) engine = await openOn(disk.kill());
+    const { committedLsn, committedEpoch, lastEpoch, tail } = engine.slot(SLOT);
     assertEquals([committedLsn, committedEpoch, lastEpoch, tail.length], [base, 7, 7, 0]);
-    assertEquals(contentOf(each), [["a", "2", 3]]);
+    assertEquals(contentOf(engine), [["a", "2", 3]]);
   }
   await written(engine, () => put(engine, SLOT, "c", "3"));
   assertEquals(engine.versionOf(SLOT, "c"), base + 1);

@@ -240,6 +240,12 @@ export class MemoryDisk implements Disk {
     return this.files.has(path);
   }
 
+  async prefetch(): Promise<void> {}
+
+  isCold(): boolean {
+    return false;
+  }
+
   isShared(): boolean {
     return false;
   }

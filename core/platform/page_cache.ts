@@ -1,0 +1,64 @@
+import type { Clock } from "./ports.ts";
+
+/** A read that takes longer than these two together has waited for the disk. */
+const [MISS_MS, MISS_MS_PER_BYTE] = [0.1, 1e-6];
+/** The cache is cold after so many misses among about so many reads. Fewer happen when other processes interrupt a read. */
+const [MISSES_MAX, RECENT_READS] = [10, 256];
+/** A read behind a prefetch never misses. So the cache counts as cold for this time, and then gets a new chance. */
+const COLD_MS = 30_000;
+/** Prefetches that run at once. Each takes a file descriptor, and one of the threads that syncs need, too. */
+const LANES = 16;
+const BATCH_READS_MAX = 64;
+/** While so many wait, values are read at once. That holds up whoever asks for more. */
+const BATCHES_MAX = 16;
+
+type Read = () => Promise<void>;
+
+/** Keeps the event loop from waiting for the disk, where the system's page cache does not hold all values. */
+export class PageCache {
+  /** Each fades with the reads that follow. */
+  #misses = 0;
+  #coldUntilMs = 0;
+  /** Batches run one after the other. */
+  #lastBatch = Promise.resolve();
+  /** The reads of the last one, until it begins. */
+  #open: Read[] | undefined;
+  #batches = 0;
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Takes notice of a blocking read that has just ended. */
+  wasRead(bytes: number, startMs: number): void {
+    const endMs = this.clock.monotonicMs();
+    const isMiss = endMs - startMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
+    this.#misses += Number(isMiss) - this.#misses / RECENT_READS;
+    if (this.#misses > MISSES_MAX) this.#coldUntilMs = endMs + COLD_MS;
+  }
+
+  /** Each get asks, so it looks at the time only if it must. */
+  get isCold(): boolean {
+    if (this.#coldUntilMs > 0 && this.clock.monotonicMs() >= this.#coldUntilMs) this.#coldUntilMs = 0;
+    return this.#coldUntilMs > 0 && this.#batches < BATCHES_MAX;
+  }
+
+  /** Runs `read`, and never rejects. Those that come together end together, so that their answers share a message. */
+  prefetch(read: Read): Promise<void> {
+    if (this.#open === undefined || this.#open.length === BATCH_READS_MAX) {
+      const batch = this.#open = [];
+      this.#batches++;
+      this.#lastBatch = this.#lastBatch.then(() => this.#run(batch));
+    }
+    this.#open.push(read);
+    return this.#lastBatch;
+  }
+
+  async #run(batch: Read[]): Promise<void> {
+    if (this.#open === batch) this.#open = undefined;
+    const reads = batch.values();
+    const lane = async () => {
+      for (const read of reads) await read().catch(() => {});
+    };
+    await Promise.all(Array.from({ length: LANES }, lane));
+    this.#batches--;
+  }
+}
