@@ -11,6 +11,8 @@ const LANES = 16;
 const BATCH_READS_MAX = 64;
 /** While so many wait, values are read at once. That holds up whoever asks for more. */
 const BATCHES_MAX = 16;
+/** The same if one takes so long. A node whose disk hangs must fall silent, so that another one takes over. */
+const BATCH_MS_MAX = 1000;
 
 type Read = () => Promise<void>;
 
@@ -24,6 +26,8 @@ export class PageCache {
   /** The reads of the last one, until it begins. */
   #open: Read[] | undefined;
   #batches = 0;
+  /** When the batch began that runs now. */
+  #runningSinceMs = Infinity;
 
   constructor(private readonly clock: Clock) {}
 
@@ -37,8 +41,11 @@ export class PageCache {
 
   /** Each get asks, so it looks at the time only if it must. */
   get isCold(): boolean {
-    if (this.#coldUntilMs > 0 && this.clock.monotonicMs() >= this.#coldUntilMs) this.#coldUntilMs = 0;
-    return this.#coldUntilMs > 0 && this.#batches < BATCHES_MAX;
+    if (this.#coldUntilMs === 0) return false;
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs >= this.#coldUntilMs) this.#coldUntilMs = 0;
+    return this.#coldUntilMs > 0 && this.#batches < BATCHES_MAX &&
+      nowMs - this.#runningSinceMs < BATCH_MS_MAX;
   }
 
   /** Runs `read`, and never rejects. Those that come together end together, so that their answers share a message. */
@@ -54,11 +61,13 @@ export class PageCache {
 
   async #run(batch: Read[]): Promise<void> {
     if (this.#open === batch) this.#open = undefined;
+    this.#runningSinceMs = this.clock.monotonicMs();
     const reads = batch.values();
     const lane = async () => {
       for (const read of reads) await read().catch(() => {});
     };
     await Promise.all(Array.from({ length: LANES }, lane));
+    this.#runningSinceMs = Infinity;
     this.#batches--;
   }
 }

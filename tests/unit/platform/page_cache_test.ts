@@ -44,6 +44,20 @@ Deno.test("page cache: few prefetches run at once, only so many wait, and those 
   assertEquals([cache.isCold, most, ended], [true, 16, 1025]);
 });
 
+Deno.test("page cache: nobody is sent behind a prefetch that hangs", async () => {
+  const { clock, cache, read } = reading();
+  read(12, 1);
+  const meanwhile: boolean[] = [];
+  await cache.prefetch(() => {
+    for (const ms of [999, 1]) {
+      clock.advance(ms);
+      meanwhile.push(cache.isCold);
+    }
+    return Promise.resolve();
+  });
+  assertEquals([meanwhile, cache.isCold], [[true, false], true]);
+});
+
 Deno.test("page cache: a prefetch ends though the file is too short, or gone", async () => {
   const path = await Deno.makeTempFile();
   await Deno.truncate(path, 1 << 20);
