@@ -26,7 +26,7 @@ function clockWith(after: Clock["after"]): Clock {
   const repeated = new Set<{ readonly periodMs: number; readonly fire: () => void; dueMs: number }>();
   /** No later than any of them is due. */
   let timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
-  const nextDueMs = (periodMs: number) => (Math.round(performance.now() / periodMs) + 1) * periodMs;
+  const nextDueMs = (periodMs: number, nowMs: number) => (Math.round(nowMs / periodMs) + 1) * periodMs;
   const wakeAt = (dueMs: number) => {
     timer?.cancel();
     const delayMs = Math.max(0, Math.ceil(dueMs - performance.now()));
@@ -34,9 +34,16 @@ function clockWith(after: Clock["after"]): Clock {
   };
   const tick = (dueMs: number) => {
     const nowMs = Math.max(dueMs, performance.now());
-    const due = [...repeated].filter((each) => each.dueMs <= nowMs);
-    for (const each of due) each.dueMs = nextDueMs(each.periodMs);
-    wakeAt([...repeated].reduce((first, each) => Math.min(first, each.dueMs), Infinity));
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.dueMs <= nowMs) {
+        due.push(each);
+        each.dueMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.dueMs);
+    }
+    wakeAt(firstMs);
     for (const each of due) if (repeated.has(each)) each.fire();
   };
   return {
@@ -45,7 +52,7 @@ function clockWith(after: Clock["after"]): Clock {
     after,
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
     every(periodMs, fire) {
-      const added = { periodMs, fire, dueMs: nextDueMs(periodMs) };
+      const added = { periodMs, fire, dueMs: nextDueMs(periodMs, performance.now()) };
       repeated.add(added);
       if (added.dueMs < (timer?.dueMs ?? Infinity)) wakeAt(added.dueMs);
       return () => {
