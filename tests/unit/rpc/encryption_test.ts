@@ -6,7 +6,7 @@ import { once } from "node:events";
 import http2 from "node:http2";
 import { createConnection, type Socket } from "node:net";
 import { TestAuthority } from "./certificates.ts";
-import { batch, bindFixture, key, newBriefTransport, newTransport } from "./fixture.ts";
+import { batch, bindFixture, key, newBriefTransport, newNoticed, newTransport } from "./fixture.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
@@ -35,7 +35,7 @@ async function withServer(
   test: (address: Address, rings: RingKeeper) => Promise<void>,
 ): Promise<void> {
   const rings = new RingKeeper();
-  const noticed = { closed: [], drained: 0, paused: Promise.withResolvers<void>(), resume: () => {} };
+  const noticed = newNoticed();
   const transport = newTransport({ certificates: authority.open("node") });
   const server = await transport.listen("127.0.0.1:0", (services) => {
     bindFixture(services, noticed);

@@ -30,6 +30,8 @@ export function newBriefTransport(clock = systemClock): Transport {
 
 export interface Noticed {
   readonly closed: (Error | undefined)[];
+  /** Resolves when `Operate` has been closed. Its client may hear of the end earlier. */
+  readonly ended: PromiseWithResolvers<void>;
   drained: number;
   /** Called when `Get` of "wait" has come; it answers once that has been awaited. */
   waiting?: () => Promise<void>;
@@ -100,7 +102,10 @@ export function bindFixture(services: Services, noticed: Noticed): void {
       replies.send(reply(lowestUnfinished));
     },
     ended: () => replies.end(),
-    closed: (error) => void noticed.closed.push(error),
+    closed(error) {
+      noticed.closed.push(error);
+      noticed.ended.resolve();
+    },
   }));
   services.stream(routing.watchRing, (replies) => {
     let more = () => {};
@@ -119,8 +124,14 @@ export function bindFixture(services: Services, noticed: Noticed): void {
   });
 }
 
-function newNoticed(): Noticed {
-  return { closed: [], drained: 0, paused: Promise.withResolvers(), resume: () => {} };
+export function newNoticed(): Noticed {
+  return {
+    closed: [],
+    ended: Promise.withResolvers(),
+    drained: 0,
+    paused: Promise.withResolvers(),
+    resume: () => {},
+  };
 }
 
 /** A listening fixture and a client for it; both are closed at the end of the test. `neighbours`: those of the server. */

@@ -124,6 +124,7 @@ withNeighbours("a stream both ways, ended by the client", async ({ address, clie
   stream.end();
   assertEquals(await closed, undefined);
   assertEquals(messages.map(({ replies }) => replies[0]?.id), [1, 2, 3, 4, 5]);
+  await noticed.ended.promise;
   assertEquals(noticed.closed, [undefined]);
   assertEquals(stream.send(batch(6)), false);
 });
