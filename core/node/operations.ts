@@ -324,7 +324,7 @@ function idFrom(
 const REPLY_BYTES = 256 * 1024;
 /** A reply takes at most so much besides its value and the text of its error. */
 const OVERHEAD_BYTES = 64;
-/** At most so many writes of a stream are under way, and so many operations begin in one turn of the event loop. */
+/** At most so many writes of a stream are under way. So many operations begin in one turn of the event loop. */
 const ALONE = { writesMax: 1024, perTurnMax: 512 };
 /** The same while others send too: what they send waits behind it. */
 const SHARED = { writesMax: 192, perTurnMax: 128 };
@@ -332,8 +332,10 @@ const SHARED = { writesMax: 192, perTurnMax: 128 };
 const SHARED_QUICK = { ...SHARED, writesMax: 64 };
 /** Others still count after so long a silence. */
 const SHARED_MS = 1000;
-/** If a put is stored within the first time, disks and copies count as quick for the second. */
-const [QUICK_MS, QUICK_FOR_MS] = [4, 10_000];
+/** Disks and copies are quick if they store a put within this time. */
+const QUICK_MS = 4;
+/** They count as quick for so long after such a put. */
+const QUICK_FOR_MS = 10_000;
 /** At most so many gets of a stream wait for their values: all could get large ones in the same moment. */
 const WAITING_GETS_MAX = 256;
 /** While more gets wait, none waits for its slot to be served: gets of other slots would wait behind it. */

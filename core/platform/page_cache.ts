@@ -2,7 +2,7 @@ import type { Clock } from "./ports.ts";
 
 /** A read that takes longer than these two together has waited for the disk. */
 const [MISS_MS, MISS_MS_PER_BYTE] = [0.1, 1e-6];
-/** The cache is cold after so many misses among about so many reads. Fewer happen when other processes interrupt a read. */
+/** The cache is cold after so many misses among about so many reads. A few are no sign: other processes interrupt reads. */
 const [MISSES_MAX, RECENT_READS] = [10, 256];
 /** A read behind a prefetch never misses. So the cache counts as cold for this time, and then gets a new chance. */
 const COLD_MS = 30_000;

@@ -133,7 +133,7 @@ export class DataFile {
     return bytes;
   }
 
-  /** Resolves when to read these bytes needs no disk. Undefined: this process has them. */
+  /** Brings these bytes into the page cache. Undefined: this process has them. */
   prefetch(offset: number, length: number): Promise<void> | undefined {
     const { cache, disk } = this.parts;
     const end = Math.min(offset + length, this.#dirtyFrom * BLOCK_BYTES);

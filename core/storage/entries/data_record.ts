@@ -175,7 +175,7 @@ export class DataScan {
     return undefined;
   }
 
-  /** Resolves when to go on by so many bytes needs no disk, unless a long value comes. */
+  /** Brings the next bytes into the page cache, and those that the scan reads ahead. */
   async prefetch(bytes: number): Promise<void> {
     const from = Math.max(this.offset, this.#prefetchedOffset);
     this.#prefetchedOffset = this.offset + bytes + this.#memory.length;

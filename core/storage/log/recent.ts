@@ -1,3 +1,4 @@
+import { assert } from "../../platform/assert.ts";
 import { bufferOf, type EncodedRecord, recordIn } from "./record.ts";
 
 const BEGINS_MIN = 16;
@@ -45,7 +46,7 @@ export class RecentRecords {
     if (run === undefined || lsn >= run.firstLsn + run.count) return undefined;
     const begin = run.begins[lsn - run.firstLsn];
     if (begin === undefined || this.#isGone(begin)) return undefined;
-    // One place that is no small integer would make V8 keep that of every record as an object.
+    // Without `| 0` the offset is a float. Then V8 allocates the offsets of all records.
     return recordIn(this.#memory, begin % this.bytesMax | 0);
   }
 
@@ -83,6 +84,7 @@ export class RecentRecords {
     if (begin + bytes > this.#memory.bytes.length) this.#grow(begin + bytes);
     record.copyTo(this.#memory.bytes, begin);
     run.begins[run.count++] = this.#end;
+    assert(run.count <= run.begins.length, "count <= begins.length");
     this.#end += bytes;
   }
 
