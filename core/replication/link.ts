@@ -393,14 +393,8 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   #sendRecords(records: Uint8Array, marks: readonly Mark[]): void {
-    const committedSlots: number[] = [];
-    const committedLsns: number[] = [];
-    for (const { progress } of marks) {
-      const committedLsn = progress.commitToTell();
-      if (committedLsn === undefined) continue;
-      committedSlots.push(progress.slot);
-      committedLsns.push(committedLsn);
-    }
+    const committedSlots = marks.map(({ progress }) => progress.slot);
+    const committedLsns = marks.map(({ progress }) => progress.owner.committedLsn);
     this.#send({ number: this.#sending(records, marks, false), records, committedSlots, committedLsns });
   }
 

@@ -64,12 +64,6 @@ type CatchUp =
   | { readonly kind: "unusable" }
   | { readonly kind: "ahead" };
 
-/**
- * A follower is told how far the slot is committed after so many bytes of its records. To apply each by itself costs
- * more. The next heartbeat has it apply the rest of all slots at once.
- */
-const TOLD_EVERY_BYTES = 3 << 10;
-
 /** How long a copy may lack something, or its node be silent, before it has to leave the in-sync set. */
 export interface Limits {
   /** For an answer to a heartbeat. */
@@ -98,8 +92,6 @@ export class Progress {
   ackedLsn = 0;
   /** When that last rose. */
   ackedMs: number;
-  /** Sent since the follower was last told, with records, how far the slot is committed. */
-  #untoldBytes = 0;
   /** The follower is not asked for its position before. */
   #askAtMs = 0;
 
@@ -192,9 +184,7 @@ export class Progress {
   next(): EncodedRecord | undefined {
     if (this.phase !== "streaming" || this.nextLsn > this.owner.writtenLsn) return undefined;
     const record = this.owner.recordAt(this.nextLsn);
-    if (record === undefined) return undefined;
-    this.nextLsn++;
-    this.#untoldBytes += record.byteLength;
+    if (record !== undefined) this.nextLsn++;
     return record;
   }
 
@@ -202,13 +192,6 @@ export class Progress {
   get fallenBehind(): boolean {
     return this.phase === "streaming" && this.nextLsn <= this.owner.writtenLsn &&
       this.owner.recordAt(this.nextLsn) === undefined;
-  }
-
-  /** How far the slot is committed, if it is time to tell the follower with the records that it gets. */
-  commitToTell(): number | undefined {
-    if (this.#untoldBytes < TOLD_EVERY_BYTES) return undefined;
-    this.#untoldBytes = 0;
-    return this.owner.committedLsn;
   }
 
   /** All through `lsn` is on stable storage there. */

@@ -415,13 +415,15 @@ class OwnerStream implements Incoming<ReplicateBatch> {
   #records({ number, records, committedSlots, committedLsns }: ReplicateBatch): void {
     const { replica, parts: { engine, ownership } } = this;
     for (const record of recordsOf(records)) replica.append(this, record);
+    const epochs = committedSlots.map((slot) => ownership.highest(slot));
     engine.whenSynced(() => {
       this.#synced = number;
       this.#flushSoon();
+      // Behind the acknowledgement: writes wait for that, and nobody waits for this.
+      queueMicrotask(() =>
+        committedSlots.forEach((slot, i) => replica.committed(this, slot, epochs[i]!, committedLsns[i]!))
+      );
     });
-    for (const [i, slot] of committedSlots.entries()) {
-      replica.committed(this, slot, ownership.highest(slot), committedLsns[i]!);
-    }
   }
 
   #flushSoon(): void {
