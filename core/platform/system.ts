@@ -4,7 +4,8 @@ import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 
 /** The clock of the machine. */
 export const systemClock: Clock = clockWith((delayMs, fire) => {
-  const timer = setTimeout(fire, delayMs);
+  // Deno cuts off fractions, which would halve a short rest.
+  const timer = setTimeout(fire, Math.ceil(delayMs));
   return () => clearTimeout(timer);
 });
 

@@ -1,6 +1,13 @@
 import { assertEquals } from "@std/assert";
 import { systemClock } from "../../../core/platform/system.ts";
 
+Deno.test("clock: a fraction of a millisecond is not cut off", async () => {
+  const fired: number[] = [];
+  await Promise.all([2, 1.5].map((delayMs) => systemClock.sleep(delayMs).then(() => fired.push(delayMs))));
+  // Both wait for 2 ms, and timers of one length fire in the order in which they were set.
+  assertEquals(fired, [2, 1.5]);
+});
+
 Deno.test("clock: each repeats until it is cancelled, whatever the periods of others", async () => {
   const fired: string[] = [];
   const repeat = async (name: string, times: number) => {
