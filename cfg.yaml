@@ -119,10 +119,11 @@
 # up.
 #pendingBytesMax: 67108864
 
-# The size of one file of the write-ahead log.
-# Number of bytes from 65536 (64 KiB) to 1073741824 (1 GiB). Default 33554432. For data, standby,
+# The size of one file of the write-ahead log. Two files should hold a little more than
+# checkpointBytes: a node then writes the same files again and again.
+# Number of bytes from 65536 (64 KiB) to 1073741824 (1 GiB). Default 35651584. For data, standby,
 # up.
-#segmentBytes: 33554432
+#segmentBytes: 35651584
 
 # A node makes a checkpoint after this much log. At its next start it reads only the log since the
 # checkpoint.

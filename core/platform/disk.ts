@@ -1,4 +1,5 @@
 import { statfsSync } from "node:fs";
+import { restBehind } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
 import { systemClock } from "./system.ts";
@@ -76,6 +77,7 @@ async function readAndDrop(path: string, offset: number, bytes: number): Promise
 
 /** To free this much takes a file system a few milliseconds. A gigabyte takes it a second. */
 const FREED_AT_ONCE_BYTES = 4 << 20;
+const FREEING_RESTS = 2;
 
 /** The room of files that are gone is given back by one after the other. */
 let freeing = Promise.resolve();
@@ -92,8 +94,10 @@ async function freeSteps(file: Deno.FsFile, sizeBytes: number): Promise<void> {
   try {
     // Other names are backups, which keep what they have. Now nobody can make one any more.
     for (let left = file.statSync().nlink === 0 ? sizeBytes : 0; left > 0;) {
+      const startMs = systemClock.monotonicMs();
       left = Math.max(0, left - FREED_AT_ONCE_BYTES);
       await file.truncate(left);
+      if (left > 0) await restBehind(systemClock, startMs, FREEING_RESTS);
     }
   } catch {
     // Closing it frees what is left.
@@ -143,7 +147,7 @@ class SystemFile implements DiskFile {
       const startMs = systemClock.monotonicMs();
       let done = 0;
       while (done < into.length) {
-        const count = this.file.readSync(into.subarray(done));
+        const count = this.file.readSync(done === 0 ? into : into.subarray(done));
         if (count === null) break;
         done += count;
         this.#at += count;

@@ -46,6 +46,14 @@ export class OwnTime {
   }
 }
 
+const [REST_MS_MIN, REST_MS_MAX] = [1, 100];
+
+/** Rests behind a step of work that nobody waits for. On a busy machine the step takes longer, and so does the rest. */
+export function restBehind(clock: Clock, startMs: number, times: number): Promise<void> {
+  const restMs = times * (clock.monotonicMs() - startMs);
+  return clock.sleep(Math.max(REST_MS_MIN, Math.min(REST_MS_MAX, restMs)));
+}
+
 /** Somebody may be silent for so many times as long as the slowest of its last answers took. */
 const TIMES = 4;
 const PATIENCE_MS_MAX = 2000;

@@ -180,8 +180,10 @@ export const SETTINGS = {
   }, { default: 64 * MIB, min: 64 * KIB, max: 1024 * GIB, unit: "bytes" }),
   segmentBytes: integer({
     ...storage,
-    about: "The size of one file of the write-ahead log.",
-  }, { default: 32 * MIB, min: 64 * KIB, max: GIB, unit: "bytes" }),
+    about:
+      "The size of one file of the write-ahead log. Two files should hold a little more than checkpointBytes: a node " +
+      "then writes the same files again and again.",
+  }, { default: 34 * MIB, min: 64 * KIB, max: GIB, unit: "bytes" }),
   checkpointBytes: integer({
     ...storage,
     about:

@@ -254,7 +254,7 @@ export class SlotOwner implements Owner {
     this.#state = "closed";
     this.#why = why;
     const message = `the write was under way in epoch ${this.epoch}: ${why}`;
-    this.#fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
+    if (!this.idle) this.#fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#retryDeferred();
   }
 

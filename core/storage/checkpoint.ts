@@ -1,13 +1,14 @@
 import { ByteReader, ByteWriter } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
+import { restBehind } from "../platform/own_time.ts";
 import { type Cancel, DiskError, isRefusal, type World } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
 import type { DataFile } from "./entries/data_file.ts";
 import type { DataFiles } from "./entries/data_files.ts";
 import type { Entries, SlotState } from "./entries/entries.ts";
 import { readSessions, type SavedSessions, writeSessions } from "./entries/sessions.ts";
-import { type GroupCommit, type LogWriter, segmentPath } from "./log/group_commit.ts";
+import { type GroupCommit, type LogWriter, segmentPath, type Step } from "./log/group_commit.ts";
 import { bufferOf, type EncodedRecord } from "./log/record.ts";
 import { listSegments } from "./log/scan.ts";
 import type { Damage } from "./log/slot_log.ts";
@@ -19,6 +20,9 @@ const RETRY_AFTER_MS = 2000;
 
 /** Whenever so much was logged, one data file is synced. If all wait, the system writes them at once, and the log waits. */
 const SYNC_EVERY_BYTES = 1 << 20;
+
+/** Behind a step on the disk the log has it alone, for so many times as long. */
+const REST_TIMES = 3;
 
 /** While room is short. */
 const GIVE_BACK_EVERY_MS = 5000;
@@ -60,6 +64,8 @@ export class Checkpoints {
   /** Checkpoints and replacements, one at a time. */
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
+  /** Checkpoints whose former log is not gone yet, and the last of them. */
+  #releases = 0;
   #released = Promise.resolve();
   /** A checkpoint that has not begun yet. */
   #next: Promise<void> | undefined;
@@ -170,6 +176,7 @@ export class Checkpoints {
       await this.#flush(moment.files);
       await this.#write(moment.manifest);
       this.parts.writer.vouch();
+      this.#releases++;
       this.#released = this.#released.then(() => this.#releaseLog(moment.manifest.segment));
       files.removeAllBut(new Set(moment.files.map(({ path }) => path)));
       for (const [slot, counts] of moment.replaced) {
@@ -210,9 +217,12 @@ export class Checkpoints {
   async #write(manifest: Manifest): Promise<void> {
     const { disk, folder, clock } = this.parts;
     const parts: Uint8Array[] = [];
-    const rest = () => clock.sleep(0);
+    let isLarge = false;
+    // Slots may be waiting, and a rest takes longer than all the work on a small manifest.
+    const rest = () => isLarge ? clock.sleep(0) : Promise.resolve();
     for (const part of encodeManifest(manifest)) {
       if (part.length > 0) parts.push(part);
+      else isLarge = true;
       await rest();
     }
     for (const name of twins(MANIFEST_NAME)) await replaceFile(disk, folder, name, parts, rest);
@@ -228,7 +238,10 @@ export class Checkpoints {
   }
 
   async #flush(used: readonly DataFile[]): Promise<void> {
-    for (const file of used) await file.sync();
+    const syncs = used.filter((file) => file.unsyncedBytes > 0).map((file) => () => file.sync());
+    // Busy slots wait for this. Syncs that run together share the file system's own.
+    if (this.#replaced.size > 0) await Promise.all(syncs.map((sync) => sync()));
+    else for (const sync of syncs) await this.#step(sync);
     // Until the folder is synced the file may be gone with the power, also if this checkpoint fails before.
     const created = used.filter((file) => file.created);
     const folders = new Set(created.map(({ path }) => path.slice(0, path.lastIndexOf("/"))));
@@ -236,13 +249,24 @@ export class Checkpoints {
     for (const file of created) file.created = false;
   }
 
+  /** Rests only while nothing waits: no other checkpoint, no stop, and no log that needs the room. */
+  readonly #step: Step = async (work) => {
+    const { clock, writer, checkpointBytes, isShort } = this.parts;
+    const startMs = clock.monotonicMs();
+    await work();
+    const isBehind = this.#releases > 1 || writer.position - this.#lastPosition > checkpointBytes / 4;
+    const isAwaited = this.#waiting > 1 || this.#replaced.size > 0 || this.#isStopped || isShort();
+    if (!isBehind && !isAwaited) await restBehind(clock, startMs, REST_TIMES);
+  };
+
   /** In steps, which no start waits for. What fails for now is left to the next checkpoint. */
   async #releaseLog(first: number): Promise<void> {
     const { disk, groups, writer, isShort } = this.parts;
     const { evidenceFolder } = this;
     try {
       const old = listSegments(disk, writer.folder).filter((segment) => segment < first);
-      if (evidenceFolder === undefined) return await writer.release(old, isShort() || this.#isStopped);
+      const allRoom = isShort() || this.#isStopped;
+      if (evidenceFolder === undefined) return await writer.release(old, allRoom, this.#step);
       disk.makeFolder(evidenceFolder);
       for (const segment of old) {
         disk.renameNow(segmentPath(writer.folder, segment), segmentPath(evidenceFolder, segment));
@@ -250,6 +274,8 @@ export class Checkpoints {
       this.evidenceFolder = undefined;
     } catch (error) {
       if (!isRefusal(error)) groups.fail(error);
+    } finally {
+      this.#releases--;
     }
   }
 }

@@ -22,7 +22,7 @@ export interface EngineLimits extends GroupLimits {
 
 export const DEFAULT_LIMITS: EngineLimits = {
   syncNowBytesMax: 4 << 10,
-  segmentBytes: 32 << 20,
+  segmentBytes: 34 << 20,
   cacheBytesMax: 16 << 20,
   checkpointBytes: 64 << 20,
   reserveBytes: 96 << 20,

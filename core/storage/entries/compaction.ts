@@ -1,5 +1,6 @@
 import { known } from "../../platform/assert.ts";
 import { messageOf } from "../../platform/errors.ts";
+import { restBehind } from "../../platform/own_time.ts";
 import { DiskError, type World } from "../../platform/ports.ts";
 import type { DataFile } from "./data_file.ts";
 import type { DataFiles, Shard } from "./data_files.ts";
@@ -13,10 +14,8 @@ import {
 } from "./data_record.ts";
 import type { Entries, SlotState } from "./entries.ts";
 
-/** Between two steps others have their turn: for so many times as long as the step took, within these bounds. */
+/** Between two steps others have their turn: for so many times as long as the step took. */
 const REST_TIMES = 8;
-const REST_MS_MIN = 1;
-const REST_MS_MAX = 100;
 /** At most this much is copied between two syncs, so that none of them takes long. */
 const SYNC_EVERY_BYTES = 1 << 20;
 
@@ -142,9 +141,7 @@ export class Compaction {
       const more = await shard.lock.writing(() => this.#step(shard, scan));
       if (current.unsyncedBytes >= SYNC_EVERY_BYTES) await current.sync();
       if (!more) break;
-      // Whoever is busy takes long for a step, so the rest is longer, too.
-      const restMs = REST_TIMES * (clock.monotonicMs() - startMs) * (2 - this.#pressure());
-      await clock.sleep(Math.max(REST_MS_MIN, Math.min(REST_MS_MAX, restMs)));
+      await restBehind(clock, startMs, REST_TIMES * (2 - this.#pressure()));
     }
     if (older.liveBytes > 0) {
       // Some live records could not be read: the file stays as it is.

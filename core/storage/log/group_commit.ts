@@ -305,6 +305,9 @@ const ZEROS = new Uint8Array(STEP_BYTES_MAX);
 const SPARES_MAX = 2;
 const SPARE = ".spare";
 
+/** Does a step of work that the log has to share the disk with, and may rest behind it. */
+export type Step = (work: () => Promise<void>) => Promise<void>;
+
 /**
  * Writes groups to the newest segment. One group at a time: the next is written after the last one was synced. A mark
  * needs no sync: the next group's covers it.
@@ -425,7 +428,7 @@ export class LogWriter {
   }
 
   /** The log needs these segments no more: some become spares. With `allRoom`, nothing is kept. */
-  async release(segments: readonly number[], allRoom: boolean): Promise<void> {
+  async release(segments: readonly number[], allRoom: boolean, step: Step): Promise<void> {
     const sparesMax = allRoom ? 0 : SPARES_MAX;
     for (const spare of this.#spares.splice(sparesMax)) this.disk.remove(spare);
     const pathOf = (segment: number) => segmentPath(this.folder, segment);
@@ -434,7 +437,7 @@ export class LogWriter {
     for (const segment of segments) if (!kept.includes(segment)) this.disk.remove(pathOf(segment));
     for (const segment of kept) {
       const path = pathOf(segment);
-      await this.#clear(path, known(this.#ended.get(segment), "the length of an ended segment"));
+      await this.#clear(path, known(this.#ended.get(segment), "the length of an ended segment"), step);
       this.disk.renameNow(path, path + SPARE);
       this.#spares.push(path + SPARE);
     }
@@ -454,13 +457,15 @@ export class LogWriter {
   }
 
   /** Fills what was written of the file with zeros, on stable storage. */
-  async #clear(path: string, bytes: number): Promise<void> {
+  async #clear(path: string, bytes: number, step: Step): Promise<void> {
     const file = this.disk.open(path, "never");
     const zeros = ZEROS.subarray(0, this.#stepBytes);
     try {
       for (let at = 0; at < bytes; at += zeros.length) {
-        file.write(zeros.subarray(0, bytes - at), at);
-        await file.sync();
+        await step(() => {
+          file.write(zeros.subarray(0, bytes - at), at);
+          return file.sync();
+        });
       }
     } finally {
       file.close();

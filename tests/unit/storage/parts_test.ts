@@ -191,7 +191,7 @@ Deno.test("log: former segments are written again, but not if a backup shares th
       await writer.roll();
     }
     await Deno.link(segmentPath(folder, 1), backup);
-    await writer.release([1, 2], false);
+    await writer.release([1, 2], false, (work) => work());
     assertEquals([...scanSegment(await Deno.readFile(backup), "f", 0, SALT).records()].length, 1);
     assertEquals(systemDisk.list(folder), ["0000000002.log.spare", "0000000003.log", "backup"]);
     await writer.roll();
@@ -201,8 +201,8 @@ Deno.test("log: former segments are written again, but not if a backup shares th
       [...scanSegment(await Deno.readFile(segmentPath(folder, 4)), "f", 0, SALT).records()].length,
       1,
     );
-    await writer.release([3], false);
-    await writer.release([], true);
+    await writer.release([3], false, (work) => work());
+    await writer.release([], true, (work) => work());
     assertEquals(systemDisk.list(folder), ["0000000004.log", "backup"]);
     writer.close();
   } finally {
