@@ -44,7 +44,7 @@ To read it yourself: zcat FILE | head`,
   },
 };
 
-/** Servers on the same machine get the processor first. */
+/** Servers on the same machine get the processor first. A compiled kv has no start script that sees to this. */
 function giveWay(): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL);

@@ -70,6 +70,8 @@ if [ "${1:-}" = up ]; then
     case $argument in --zookeeper | --zookeeper=*) run=--allow-run=$self ;; esac
   done
 fi
+# These give way to servers on the same machine. kv itself cannot make V8's threads do so.
+case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 export KV_SELF="$self" DENO_DIR="$unpacked/deno-dir" DENO_NO_UPDATE_CHECK=1
 exec "$unpacked/deno" run --quiet --no-config --no-lock --cached-only --no-npm --no-remote --unstable-lazy-dynamic-imports \
   @FLAGS@ ${run:+"$run"} "$unpacked/main.js" "$@"

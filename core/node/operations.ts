@@ -329,7 +329,7 @@ const ALONE = { writesMax: 1024, perTurnMax: 512 };
 /** The same while others send too: what they send waits behind it. */
 const SHARED = { writesMax: 192, perTurnMax: 128 };
 /** The same while disks and copies are quick. Others feel that wait far more then, and fewer writes keep the node busy. */
-const SHARED_QUICK = { ...SHARED, writesMax: 64 };
+const SHARED_QUICK = { ...SHARED, writesMax: 48 };
 /** Others still count after so long a silence. */
 const SHARED_MS = 1000;
 /** Disks and copies are quick if they store a put within this time. */

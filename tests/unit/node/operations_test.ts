@@ -200,7 +200,7 @@ Deno.test("operate: a stream that has much to do leaves turns of the event loop 
   assertEquals(begun, [[512, true], [1024, true], [1300, false], [1300, false]]);
 });
 
-for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [64, 64]]] as const) {
+for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [48, 48]]] as const) {
   Deno.test(`operate: a stream that asks for much has less under way while another one sends, too: ${disks} disks`, async () => {
     const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
     const open = () => new OperateStream(operations, clock, new Sent(), senders);
