@@ -26,7 +26,8 @@ import { Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
 import { getThrough } from "./single.ts";
-import { snapshot, Watch } from "./watch.ts";
+import { Snapshot } from "./snapshot.ts";
+import { Watch } from "./watch.ts";
 import { bytesFromText, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, rangeOf, slotOf } from "../ring/keys.ts";
@@ -133,7 +134,7 @@ class KvClient implements Client {
   }
 
   snapshot(slot: number, options?: CallOptions): Promise<Listed[]> {
-    return snapshot(this.#listContext(options), slot);
+    return new Snapshot(this.#listContext(options), slot).read();
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {

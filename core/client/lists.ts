@@ -149,7 +149,8 @@ function byOwner(ring: Ring, slots: ReadonlySet<number>): Map<string, number[]> 
   return found;
 }
 
-function pause({ clock, signal }: ListContext, delayMs: number): Promise<void> {
+/** Ends early when the client is closed. */
+export function pause({ clock, signal }: ListContext, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {
       cancel();

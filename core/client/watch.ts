@@ -1,8 +1,8 @@
 /** Watches of keys: what they are, and then each change, from whoever owns them. */
 
-import type { Change, Listed } from "./api.ts";
+import type { Change } from "./api.ts";
 import type { ListContext } from "./lists.ts";
-import { type Range, rangeOf } from "../ring/keys.ts";
+import type { Range } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { UNTAKEN_MAX } from "../platform/limits.ts";
@@ -126,7 +126,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     for (const teller of this.#tellers.values()) {
       if (teller.told - teller.taken < UNTAKEN_MAX / 2) continue;
       teller.taken = teller.told;
-      teller.stream.send({ ...this.range, places: [], taken: teller.taken });
+      teller.stream.send({ ...this.range, anyOrder: false, places: [], taken: teller.taken });
     }
   }
 
@@ -157,7 +157,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     for (const [address, places] of asked) {
       const teller = this.#tellers.get(address) ?? this.#open(address);
       for (const { slot } of places) this.#slots.get(slot)!.teller = teller;
-      teller.stream.send({ ...this.range, places, taken: teller.taken });
+      teller.stream.send({ ...this.range, anyOrder: false, places, taken: teller.taken });
     }
   }
 
@@ -251,31 +251,4 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     this.#changes.push({ type: "ready" });
     return true;
   }
-}
-
-const LOOK_WHETHER_HEARD_MS = 500;
-
-/**
- * Collects the keys of a slot. Once a watch has told all that is there, with all changes meanwhile, it knows the slot as it
- * was when its last news left the owner.
- */
-export async function snapshot(context: ListContext, slot: number): Promise<Listed[]> {
-  const { clock, timeoutMs } = context;
-  const watch = new Watch(context, rangeOf(EMPTY), () => [slot]);
-  let heardMs = clock.monotonicMs();
-  const stop = clock.every(LOOK_WHETHER_HEARD_MS, () => {
-    if (clock.monotonicMs() - heardMs >= timeoutMs) void watch.return();
-  });
-  const found = new Map<string, Listed>();
-  try {
-    for await (const change of watch) {
-      heardMs = clock.monotonicMs();
-      if (change.type === "ready") return [...found.keys()].sort().map((name) => found.get(name)!);
-      if (change.type === "put") found.set(readBinary(change.key), change);
-      if (change.type === "delete") found.delete(readBinary(change.key));
-    }
-  } finally {
-    stop();
-  }
-  throw new KvError("unavailable", `slot ${slot} cannot be read now: see kv status`);
 }

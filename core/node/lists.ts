@@ -20,6 +20,8 @@ import type {
 const KEYS_PER_ENTRY = 8;
 /** It ends behind the entry that makes it so long. */
 const PAGE_BYTES = 256 * 1024;
+/** It also ends after this time: values may have to come from the disk, and all others wait meanwhile. */
+const PAGE_MS = 8;
 
 /** The first list among millions of keys takes longer than a client waits. After this time it gets the slots that are ready. */
 const ORDERING_MS = 1000;
@@ -114,8 +116,13 @@ export class Lists {
     const { found, next } = this.#find(request, asked, limit);
     const entries: Listed[] = [];
     let bytes = 0;
+    const { clock } = this.engine.options;
+    const untilMs = clock.monotonicMs() + PAGE_MS;
     for (const { key, slot } of found) {
-      if (entries.length === limit || bytes >= PAGE_BYTES) return { entries, next: bytesFromBinary(key) };
+      const isLate = entries.length > 0 && clock.monotonicMs() >= untilMs;
+      if (entries.length === limit || bytes >= PAGE_BYTES || isLate) {
+        return { entries, next: bytesFromBinary(key) };
+      }
       asked.attempt(slot, () => {
         const { version, value, dueMs } = request.keysOnly
           ? { version: this.engine.versionOf(slot, key), value: EMPTY, dueMs: this.engine.dueMsOf(slot, key) }
@@ -139,7 +146,7 @@ export class Lists {
     let next: string | undefined;
     for (const slot of asked.slots) {
       asked.attempt(slot, () => {
-        const keys = this.engine.keysFrom(slot, from, until, share);
+        const keys = this.engine.keysFrom(slot, from, until).take(share).toArray();
         for (const key of keys) found.push({ key, slot });
         const last = keys[share - 1];
         if (last !== undefined && (next === undefined || last < next)) next = last;

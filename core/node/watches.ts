@@ -8,6 +8,7 @@ import { checkSlots } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
+import type { Entry } from "../storage/entries/entries.ts";
 import { type EncodedRecord, Outcome, RecordKind } from "../storage/log/record.ts";
 import type {
   Change,
@@ -22,10 +23,10 @@ import type {
 const GATHER_MS = 5;
 /** A reply is sent when it has reached this. */
 const REPLY_BYTES = 64 * 1024;
+/** The same when it has taken so long to make it: values may have to come from the disk. */
+const REPLY_MS = 0.8;
 /** A long list leaves the others so many times the time that it takes. */
 const RESTS = 2;
-/** To find and read a listed entry takes as long as so many further bytes of it. */
-const ENTRY_BYTES = 256;
 /** Records of a watched slot that are kept as they are: to read one again costs every watcher. */
 const NEWEST_MAX = 256;
 
@@ -33,6 +34,8 @@ const NEWEST_MAX = 256;
 const QUIET_LSNS = 1000;
 
 const EMPTY = new Uint8Array(0);
+/** The `until` of a stretch in any order that is not the last one. */
+const MORE = Uint8Array.of(0);
 
 /** All watches of clients on slots of this node. */
 export class Watches {
@@ -106,6 +109,8 @@ interface SlotWatch {
   toldLsn: number;
   /** Undefined: all keys. */
   below: string | undefined;
+  /** In any order: the keys that are yet to be told, from the first stretch on. */
+  untold: Iterator<string> | undefined;
 }
 
 /**
@@ -115,6 +120,7 @@ interface SlotWatch {
 class WatchStream implements Incoming<WatchRequest> {
   #from = "";
   #until = "";
+  #anyOrder = false;
   readonly #slots = new Map<number, SlotWatch>();
   /** They may have news. */
   #awake = new Set<SlotWatch>();
@@ -133,12 +139,13 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken }: WatchRequest): void {
+  message({ from, until, places, taken, anyOrder }: WatchRequest): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
       this.#from = readBinary(from);
       this.#until = readBinary(until);
+      this.#anyOrder = anyOrder;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -146,7 +153,7 @@ class WatchStream implements Incoming<WatchRequest> {
       const before = this.#slots.get(slot);
       if (before !== undefined) this.watches.leave(slot, before);
       const told = below.length === 0 ? undefined : readBinary(below);
-      const watch = { stream: this, slot, asking, lsn, toldLsn: lsn, below: told };
+      const watch = { stream: this, slot, asking, lsn, toldLsn: lsn, below: told, untold: undefined };
       this.#slots.set(slot, watch);
       this.watches.watched(slot).watches.add(watch);
       this.#awake.add(watch);
@@ -193,22 +200,19 @@ class WatchStream implements Incoming<WatchRequest> {
   #flush(): void {
     const { clock } = this.watches;
     while (this.#maySend && this.#awake.size > 0) {
-      const startMs = clock.monotonicMs();
       const news: SlotNews[] = [];
-      let bytes = 0;
+      const reply = new ReplyRoom(clock, this.watches.engine.limits.listedMax);
       // A copy, because to empty an old Set leaves garbage that stays long: see `NumberMap`.
       this.#awake = new Set(this.#awake);
       for (const watch of this.#awake) {
-        if (bytes >= REPLY_BYTES) break;
+        if (reply.isFull) break;
         this.#awake.delete(watch);
-        const told = this.#newsOf(watch);
-        if (told === undefined) continue;
-        news.push(told);
-        bytes += bytesOf(told);
+        const told = this.#newsOf(watch, reply);
+        if (told !== undefined) news.push(told);
       }
       if (news.length === 0) continue;
       this.#blocked = !this.outgoing.send({ number: ++this.#number, news });
-      if (bytes >= REPLY_BYTES) return this.#rest(clock.monotonicMs() - startMs);
+      if (reply.isFull) return this.#rest(clock.monotonicMs() - reply.startMs);
     }
   }
 
@@ -226,21 +230,23 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   /** Undefined: there are none. */
-  #newsOf(watch: SlotWatch): SlotNews | undefined {
+  #newsOf(watch: SlotWatch, reply: ReplyRoom): SlotNews | undefined {
     const { slot, asking } = watch;
     const { engine, ownership } = this.watches;
     try {
       const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
-      if (!engine.isOrdered(slot)) {
+      if (!this.#anyOrder && !engine.isOrdered(slot)) {
         void engine.order(slot).then(() => this.wake(watch));
         return undefined;
       }
-      const changes = this.#changes(watch, owner);
+      const changes = this.#changes(watch, owner, reply);
       // Further keys are as they are now, so all changes up to now must have been told before.
       const isUpToDate = watch.lsn === engine.slot(slot).committedLsn;
-      const stretch = isUpToDate && watch.below !== undefined
-        ? this.#list(watch, watch.below, owner)
-        : undefined;
+      const stretch = !isUpToDate || watch.below === undefined
+        ? undefined
+        : this.#anyOrder
+        ? this.#listAny(watch, owner, reply)
+        : this.#list(watch, watch.below, owner, reply);
       if (!isUpToDate || watch.below !== undefined) this.#awake.add(watch);
       const isQuiet = changes.length === 0 && stretch === undefined;
       if (isQuiet && watch.lsn - watch.toldLsn < QUIET_LSNS) return undefined;
@@ -256,54 +262,79 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   /** The changes since the last news. Where the log does not reach back so far, all is told anew. */
-  #changes(watch: SlotWatch, owner: SlotOwner): Change[] {
+  #changes(watch: SlotWatch, owner: SlotOwner, reply: ReplyRoom): Change[] {
     const watched = this.watches.watched(watch.slot);
     const { committedLsn } = owner;
     const changes: Change[] = [];
-    let bytes = 0;
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
-    while (isKnown && watch.lsn < committedLsn && bytes < REPLY_BYTES) {
+    while (isKnown && watch.lsn < committedLsn && !reply.isFull) {
       const record = watched.at(watch.lsn + 1) ?? owner.recordAt(watch.lsn + 1);
       isKnown = record !== undefined;
       if (record === undefined) break;
       watch.lsn++;
       if (!this.#isTold(watch, record)) continue;
       changes.push(changeOf(record, owner.ttlToTell(record.dueMs)));
-      bytes += record.byteLength;
+      reply.bytesLeft -= record.byteLength;
     }
     if (isKnown) return changes;
     watch.lsn = committedLsn;
     watch.below = this.#from;
+    watch.untold = undefined;
     return [];
   }
 
-  /** Whether the record changes a key that is watched, and that was told before. */
+  /** Whether the record changes a key that is watched, and that may have been told before. */
   #isTold({ below }: SlotWatch, { kind, key }: EncodedRecord): boolean {
-    return (kind === RecordKind.Put || kind === RecordKind.Delete) && key >= this.#from &&
-      (this.#until === "" || key < this.#until) && (below === undefined || key < below);
+    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isWatched(key) &&
+      (this.#anyOrder || below === undefined || key < below);
+  }
+
+  #isWatched(key: string): boolean {
+    return key >= this.#from && (this.#until === "" || key < this.#until);
   }
 
   /** Lists the next keys with their values. */
-  #list(watch: SlotWatch, from: string, owner: SlotOwner): Stretch {
+  #list(watch: SlotWatch, from: string, owner: SlotOwner, reply: ReplyRoom): Stretch {
     const { engine } = this.watches;
-    const max = engine.limits.listedMax + 1;
-    const keys = engine.keysFrom(watch.slot, from, this.#until, max);
     const entries: ListedEntry[] = [];
-    let bytes = 0;
-    let next = keys.length === max ? keys.pop() : undefined;
-    for (const key of keys) {
-      if (bytes >= REPLY_BYTES) {
+    let next: string | undefined;
+    for (const key of engine.keysFrom(watch.slot, from, this.#until)) {
+      if (reply.isFull && entries.length > 0) {
         next = key;
         break;
       }
-      const { value, version, dueMs } = known(engine.read(watch.slot, key), "the entry of a listed key");
-      entries.push({ key: bytesFromBinary(key), value, version, ttlMs: owner.ttlToTell(dueMs) });
-      bytes += key.length + value.length;
+      const entry = known(engine.readAside(watch.slot, key), "the entry of a listed key");
+      entries.push(listed(key, entry, owner));
+      reply.listed(key.length + entry.value.length);
     }
     owner.checkAnswer();
     watch.below = next;
     return { from: bytesFromBinary(from), until: bytesFromBinary(next ?? ""), entries };
   }
+
+  /** Lists further keys of those that were there at the first stretch. Changes tell of all others. */
+  #listAny(watch: SlotWatch, owner: SlotOwner, reply: ReplyRoom): Stretch {
+    const { engine } = this.watches;
+    const from = watch.untold === undefined ? bytesFromBinary(this.#from) : EMPTY;
+    const untold = watch.untold ??= engine.anyKeys(watch.slot);
+    const entries: ListedEntry[] = [];
+    while (!reply.isFull) {
+      const { done, value: key } = untold.next();
+      if (done) {
+        owner.checkAnswer();
+        watch.below = undefined;
+        return { from, until: EMPTY, entries };
+      }
+      const entry = this.#isWatched(key) ? engine.readAside(watch.slot, key) : undefined;
+      if (entry !== undefined) entries.push(listed(key, entry, owner));
+      reply.listed(key.length + (entry?.value.length ?? 0));
+    }
+    return { from, until: MORE, entries };
+  }
+}
+
+function listed(key: string, { value, version, dueMs }: Entry, owner: SlotOwner): ListedEntry {
+  return { key: bytesFromBinary(key), value, version, ttlMs: owner.ttlToTell(dueMs) };
 }
 
 function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: number): Change {
@@ -318,8 +349,22 @@ function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: numb
   };
 }
 
-function bytesOf({ changes, stretch }: SlotNews): number {
-  const sum = (all: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[] = []) =>
-    all.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
-  return sum(changes) + sum(stretch?.entries) + ENTRY_BYTES * (stretch?.entries.length ?? 0);
+/** Tells when a reply is full. Changes count by their bytes alone: they come from memory. */
+class ReplyRoom {
+  readonly startMs: number;
+  bytesLeft = REPLY_BYTES;
+
+  constructor(private readonly clock: Clock, private entriesLeft: number) {
+    this.startMs = clock.monotonicMs();
+  }
+
+  get isFull(): boolean {
+    return this.bytesLeft <= 0 || this.entriesLeft <= 0;
+  }
+
+  listed(bytes: number): void {
+    this.bytesLeft -= bytes;
+    this.entriesLeft--;
+    if (this.clock.monotonicMs() - this.startMs >= REPLY_MS) this.entriesLeft = 0;
+  }
 }

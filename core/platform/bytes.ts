@@ -45,7 +45,7 @@ let used = 0;
  * Bytes to write to. Short arrays share a slab of memory, because an array of its own costs V8 several times as much.
  * So whoever keeps one keeps up to 16 KiB.
  */
-function newBytes(length: number): Uint8Array {
+export function newBytes(length: number): Uint8Array {
   if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
     slab = new Uint8Array(SLAB_BYTES);

@@ -9,7 +9,7 @@ import type { ClusterSettings } from "../ring/ring.ts";
 import { Checkpoints } from "./checkpoint.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
-import type { Entry, SlotDigest, SlotState, SlotView } from "./entries/entries.ts";
+import { aside, type Entry, type SlotDigest, type SlotState, type SlotView } from "./entries/entries.ts";
 import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
 import { checkIdentity, type Identity, lockFolder, nextIncarnation, writeIdentity } from "./identity.ts";
@@ -306,6 +306,12 @@ export class Engine {
     return this.recovered.entries.read(this.#intact(slot), key, hash);
   }
 
+  /** The same past the cache: who reads all keys must not push out what others read again and again. */
+  readAside(slot: number, key: string): Entry | undefined {
+    if (this.#closed) throw this.#unavailable();
+    return this.recovered.entries.read(this.#intact(slot), key, 0, aside);
+  }
+
   /** Resolves when {@link read} need not wait for the disk. Undefined: it hardly will. */
   prefetch(key: string, hash: number): Promise<void> | undefined {
     if (!this.options.disk.isCold()) return undefined;
@@ -348,9 +354,23 @@ export class Engine {
     while (!state.order.isComplete) await (this.#ordering = this.#ordering.then(step));
   }
 
-  /** The first keys that are not below `from`, and below `until`, in the order of their bytes; "": no bound. */
-  keysFrom(slot: number, from: string, until: string, max: number): string[] {
-    return this.#intact(slot).order.keysFrom(from, until, max);
+  /** The keys that are not below `from`, and below `until`, in the order of their bytes; "": no bound. Within one turn. */
+  keysFrom(slot: number, from: string, until: string): Generator<string> {
+    return this.#intact(slot).order.keysFrom(from, until);
+  }
+
+  /**
+   * All keys that the slot has now, over many turns. In place of one that is deleted meanwhile there may be any other.
+   * Throws KvError unavailable if another copy has taken the place of this one.
+   */
+  *anyKeys(slot: number): Generator<string> {
+    const { index } = this.#intact(slot);
+    for (const row of index.rows()) {
+      if (this.#slot(slot).index !== index) {
+        throw new KvError("unavailable", "the copy was replaced", { slot });
+      }
+      yield index.places.key(row);
+    }
   }
 
   /** How many keys are not below `from`, and below `until`; "": no bound. */

@@ -62,7 +62,8 @@ function requests() {
     ] as readonly Asked[],
     streams: [
       [kv.operate, { operations, clientId, lowestUnfinished: 1 }],
-      [kv.watch, { from: key, until: BYTES[2]!, places, taken: 1 }],
+      [kv.watch, { from: key, until: BYTES[2]!, places, taken: 1, anyOrder: false }],
+      [kv.watch, { from: key, until: BYTES[2]!, places, taken: 1, anyOrder: true }],
       [routing.watchRing, { aboveVersion: 1 }],
     ] as readonly Asked[],
   };

@@ -1,5 +1,5 @@
 import { assert, known } from "../../platform/assert.ts";
-import { copyOf } from "../../platform/bytes.ts";
+import { copyOf, newBytes } from "../../platform/bytes.ts";
 import { type Disk, DiskError, type DiskFile, isRefusal } from "../../platform/ports.ts";
 
 /** Data files are written, read and cached in blocks of this size. */
@@ -153,15 +153,18 @@ export class DataFile {
 
   /** A copy of the bytes past the cache, see {@link fill}. */
   readAside(offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(length);
+    const bytes = newBytes(length);
     this.fill(bytes, offset);
     return bytes;
   }
 
   /** Fills `bytes` from `offset` on, past the cache; zeros where the file on the disk, or all of it, ends. */
   fill(bytes: Uint8Array, offset: number): void {
-    const stored = bytes.subarray(0, Math.max(0, this.#dirtyFrom * BLOCK_BYTES - offset));
-    bytes.fill(0, this.#file?.read(stored, offset) ?? 0);
+    const storedBytes = Math.max(0, this.#dirtyFrom * BLOCK_BYTES - offset);
+    const stored = storedBytes < bytes.length ? bytes.subarray(0, storedBytes) : bytes;
+    const readBytes = this.#file?.read(stored, offset) ?? 0;
+    if (readBytes === bytes.length) return;
+    bytes.fill(0, readBytes);
     for (const [i, block] of this.#dirty.entries()) {
       const number = this.#dirtyFrom + i;
       const start = Math.max(offset, number * BLOCK_BYTES);

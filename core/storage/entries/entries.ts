@@ -118,11 +118,12 @@ export class Entries {
   }
 
   /** A value is not to be changed. Throws KvError damaged when the record read is not the one that was written. */
-  read(slot: SlotState, key: string, hash?: number): Entry | undefined {
+  read(slot: SlotState, key: string, hash?: number, read = copied): Entry | undefined {
     const row = this.rowOf(slot, key, hash);
     if (row < 0) return undefined;
     const { places } = this;
-    return { value: this.#valueAt(slot, key, row), version: places.version(row), dueMs: places.dueMs(row) };
+    const value = this.recordAt(slot, row, read).subarray(DATA_HEAD_BYTES + key.length);
+    return { value, version: places.version(row), dueMs: places.dueMs(row) };
   }
 
   /** See {@link DataFile.prefetch}. */
@@ -229,10 +230,6 @@ export class Entries {
     return { key, version, dueMs, file, offset, valueBytes: value.length, checksum: this.#encoder.checksum };
   }
 
-  #valueAt(slot: SlotState, key: string, row: number): Uint8Array {
-    return this.recordAt(slot, row, copied).subarray(DATA_HEAD_BYTES + key.length);
-  }
-
   /** The row's record, by way of `read`. Throws KvError damaged when it is not the one that was written, or unavailable. */
   recordAt(slot: SlotState, row: number, read: ReadRecord): Uint8Array {
     const { places } = this;
@@ -258,6 +255,8 @@ export class Entries {
 type ReadRecord = (file: DataFile, offset: number, length: number) => Uint8Array;
 
 const copied: ReadRecord = (file, offset, length) => file.read(offset, length);
+/** Reads past the cache. */
+export const aside: ReadRecord = (file, offset, length) => file.readAside(offset, length);
 
 /** The key's hash, which `hash` is unless that is 0: then it may not be known. */
 function hashOf(key: string, hash: number): number {

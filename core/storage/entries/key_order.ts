@@ -85,18 +85,16 @@ export class KeyOrder {
     this.#blocks[0]!.from = "";
   }
 
-  /** The first keys that are not below `from`, and below `until`; "": no bound. */
-  keysFrom(from: string, until: string, max: number): string[] {
+  /** The keys that are not below `from`, and below `until`; "": no bound. To be taken before any key changes. */
+  *keysFrom(from: string, until: string): Generator<string> {
     assert(this.isComplete, "only a complete order is listed");
-    const keys: string[] = [];
     let at = this.#blockOf(from);
     for (let place = this.#placeIn(at, from); at < this.#blocks.length; place = 0) {
       for (const { rows, size } = this.#blocks[at++]!; place < size; place++) {
-        if (keys.length === max || until !== "" && this.places.compare(rows[place]!, until) >= 0) return keys;
-        keys.push(this.places.key(rows[place]!));
+        if (until !== "" && this.places.compare(rows[place]!, until) >= 0) return;
+        yield this.places.key(rows[place]!);
       }
     }
-    return keys;
   }
 
   /** How many keys are not below `from`. */

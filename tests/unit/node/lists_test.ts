@@ -106,6 +106,17 @@ Deno.test("lists: a slot that is not served is refused, with the reason, and the
   await engine.close();
 });
 
+Deno.test("lists: a page ends early if its values come slowly, and the next one goes on there", async () => {
+  const { engine, lists } = await listing();
+  const read = engine.read.bind(engine);
+  engine.read = (...what) => ((engine.options.clock as TestClock).advance(3), read(...what));
+  const first = await lists.list(messageWith(ListRequest, { limit: 50 }));
+  const second = await lists.list(messageWith(ListRequest, { from: first.next, limit: 50 }));
+  const keys = [...first.entries, ...second.entries].map(({ key }) => textOf(key));
+  assertEquals(keys, NAMES.toSorted().slice(0, 6));
+  await engine.close();
+});
+
 /** Makes each rest of the engine last so long, and tells how many slots were in order before each. */
 async function withRests(restMs: number) {
   const { engine, lists } = await listing();

@@ -6,7 +6,9 @@ import { Stage } from "../../sim/stories/stage.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom, uuidV7 } from "../../../core/platform/system.ts";
+import { rangeOf } from "../../../core/ring/keys.ts";
 import { kv } from "../../../core/rpc/messages.ts";
+import type { Stretch } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
@@ -88,6 +90,60 @@ Deno.test("programs: a watch tells what is there and then each change in order, 
   );
   assertEquals(seen.filter((each) => !each.startsWith("a:1")), ["-a:2", "a:3=new", "-a:3"]);
   assertEquals(stage.cluster.violations, []);
+});
+
+for (const killsOwner of [false, true]) {
+  const how = killsOwner ? ", and its owner fails" : "";
+  Deno.test(`programs: a snapshot has a slot as it was at one moment, while keys come and go${how}`, async () => {
+    const { stage, client, run } = await cluster();
+    const slot = stage.cluster.slotOf("key0");
+    const keys = Array.from({ length: 2000 }, (_, i) => `key${i}`)
+      .filter((key) => stage.cluster.slotOf(key) === slot).slice(0, 80);
+    const versions = new Map<string, number>();
+    const textOfAll = (all: Iterable<readonly [string, number]>) => [...all].map(String).sort().join(" ");
+    // Such a value fills a reply, so the snapshot takes many.
+    for (const key of keys.slice(0, 60)) {
+      versions.set(key, (await run(client.put(key, new Uint8Array(70_000)))).version);
+    }
+    const moments = [textOfAll(versions)];
+    let isDone = false;
+    const snapshot = client.snapshot(slot, { timeoutMs: 20_000 }).finally(() => isDone = true);
+    for (let i = 0; !isDone; i++) {
+      if (killsOwner && i === 2) stage.ownerOf("key0").kill("process");
+      // By turns keys that were told, that are yet to be told, and that were not there.
+      const key = keys[[i, 59 - i % 60, 60 + i % 20][i % 3]! % 80]!;
+      if (i % 2 === 1) versions.set(key, (await run(client.put(key, "new"))).version);
+      else await run(client.delete(key)).then(() => versions.delete(key));
+      moments.push(textOfAll(versions));
+    }
+    const found = textOfAll((await snapshot).map(({ key, version }) => [textOf(key), version]));
+    assert(moments.includes(found), `the slot never was so: ${found}`);
+    assert(moments.indexOf(found) > 3, "keys changed while it was read");
+    assertEquals(stage.cluster.violations, []);
+  });
+}
+
+Deno.test("programs: a watch in any order is told the keys of its range, and no others", async () => {
+  const { stage, client, run } = await cluster();
+  const slot = stage.cluster.slotOf("a0");
+  const keys = Array.from({ length: 900 }, (_, i) => `${"abc"[i % 3]}${i}`)
+    .filter((key) => stage.cluster.slotOf(key) === slot);
+  await run(client.putMany(keys.map((key) => [key, "1"])));
+  const transport = new SimTransport(
+    stage.cluster.network,
+    new SimProcess(stage.cluster.scheduler, "watcher"),
+  );
+  const stretches: Stretch[] = [];
+  const { address } = (stage.ownerOf("a0") as Machine<DataNode>).program!;
+  const stream = transport.stream(address, kv.watch, {
+    message: ({ news }) => void stretches.push(...news.flatMap(({ stretch }) => stretch ?? [])),
+    closed: () => {},
+  });
+  const places = [{ slot, lsn: 0, below: bytesOf(""), asking: 1 }];
+  stream.send({ ...rangeOf(bytesOf("b")), anyOrder: true, places, taken: Number.MAX_SAFE_INTEGER });
+  await stage.until("all is told", () => stretches.at(-1)?.until.length === 0);
+  const told = stretches.flatMap(({ entries }) => entries.map(({ key }) => textOf(key)));
+  assertEquals(told.sort(), keys.filter((key) => key.startsWith("b")).sort());
 });
 
 Deno.test("programs: keys that change before a slow watcher has heard of all are told in order, and to the end", async () => {

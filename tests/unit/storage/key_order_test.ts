@@ -11,7 +11,7 @@ Deno.test("key order: keys come in the order of their bytes, whatever is added a
     const keys = new Map<string, number>();
     const rows = () => Uint32Array.from(keys.values());
     const text = (i: number) => `${String.fromCharCode(random.below(3) * 100)}${i}`;
-    const keysFrom = (from: string, max: number) => order.keysFrom(from, "", max);
+    const keysFrom = (from: string, max: number) => order.keysFrom(from, "").take(max).toArray();
     for (let i = 0; i < 6000; i++) {
       const key = inOrder ? String(i).padStart(5, "0") : text(random.below(3000));
       const row = keys.get(key);

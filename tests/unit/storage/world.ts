@@ -181,7 +181,7 @@ export async function written(engine: Engine, write: () => void): Promise<void> 
 export function listed(engine: Engine, slot: number) {
   const { order, index } = engine.slot(slot) as SlotState;
   order.grow(() => index.anyRows(), Infinity);
-  return engine.keysFrom(slot, "", "", Infinity).map((key) => ({ key, ...engine.read(slot, key)! }));
+  return engine.keysFrom(slot, "", "").toArray().map((key) => ({ key, ...engine.read(slot, key)! }));
 }
 
 /** All that can be read from the engine, as text that can be compared. */

@@ -251,6 +251,12 @@ export interface WatchRequest {
   places: WatchPlace[];
   /** Replies through this number were taken. A few others are sent at most. */
   taken: number;
+  /**
+   * The keys that are there may come in any order, which costs the owner far less. It counts in the first message.
+   * Nobody can go on from such a place. A stretch then says nothing of the keys that it does not name: only that it is the
+   * first one, by the `from` of this request, or the last one, by an empty `until`.
+   */
+  anyOrder: boolean;
 }
 
 /** How much of a slot was told. To go on from a place, send it to the slot's present owner. */
@@ -1713,7 +1719,7 @@ export const CountReply = {
 };
 
 function createBaseWatchRequest(): WatchRequest {
-  return { from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, places: [], taken: 0 };
+  return { from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, places: [], taken: 0, anyOrder: false };
 }
 
 export const WatchRequest = {
@@ -1729,6 +1735,9 @@ export const WatchRequest = {
     }
     if (message.taken !== 0) {
       writer.uint32(32).uint64(message.taken);
+    }
+    if (message.anyOrder !== false) {
+      writer.uint32(40).bool(message.anyOrder);
     }
     return writer;
   },
@@ -1767,6 +1776,13 @@ export const WatchRequest = {
           }
 
           message.taken = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.anyOrder = reader.bool();
           continue;
       }
       if ((tag & 7) === 4 || tag === 0) {

@@ -1,0 +1,103 @@
+/** All keys of a slot as they were at one moment, for backups. */
+
+import type { Listed } from "./api.ts";
+import { type ListContext, pause } from "./lists.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import { UNTAKEN_MAX } from "../platform/limits.ts";
+import type { Address } from "../platform/ports.ts";
+import { backoffMs } from "../platform/system.ts";
+import { rangeOf } from "../ring/keys.ts";
+import { addressOf } from "../ring/ring.ts";
+import { errorFromDetail } from "../rpc/errors.ts";
+import { kv } from "../rpc/messages.ts";
+import type { ListedEntry, SlotNews, WatchReply } from "../../proto/gen/kv/v1/kv.ts";
+
+/** Between two looks whether the owner is silent, or has lost the slot. */
+const LOOK_PERIOD_MS = 100;
+const EMPTY = new Uint8Array(0);
+const ALL_KEYS = { ...rangeOf(EMPTY), anyOrder: true };
+
+/**
+ * Watches the slot until the owner has told all that is there, with all changes meanwhile. Then it knows the slot as it was
+ * when the last news left the owner. With another owner it begins anew.
+ */
+export class Snapshot {
+  readonly #found = new Map<string, ListedEntry>();
+  #heardMs: number;
+
+  constructor(private readonly context: ListContext, private readonly slot: number) {
+    this.#heardMs = context.clock.monotonicMs();
+  }
+
+  /** See `Client.snapshot`. */
+  async read(): Promise<Listed[]> {
+    const { random, source, signal, timeoutMs } = this.context;
+    await source.wait(timeoutMs);
+    for (let round = 1;; round++) {
+      const address = this.#owner;
+      const failure = address === undefined ? new Error("it has no owner") : await this.#watch(address);
+      if (failure === undefined) break;
+      if (failure instanceof KvError && failure.code === "forbidden") throw failure;
+      if (signal.aborted) throw new KvError("unavailable", "the client was closed");
+      if (this.#isSilent) {
+        const what = `slot ${this.slot} cannot be read now (${messageOf(failure)}): see kv status`;
+        throw new KvError("unavailable", what, { slot: this.slot });
+      }
+      await Promise.all([source.ask(), pause(this.context, backoffMs(round, random))]);
+    }
+    return [...this.#found.keys()].sort().map((name) => {
+      const { key, value, version, ttlMs } = this.#found.get(name)!;
+      return ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+    });
+  }
+
+  get #owner(): Address | undefined {
+    const ring = this.context.source.current;
+    const owner = ring?.slots[this.slot]?.owner;
+    return ring && owner && addressOf(ring, owner);
+  }
+
+  get #isSilent(): boolean {
+    return this.context.clock.monotonicMs() - this.#heardMs >= this.context.timeoutMs;
+  }
+
+  /** Resolves with the reason why not all was told; undefined: all was. */
+  async #watch(address: Address): Promise<Error | undefined> {
+    const { clock, signal, transport } = this.context;
+    const { promise: ended, resolve: end } = Promise.withResolvers<Error | undefined>();
+    let isOver = false;
+    const message = ({ number, news: [news] }: WatchReply) => {
+      if (news === undefined || isOver) return;
+      if (news.refused !== undefined) return end(errorFromDetail(news.refused));
+      isOver = this.#take(news);
+      if (isOver) end(undefined);
+      else if (number % (UNTAKEN_MAX / 2) === 0) stream.send({ ...ALL_KEYS, places: [], taken: number });
+    };
+    const closed = (error?: Error) => end(error ?? new Error(`${address} has ended the stream`));
+    const stream = transport.stream(address, kv.watch, { message, closed });
+    stream.send({ ...ALL_KEYS, places: [{ slot: this.slot, lsn: 0, below: EMPTY, asking: 1 }], taken: 0 });
+    const stopLooking = clock.every(LOOK_PERIOD_MS, () => {
+      if (signal.aborted || this.#isSilent || this.#owner !== address) end(new Error(`${address} is silent`));
+    });
+    const failure = await ended;
+    isOver = true;
+    stopLooking();
+    stream.cancel();
+    return failure;
+  }
+
+  /** Returns whether all was told now. */
+  #take({ changes, stretch }: SlotNews): boolean {
+    this.#heardMs = this.context.clock.monotonicMs();
+    for (const change of changes) {
+      if (change.deleted) this.#found.delete(readBinary(change.key));
+      else this.#found.set(readBinary(change.key), change);
+    }
+    if (stretch === undefined) return false;
+    // The owner also begins anew if its log does not reach back to the news before.
+    if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
+    for (const entry of stretch.entries) this.#found.set(readBinary(entry.key), entry);
+    return stretch.until.length === 0;
+  }
+}
