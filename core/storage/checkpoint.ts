@@ -21,6 +21,9 @@ const RETRY_AFTER_MS = 2000;
 /** Whenever so much was logged, one data file is synced. If all wait, the system writes them at once, and the log waits. */
 const SYNC_EVERY_BYTES = 1 << 20;
 
+/** While slots wait for a checkpoint, data files are synced all at once, up to so much. With more, the log would wait. */
+const TOGETHER_BYTES_MAX = 4 << 20;
+
 /** Behind a step on the disk the log has it alone, for so many times as long. */
 const REST_TIMES = 3;
 
@@ -239,8 +242,8 @@ export class Checkpoints {
 
   async #flush(used: readonly DataFile[]): Promise<void> {
     const syncs = used.filter((file) => file.unsyncedBytes > 0).map((file) => () => file.sync());
-    // Busy slots wait for this. Syncs that run together share the file system's own.
-    if (this.#replaced.size > 0) await Promise.all(syncs.map((sync) => sync()));
+    const isLittle = used.reduce((sum, file) => sum + file.unsyncedBytes, 0) <= TOGETHER_BYTES_MAX;
+    if (this.#replaced.size > 0 && isLittle) await Promise.all(syncs.map((sync) => sync()));
     else for (const sync of syncs) await this.#step(sync);
     // Until the folder is synced the file may be gone with the power, also if this checkpoint fails before.
     const created = used.filter((file) => file.created);
