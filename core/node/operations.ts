@@ -325,7 +325,7 @@ const REPLY_BYTES = 256 * 1024;
 /** A reply takes at most so much besides its value and the text of its error. */
 const OVERHEAD_BYTES = 64;
 /** At most so many writes of a stream are under way. So many operations begin in one turn of the event loop. */
-const ALONE = { writesMax: 1024, perTurnMax: 512 };
+const ALONE = { writesMax: 1024, perTurnMax: 1024 };
 /** The same while others send too: what they send waits behind it. */
 const SHARED = { writesMax: 192, perTurnMax: 128 };
 /** The same while disks and copies are quick. Others feel that wait far more then, and fewer writes keep the node busy. */

@@ -191,13 +191,13 @@ Deno.test("operate: of gets that all wait only so many are begun, and then no me
 Deno.test("operate: a stream that has much to do leaves turns of the event loop to others", () => {
   const [operations, sent, clock] = [new Answering(1, "at once"), new Sent(), new TestClock()];
   const stream = new OperateStream(operations, clock, sent);
-  for (let i = 0; i < 10; i++) stream.message(gets(130));
+  for (let i = 0; i < 20; i++) stream.message(gets(130));
   const begun = [];
   for (let turn = 0; turn < 4; turn++) {
     begun.push([operations.executed, sent.paused]);
     clock.advance(0);
   }
-  assertEquals(begun, [[512, true], [1024, true], [1300, false], [1300, false]]);
+  assertEquals(begun, [[1024, true], [2048, true], [2600, false], [2600, false]]);
 });
 
 for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [48, 48]]] as const) {
