@@ -67,18 +67,20 @@ export class Snapshot {
     const { clock, signal, transport } = this.context;
     const { promise: ended, resolve: end } = Promise.withResolvers<Error | undefined>();
     let isOver = false;
-    const message = ({ number, news: [news] }: WatchReply) => {
-      if (news === undefined || isOver) return;
-      if (news.refused !== undefined) return end(errorFromDetail(news.refused));
-      isOver = this.#take(news);
-      if (isOver) end(undefined);
-      else if (number % (UNTAKEN_MAX / 2) === 0) stream.send({ ...ALL_KEYS, places: [], taken: number });
+    const message = ({ number, news }: WatchReply) => {
+      for (const each of news) {
+        if (isOver) return;
+        isOver = each.refused !== undefined || this.#take(each);
+        if (isOver) end(each.refused && errorFromDetail(each.refused));
+      }
+      if (number % (UNTAKEN_MAX / 2) === 0) stream.send({ ...ALL_KEYS, places: [], taken: number });
     };
     const closed = (error?: Error) => end(error ?? new Error(`${address} has ended the stream`));
     const stream = transport.stream(address, kv.watch, { message, closed });
     stream.send({ ...ALL_KEYS, places: [{ slot: this.slot, lsn: 0, below: EMPTY, asking: 1 }], taken: 0 });
     const stopLooking = clock.every(LOOK_PERIOD_MS, () => {
-      if (signal.aborted || this.#isSilent || this.#owner !== address) end(new Error(`${address} is silent`));
+      if (this.#owner !== address) end(new Error("it has another owner now"));
+      else if (signal.aborted || this.#isSilent) end(new Error(`${address} does not answer`));
     });
     const failure = await ended;
     isOver = true;

@@ -360,12 +360,12 @@ export class Engine {
   }
 
   /**
-   * All keys that the slot has now, over many turns. In place of one that is deleted meanwhile there may be any other.
+   * All keys that the slot has now, over many turns. Keys that come or go meanwhile may be missing, and others among them.
    * Throws KvError unavailable if another copy has taken the place of this one.
    */
   *anyKeys(slot: number): Generator<string> {
     const { index } = this.#intact(slot);
-    for (const row of index.rows()) {
+    for (const row of index.walk()) {
       if (this.#slot(slot).index !== index) {
         throw new KvError("unavailable", "the copy was replaced", { slot });
       }

@@ -62,6 +62,15 @@ export class KeyIndex {
     return rows;
   }
 
+  /**
+   * The same over many turns, without a copy: a key keeps its cell, and a former table stays as it was. Keys that come or go
+   * meanwhile may be left out, and their rows may be those of others by then.
+   */
+  *walk(): Generator<number> {
+    const cells = this.#cells;
+    for (let cell = 0; cell < cells.length; cell += 2) if (cells[cell + 1]! > 0) yield cells[cell + 1]! - 1;
+  }
+
   #find(key: string, hash: number): number {
     const cells = this.#cells;
     const mask = cells.length - 1;

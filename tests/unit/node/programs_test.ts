@@ -8,7 +8,10 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom, uuidV7 } from "../../../core/platform/system.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
 import { kv } from "../../../core/rpc/messages.ts";
-import type { Stretch } from "../../../proto/gen/kv/v1/kv.ts";
+import { messageWith } from "../rpc/messages.ts";
+import { Snapshot } from "../../../core/client/snapshot.ts";
+import type { Incoming } from "../../../core/platform/ports.ts";
+import { SlotNews, type Stretch, type WatchReply } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
@@ -122,6 +125,24 @@ for (const killsOwner of [false, true]) {
     assertEquals(stage.cluster.violations, []);
   });
 }
+
+Deno.test("programs: a snapshot takes all news of a reply, as an older server sends them", async () => {
+  const { stage, client, run } = await cluster();
+  const ring = await run(client.ring());
+  const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
+  const newsOf = (from: string, key: string, until: string) =>
+    messageWith(SlotNews, { stretch: { from: bytesOf(from), until: bytesOf(until), entries: [entry(key)] } });
+  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
+    send: () => incoming.message({ number: 1, news: [newsOf("\0", "a", "b"), newsOf("b", "b", "")] }),
+    cancel: () => {},
+  });
+  const context = {
+    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
+    ...{ transport: { stream }, source: { current: ring, wait: () => ring, ask: () => {} } },
+  };
+  const found = await run(new Snapshot(context as never, 0).read());
+  assertEquals(found.map(({ key }) => textOf(key)), ["a", "b"]);
+});
 
 Deno.test("programs: a watch in any order is told the keys of its range, and no others", async () => {
   const { stage, client, run } = await cluster();
