@@ -324,10 +324,13 @@ function idFrom(
 const REPLY_BYTES = 256 * 1024;
 /** A reply takes at most so much besides its value and the text of its error. */
 const OVERHEAD_BYTES = 64;
-/** At most so many writes of a stream are under way. So many operations begin in one turn of the event loop. */
-const ALONE = { writesMax: 1024, perTurnMax: 1024 };
+/**
+ * At most so many writes of a stream are under way. So many operations begin in one turn of the event loop. A timer ends the
+ * turn. It is set early, because it takes up to 2 ms, but not for few operations: it costs as much as several.
+ */
+const ALONE = { writesMax: 1024, perTurnMax: 1024, untimedMax: 256 };
 /** The same while others send too: what they send waits behind it. */
-const SHARED = { writesMax: 192, perTurnMax: 128 };
+const SHARED = { writesMax: 192, perTurnMax: 128, untimedMax: 64 };
 /** The same while disks and copies are quick. Others feel that wait far more then, and fewer writes keep the node busy. */
 const SHARED_QUICK = { ...SHARED, writesMax: 48 };
 /** Others still count after so long a silence. */
@@ -379,7 +382,7 @@ export class OperateStream implements Incoming<OperationBatch> {
   #beginning = false;
   /** That of the last message. A Map finds the very same string far sooner than an equal one. */
   #clientId = "";
-  /** In this turn. Up to half of the limit may be of earlier ones: a timer costs as much as several operations. */
+  /** In this turn. Up to `untimedMax` may be of earlier ones. */
   #begun = 0;
   #awaitsTurn = false;
   #paused = false;
@@ -468,7 +471,7 @@ export class OperateStream implements Incoming<OperationBatch> {
     } finally {
       this.#beginning = false;
     }
-    if (2 * this.#begun > this.#limits.perTurnMax && !this.#awaitsTurn) this.#awaitTurn();
+    if (this.#begun > this.#limits.untimedMax && !this.#awaitsTurn) this.#awaitTurn();
     const rest = this.#batches.length > 0;
     if (rest === this.#paused) return;
     this.#paused = rest;
