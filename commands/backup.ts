@@ -4,21 +4,15 @@ import { constants, setPriority } from "node:os";
 import { BackupWriter, readBackup, slotsInTurn, verifyBackup } from "./backup/file.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { Bar } from "./framework/bar.ts";
-import type { Io } from "./framework/io.ts";
 import { putAll } from "./import/puts.ts";
 import type { Client, Listed } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
-import { sameRef } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
-/** A restore raises so many slots together. They take no writes for a moment, and their owners copy them anew. */
-const SLOTS_AT_ONCE = 28;
-/** If the cluster holds no more than this, all are raised together: further changes of the ring would disturb more. */
-const ALL_AT_ONCE_BYTES_MAX = 1 << 20;
 /** A cluster that was just started takes its time. */
-const SETTLE_WITHIN_MS = 60_000;
+const SERVED_WITHIN_MS = 60_000;
 
 export const backupCommand: Command = {
   summary: "save all keys in a file, while the cluster is used",
@@ -98,15 +92,16 @@ All versions are higher than before. So a condition on an old version holds for 
     giveWay();
     const { keys, versions } = await verifyBackup(path!);
     const client = await connect();
-    const slots = await settled(client);
+    const slots = await servedSlots(client);
     const present = slots.reduce((sum, { keys }) => sum + keys, 0);
     if (present > 0 && !flags.boolean("into-existing")) {
       throw new UsageError(
         `the cluster has ${present} keys. Restore into a new one, or add --into-existing: then these stay as they are`,
       );
     }
-    const isSmall = slots.reduce((sum, { bytes }) => sum + bytes, 0) <= ALL_AT_ONCE_BYTES_MAX;
-    await raise(client, io, versions, isSmall ? slots.length : SLOTS_AT_ONCE);
+    // Clients may know versions of the cluster that was lost. No other write may get one of them.
+    const raised = await client.admin.raiseVersions(versions);
+    await servedSlots(client, raised.version);
     const bar = new Bar(io, keys);
     let [read, put] = [0, 0];
     await putAll(client, readBackup(path!), { ifAbsent: true }, (results) => {
@@ -124,40 +119,16 @@ All versions are higher than before. So a condition on an old version holds for 
   },
 };
 
-/** Clients may know versions of the cluster that was lost. No other write may get one of them. */
-async function raise(client: Client, io: Io, versions: number, slotsAtOnce: number): Promise<void> {
-  const order = slotsInTurn((await client.ring()).slots.length);
-  for (let done = 0; done < order.length; done += slotsAtOnce) {
-    io.progress?.(`raising versions: ${done} of ${order.length} slots`);
-    const slots = order.slice(done, done + slotsAtOnce);
-    const ring = await client.admin.raiseVersions(versions, slots);
-    await settled(client, ({ slot, epoch }) => epoch >= ring.slots[slot]!.epoch);
-  }
-}
-
-/** Waits until all slots are served and ready, and each living node has its copies. Returns the slots. */
-async function settled(client: Client, isReady = (_: SlotStatus) => true): Promise<SlotStatus[]> {
-  let fewestBytes = Infinity;
-  for (let sinceMs = systemClock.monotonicMs();; await systemClock.sleep(LOOK_MS)) {
+/** Waits until all slots are served, by owners who know this ring or a newer one. */
+async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[]> {
+  const untilMs = systemClock.monotonicMs() + SERVED_WITHIN_MS;
+  for (; systemClock.monotonicMs() < untilMs; await systemClock.sleep(LOOK_MS)) {
     const { ring, servers } = await client.status();
-    const replies = servers.flatMap(({ reply }) => reply ?? []);
-    const slots = replies.flatMap(({ slots }) => slots).filter((each) => each.serving && isReady(each));
-    const behind = replies.flatMap(({ followers }) => followers).filter(({ node, inSync, slots }) =>
-      inSync < slots && replies.some((reply) => sameRef(reply.node, node))
+    const replies = servers.flatMap(({ reply }) => reply ?? []).filter((each) =>
+      each.ringVersion >= ringVersion
     );
-    if (new Set(slots.map(({ slot }) => slot)).size === ring?.slots.length && behind.length === 0) {
-      return slots;
-    }
-    // Large slots may take longer, as long as their copies get on.
-    const bytesLeft = behind.reduce((sum, { transfer }) => sum + (transfer?.bytesLeft ?? 0), 0);
-    if (bytesLeft > 0 && bytesLeft < fewestBytes) {
-      [fewestBytes, sinceMs] = [bytesLeft, systemClock.monotonicMs()];
-    }
-    if (systemClock.monotonicMs() - sinceMs > SETTLE_WITHIN_MS) {
-      throw new KvError(
-        "unavailable",
-        "some slots are not served, or lack a copy: see kv status, and try again",
-      );
-    }
+    const slots = replies.flatMap(({ slots }) => slots).filter(({ serving }) => serving);
+    if (new Set(slots.map(({ slot }) => slot)).size === ring?.slots.length) return slots;
   }
+  throw new KvError("unavailable", "some slots are not served: see kv status, and try again");
 }

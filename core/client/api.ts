@@ -171,8 +171,8 @@ export interface Admin {
   forceOwner(request: ForceOwnerRequest): Promise<Ring>;
   /** Adds or removes a user, or changes its rights. Resolves with the ring that says so. */
   changeUser(request: ChangeUserRequest): Promise<Ring>;
-  /** From now on all writes to the slots get higher versions than this one. Resolves with the ring that says so. */
-  raiseVersions(above: number, slots: readonly number[]): Promise<Ring>;
+  /** Resolves with a ring. Owners who know it give all writes higher versions than this one. */
+  raiseVersions(above: number): Promise<Ring>;
   /**
    * For a coordinator that was restored from an old copy. Replaces its ring by that of `from`, or by the newest that
    * any node knows. Resolves with the ring that says so.

@@ -65,9 +65,9 @@ export class Servers implements Admin {
     return ringFromMessage(await this.#change(master, admin.changeUser, request));
   }
 
-  async raiseVersions(above: number, slots: readonly number[]): Promise<Ring> {
+  async raiseVersions(above: number): Promise<Ring> {
     const master = await this.#activeMaster();
-    return ringFromMessage(await this.#change(master, admin.raiseVersions, { above, slots: [...slots] }));
+    return ringFromMessage(await this.#change(master, admin.raiseVersions, { above }));
   }
 
   async acceptRing(from: NodeRef | undefined): Promise<Ring> {

@@ -74,7 +74,7 @@ export type RingRequest =
   /** Even shares of the slots, or back to the rule. */
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
-  | { readonly kind: "raise"; readonly above: number; readonly slots: readonly number[] }
+  | { readonly kind: "raise"; readonly above: number }
   | { readonly kind: "force"; readonly request: ForceOwnerRequest }
   | { readonly kind: "accept"; readonly from: NodeRef | undefined };
 
@@ -466,7 +466,7 @@ function changedBy(
     case "rebalance":
       return rebalanced(ring, request.undo);
     case "raise":
-      return withHigherVersions(ring, request.above, request.slots);
+      return withHigherVersions(ring, request.above);
     case "user":
       return withUser(ring, request.request);
     case "accept":

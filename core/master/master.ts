@@ -21,7 +21,6 @@ import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import type { Address, Cancel, Listener, Services } from "../platform/ports.ts";
 import { ringToMessage } from "../ring/document.ts";
-import { checkSlots } from "../ring/keys.ts";
 import { checkSameSettings, clusterSettingsOf } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -191,10 +190,7 @@ export class Master implements SessionUser {
     services.unary(admin.rebalance, ({ undo }) => this.#request({ kind: "rebalance", undo }));
     services.unary(admin.forceOwner, (request) => this.#request({ kind: "force", request }));
     services.unary(admin.changeUser, (request) => this.#request({ kind: "user", request }));
-    services.unary(admin.raiseVersions, ({ above, slots }) => {
-      checkSlots(slots, this.options.config.msn);
-      return this.#request({ kind: "raise", above, slots });
-    });
+    services.unary(admin.raiseVersions, ({ above }) => this.#request({ kind: "raise", above }));
     services.unary(admin.acceptRing, ({ from }) => this.#request({ kind: "accept", from }));
     services.unary(cluster.suspect, (request) => {
       if (!this.active) throw notInCharge();

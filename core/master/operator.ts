@@ -11,10 +11,12 @@ import {
   FORCED_MAX,
   type ForcedOwner,
   isBlank,
+  lineageAfter,
   type NodeRef,
   type Ring,
   sameRef,
   SKIPPED_LSNS,
+  SKIPPING_LEVEL,
   type SlotEntry,
 } from "../ring/ring.ts";
 import { admin, routing } from "../rpc/messages.ts";
@@ -23,6 +25,8 @@ import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 const CALL_TIMEOUT_MS = 1000;
 const NEW_OWNER = "the new owner";
+/** Half of all versions stay for what comes after a restore. */
+const RAISED_MAX = 2 ** 52;
 
 /** The way to the nodes. */
 interface Nodes extends Pick<World, "clock" | "transport"> {
@@ -180,7 +184,7 @@ export function forced(
   const events = new Map<string, ForcedOwner & { slots: number[] }>();
   for (const { slot } of given.toSorted((a, b) => a.slot - b.slot)) {
     const entry = slots[slot]!;
-    const epoch = entry.epoch + 1;
+    const epoch = lineageAfter(entry.epoch, ring.versionsAbove);
     slots[slot] = { owner: to, epoch, isr: [to], isrSeq: entry.isrSeq + 1, lineage: epoch };
     const from = ownerBefore(ring.slots, slot);
     const event = events.get(from.id) ?? { slots: [], from, to, by, atMs, ringVersion: ring.version + 1 };
@@ -240,6 +244,7 @@ export async function ringToAccept(
  */
 function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
   const rings = others.filter(({ clusterId }) => clusterId === chosen.clusterId);
+  const versionsAbove = Math.max(...[chosen, ...rings].map((ring) => ring.versionsAbove ?? 0));
   const slots = chosen.slots.map((entry, slot) => {
     const { owner } = entry;
     const known = rings.map(({ slots }) => slots[slot]!);
@@ -249,28 +254,18 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
     if (owner === undefined) return entry;
     // A node that is away may know later epochs. Logs are told apart by them, so nobody else may get these.
     if (known.every(isEarlier)) return { ...entry, epoch: entry.epoch + 1000, isrSeq: entry.isrSeq + 1 };
-    const epoch = Math.max(...known.map((other) => other.epoch)) + 1;
+    const epoch = lineageAfter(Math.max(...known.map((other) => other.epoch)), versionsAbove);
     const isrSeq = Math.max(...known.map((other) => other.isrSeq)) + 1;
     return { owner, epoch, isr: [owner], isrSeq, lineage: epoch };
   });
-  return { ...chosen, slots };
+  return { ...chosen, slots, ...(versionsAbove > 0 && { versionsAbove }) };
 }
 
-/**
- * Begins a new lineage of each slot whose versions do not lie far above this one yet. Their other copies are made anew.
- *
- * @param only these slots; empty: all
- */
-export function withHigherVersions(ring: Ring, above: number, only: readonly number[]): Ring | string {
-  const least = Math.floor(above / SKIPPED_LSNS) + 2;
-  if (!Number.isSafeInteger((least + 1) * SKIPPED_LSNS)) return `${above} is no version`;
-  if (ring.slots.some(({ owner }) => owner === undefined)) return "no data node has joined the cluster yet";
-  const slots = ring.slots.map((entry, slot) => {
-    if (only.length > 0 && !only.includes(slot)) return entry;
-    const { owner, epoch: before, isrSeq, lineage = 0 } = entry;
-    if (owner === undefined || lineage >= least) return entry;
-    const epoch = Math.max(before + 1, least);
-    return { owner, epoch, isr: [owner], isrSeq: isrSeq + 1, lineage: epoch };
-  });
-  return { ...ring, slots };
+/** Has all writes get versions far above that of a backup: its cluster went on after it. Or says why that is refused. */
+export function withHigherVersions(ring: Ring, above: number): Ring | string {
+  const versionsAbove = above + SKIPPED_LSNS;
+  if (versionsAbove <= (ring.versionsAbove ?? 0)) return ring;
+  if (!(above <= RAISED_MAX)) return `versions cannot be raised above ${above}: the limit is ${RAISED_MAX}`;
+  if (ring.level >= SKIPPING_LEVEL) return { ...ring, versionsAbove };
+  return "some servers have an older version of kv, or are away: start all with this version, and try again";
 }

@@ -108,6 +108,7 @@ export class RingWriter {
 
 /** A wrong ring must not reach the coordinator: all nodes would follow it. */
 export function assertSuccessor(before: Ring, next: Ring): void {
+  assert((next.versionsAbove ?? 0) >= (before.versionsAbove ?? 0), "versionsAbove never falls");
   for (const [slot, entry] of next.slots.entries()) {
     const last = before.slots[slot]!;
     if (entry === last) continue;

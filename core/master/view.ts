@@ -63,7 +63,7 @@ export const NO_ANSWERS: Inspections = new Map();
 /** The parts of a ring that a decision changes. The writer adds version, writer and nonce. */
 export type RingChange = Pick<
   Ring,
-  "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level"
+  "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level" | "versionsAbove"
 >;
 
 /** Returns the process's answer, and not that of another one of the same node. */

@@ -402,10 +402,9 @@ export class Link implements Incoming<ReplicateReply> {
   #sendPart(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void {
     const { slot, owner: { epoch } } = progress;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
-    const salvaged = this.parts.ownership.salvages.startFor(slot, progress.ref);
     const begin = since === undefined
       ? undefined
-      : { since, ringVersion, alone: [...progress.owner.alone ?? []], salvaged };
+      : { since, ringVersion, alone: [...progress.owner.alone ?? []] };
     if (end !== undefined) progress.phase = "asked";
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });
   }

@@ -6,7 +6,7 @@ import type { Cancel, Clock, Log } from "../platform/ports.ts";
 import { type GivenPromises, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
-import { type LoneStart, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
@@ -188,8 +188,6 @@ export class Ownership implements GivenPromises {
 
   /** The ring gives the slot to this process in this epoch. */
   #begin(slot: number, { epoch, lineage = 0 }: SlotEntry): void {
-    const before = this.#owners.get(slot);
-    const members = before?.state === "serving" ? before.inSync.members : [];
     this.#end(slot, `the slot is in epoch ${epoch} now`);
     const { engine, log } = this.parts;
     const { lastEpoch, committedEpoch, damage, busy } = engine.slot(slot);
@@ -203,7 +201,7 @@ export class Ownership implements GivenPromises {
     }
     // Given by force: whatever is here becomes the state with which the lineage begins.
     if (committedEpoch < lineage || this.salvages.isRunning(slot)) {
-      return void this.salvages.begin(slot, lineage, members);
+      return void this.salvages.begin(slot, lineage);
     }
     if (damage !== undefined) return;
     assert(busy === undefined, "the copy of a member in sync is never replaced");
@@ -242,18 +240,12 @@ export function whyUnusable({ damage, busy }: SlotView): string {
 const TOLD_MAX = 1000;
 const RETRY_MS = 1000;
 
-interface Salvage extends SalvageReport {
-  readonly start: LoneStart | undefined;
-  /** The nodes that were in sync with this process, if it served the slot until then. */
-  readonly members: readonly NodeRef[];
-}
-
 /**
  * Makes this node's copies the state of their slots, because an operator forced it to be the owner. Remembers what
  * became of each as long as the process lives.
  */
 class Salvages {
-  readonly #reports = new Map<number, Salvage>();
+  readonly #reports = new Map<number, SalvageReport>();
   readonly #running = new Set<number>();
   /** Not told yet. */
   readonly #ended: number[] = [];
@@ -272,28 +264,19 @@ class Salvages {
     return this.#reports.get(slot);
   }
 
-  /**
-   * See `SnapshotBegin.salvaged`. Only those who were in sync are told. Others may have different records with the same
-   * numbers, if the coordinator went back in time.
-   */
-  startFor(slot: number, follower: NodeRef): LoneStart | undefined {
-    const salvage = this.#reports.get(slot);
-    return salvage?.members.some((ref) => sameRef(ref, follower)) ? salvage.start : undefined;
-  }
-
   isRunning(slot: number): boolean {
     return this.#running.has(slot);
   }
 
   /** Makes what the node has of the slot its state at the start of the lineage. */
-  async begin(slot: number, lineage: number, members: readonly NodeRef[]): Promise<void> {
+  async begin(slot: number, lineage: number): Promise<void> {
     if (this.#running.has(slot)) return;
     this.#running.add(slot);
     try {
       const before = this.engine.slot(slot);
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
-      const { kept, lost, start } = await this.engine.rescue.salvage(slot, lineage);
+      const { kept, lost } = await this.engine.rescue.salvage(slot, lineage);
       const keys = lost.slice(0, TOLD_MAX).map((key) => bytesFromBinary(key));
       const report = {
         lineage,
@@ -304,7 +287,7 @@ class Salvages {
         keysLost: lost.length,
         lost: keys,
       };
-      this.#reports.set(slot, { ...report, start, members });
+      this.#reports.set(slot, report);
       this.#tell(slot, report);
       this.#end(slot);
     } catch (error) {
@@ -322,9 +305,7 @@ class Salvages {
   #tell(slot: number, { lost, keysLost, ...report }: SalvageReport): void {
     const keys = lost.map((key) => new TextDecoder().decode(key));
     const losses = keysLost === 0 ? {} : { keysLost, keys: JSON.stringify(keys) };
-    // If nothing was wrong with it, an operator only wanted higher versions.
-    const level = keysLost === 0 && report.unusable === "" ? "debug" : "warn";
-    this.log(level, "a copy is used as it is, by an operator's will", { slot, ...report, ...losses });
+    this.log("warn", "a copy is used as it is, by an operator's will", { slot, ...report, ...losses });
   }
 
   /** Tells of all together that one checkpoint has ended: whoever hears of it looks at every slot. */

@@ -36,7 +36,7 @@ export interface Owner extends KnownLog {
   readonly awaitedMs: number;
   /** Records through this one are in the owner's log file. A full disk cannot take them back, so they may be sent. */
   readonly writtenLsn: number;
-  /** The record, if it is still in memory. */
+  /** The record that has this LSN, or has skipped it, if it is still in memory. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** The copy's node answered a heartbeat that was sent at this time. */
   promised(progress: Progress, sentMs: number, sentWallMs: number): void;
@@ -184,7 +184,7 @@ export class Progress {
   next(): EncodedRecord | undefined {
     if (this.phase !== "streaming" || this.nextLsn > this.owner.writtenLsn) return undefined;
     const record = this.owner.recordAt(this.nextLsn);
-    if (record !== undefined) this.nextLsn++;
+    if (record !== undefined) this.nextLsn = record.lsn + 1;
     return record;
   }
 
@@ -293,15 +293,21 @@ export function forkOf(ours: KnownLog, theirs: SlotPosition): number | undefined
   for (let run = theirs.runEpochs.length - 1; run >= 0; run--) {
     const epoch = theirs.runEpochs[run]!;
     const runStart = run === 0 ? theirs.committedLsn : theirs.runLsns[run - 1]! + 1;
-    for (let lsn = Math.min(theirs.runLsns[run]!, ours.lastLsn); lsn >= runStart; lsn--) {
-      const known = ours.epochAt(lsn);
-      if (known === epoch) return lsn;
-      // Epochs do not fall along our log: below here are only lower ones.
-      if (known === undefined || known < epoch) break;
-    }
+    const lsn = endOfEpoch(ours, epoch, runStart, Math.min(theirs.runLsns[run]!, ours.lastLsn));
+    if (lsn >= runStart && ours.epochAt(lsn) === epoch) return lsn;
   }
   // What both have committed is the same on both.
   return theirs.committedLsn <= ours.committedLsn ? theirs.committedLsn : undefined;
+}
+
+/** The last LSN from `low` to `high` that is of no later epoch. It halves the range: a write may have skipped billions. */
+function endOfEpoch(log: KnownLog, epoch: number, low: number, high: number): number {
+  while (low <= high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if ((log.epochAt(middle) ?? 0) > epoch) high = middle - 1;
+    else low = middle + 1;
+  }
+  return high;
 }
 
 /** Where the log of a copy ends, by its epochs; `epoch`: in which that is asked, or told. */

@@ -5,17 +5,9 @@ import type { Cancel, Clock, Incoming, Log, Outgoing, World } from "../platform/
 import { digestOf } from "./comparison.ts";
 import type { Ownership } from "./ownership.ts";
 import { positionOf } from "./progress.ts";
-import {
-  checkMeant,
-  isAheadOf,
-  type LoneStart,
-  type NodeRef,
-  type Ring,
-  sameRef,
-  type SlotEntry,
-} from "../ring/ring.ts";
+import { checkMeant, isAheadOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { IncomingSnapshot } from "../storage/snapshot.ts";
-import type { Engine, SlotView } from "../storage/engine.ts";
+import type { Engine } from "../storage/engine.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type LogRecord, RecordKind, recordsOf } from "../storage/log/record.ts";
 import type {
@@ -252,12 +244,12 @@ export class Replica {
    * A copy in the in-sync set is never replaced. So this node must know a ring as new as the owner's. That
    * ring must not list this process for the slot.
    */
-  #whyNoSnapshot(slot: number, { ringVersion, alone, salvaged }: SnapshotBegin): string | undefined {
+  #whyNoSnapshot(slot: number, { ringVersion, alone }: SnapshotBegin): string | undefined {
     const { self, ownership: { ring } } = this.parts;
     if (ring === undefined || ring.version < ringVersion) return `it does not know ring ${ringVersion} yet`;
     const { isr, lineage = 0 } = ring.slots[slot]!;
     if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its copy as in sync";
-    if (!this.setAsideIfAhead(slot, { lineage, alone }, salvaged)) return undefined;
+    if (!this.setAsideIfAhead(slot, { lineage, alone })) return undefined;
     return "its copy may have writes that the owner lacks, and is set aside first";
   }
 
@@ -265,18 +257,13 @@ export class Replica {
    * Sets the copy aside for people if it may have acknowledged writes that the slot's owner lacks, once. One copy follows
    * the other: together they could fill the disk.
    */
-  setAsideIfAhead(
-    slot: number,
-    { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">,
-    salvaged?: LoneStart,
-  ): boolean {
+  setAsideIfAhead(slot: number, { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">): boolean {
     const { engine } = this.parts;
     const { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn } = engine.slot(slot);
     // Without keys too: its last writes may be deletes.
     const isAhead = isAheadOf(alone, lastEpoch, lastLsn);
     const isOlder = committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
-    const livesOn = salvaged?.epoch === lineage && isPartOf(engine.slot(slot), salvaged);
-    if (!isAhead && (!isOlder || livesOn) || engine.rescue.isAside(slot)) return false;
+    if (!isAhead && !isOlder || engine.rescue.isAside(slot)) return false;
     if (!this.#toSetAside.has(slot)) {
       this.#toSetAside.add(slot);
       this.#settingAside = this.#settingAside.then(() => this.#setAside(slot));
@@ -306,12 +293,6 @@ export class Replica {
       throw error;
     }
   }
-}
-
-/** Whether the owner had all of the copy. The copy followed the owner's log, which ended at `whole`. */
-function isPartOf({ damage, lastEpoch, lastLsn, blurredThroughLsn }: SlotView, whole: LoneStart): boolean {
-  return damage === undefined && lastEpoch === whole.lastEpoch &&
-    Math.max(lastLsn, blurredThroughLsn) <= whole.lastLsn;
 }
 
 /** The follower's end of a stream from one process that owns slots. */

@@ -10,7 +10,15 @@ import type { Limits, Progress } from "./progress.ts";
 import { CLOCKS_APART_MS, type SlotOwner } from "./slot_owner.ts";
 import { TransferBudget } from "./snapshot_sender.ts";
 import { followersOf, type Placement, placementOf, superfluousOf, withoutMember } from "../ring/placement.ts";
-import { addressOf, keyOf, membersOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import {
+  addressOf,
+  keyOf,
+  membersOf,
+  type NodeRef,
+  recordsBetween,
+  type Ring,
+  sameRef,
+} from "../ring/ring.ts";
 import {
   type Proposal,
   ProposalKind,
@@ -77,7 +85,10 @@ export class Replicator {
       ({ to, address, slots, transfer }) => {
         const copies = [...slots.values()];
         const inSync = copies.filter(({ inRing }) => inRing).length;
-        const lag = Math.max(0, ...copies.map(({ owner, ackedLsn }) => owner.lastLsn - ackedLsn));
+        const lag = Math.max(
+          0,
+          ...copies.map(({ owner, ackedLsn }) => recordsBetween(ackedLsn, owner.lastLsn)),
+        );
         return { node: to, address, slots: copies.length, inSync, lag, transfer };
       },
     );
@@ -131,7 +142,7 @@ export class Replicator {
       this.#links.delete(name);
     }
     for (const [slot, owner] of this.#owners) {
-      owner.adopt(ring.slots[slot]!, followersOf(ring, slot, placement));
+      owner.adopt(ring.slots[slot]!, followersOf(ring, slot, placement), ring.versionsAbove);
       const { followers } = owner.inSync;
       for (const follower of followers) {
         const link = this.#linkTo(ring, follower.ref);

@@ -17,7 +17,7 @@ import {
 import { Retries } from "./retries.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
-import { type LoneStart, type NodeRef, type SlotEntry, withLoneStart } from "../ring/ring.ts";
+import { type LoneStart, lsnOfWrite, type NodeRef, type SlotEntry, withLoneStart } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Entry } from "../storage/entries/entries.ts";
@@ -111,6 +111,8 @@ export class SlotOwner implements Owner {
   #alone: readonly LoneStart[] = [];
   /** That of this epoch, once it has begun. */
   #loneStart: LoneStart | undefined;
+  /** See `Ring.versionsAbove`. */
+  #versionsAbove = 0;
   /** Tells what the members must have by now. */
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
@@ -211,7 +213,8 @@ export class SlotOwner implements Owner {
   }
 
   /** Takes over what a newer ring of the same epoch says. */
-  adopt(entry: SlotEntry, followers: readonly NodeRef[]): void {
+  adopt(entry: SlotEntry, followers: readonly NodeRef[], versionsAbove = 0): void {
+    this.#versionsAbove = versionsAbove;
     this.#alone = entry.alone ?? [];
     this.inSync.adopt(entry, followers, this.#parts.clock.monotonicMs());
     this.advance();
@@ -427,8 +430,8 @@ export class SlotOwner implements Owner {
   }
 
   recordAt(lsn: number): EncodedRecord | undefined {
-    const { committedLsn, tail } = this.#log;
-    if (lsn > committedLsn) return tail[lsn - committedLsn - 1];
+    const log = this.#log;
+    if (lsn > log.committedLsn) return log.recordFrom(lsn);
     const { recent, recentOfCopied } = this.#parts;
     return recent.at(this.slot, lsn) ?? recentOfCopied.at(this.slot, lsn);
   }
@@ -596,7 +599,8 @@ export class SlotOwner implements Owner {
       // A delete at a value's end has no client. Whose write comes right behind it must not be forgotten.
       if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.epoch);
       const value = outcome === Outcome.Added ? known(told, "the sum") : request.value;
-      const record = this.#recordOf(request, outcome, version, value, this.lastLsn + 1);
+      const lsn = lsnOfWrite(this.lastLsn, this.#versionsAbove);
+      const record = this.#recordOf(request, outcome, version, value, lsn);
       this.#engine.append(record);
       this.#pending.add(record, request, outcome, changes(outcome) ? record.lsn : version, told, waiter);
     } catch (error) {

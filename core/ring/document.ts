@@ -90,7 +90,8 @@ export function ringToMessage(ring: Ring): RingMessage {
   const assigned = assignedRuns(ring.assigned);
   const nodes = ring.nodes.map(({ standIn = false, zone = "", ...node }) => ({ ...node, standIn, zone }));
   const standbys = ring.standbys.map(({ zone = "", ...standby }) => ({ ...standby, zone }));
-  return { ...ring, nodes, standbys, assigned, slots: runs, forced, users: [...ring.users ?? []] };
+  const { users = [], versionsAbove = 0 } = ring;
+  return { ...ring, nodes, standbys, assigned, slots: runs, forced, users: [...users], versionsAbove };
 }
 
 function assignedRuns(labels: readonly number[]): AssignedRun[] {
@@ -113,7 +114,7 @@ function sameEntry(a: SlotEntry, b: SlotEntry): boolean {
 
 /** @throws KvError `invalid` if the message breaks an invariant of {@link Ring} */
 export function ringFromMessage(message: RingMessage): Ring {
-  const { settings, forced, users, ...others } = message;
+  const { settings, forced, users, versionsAbove, ...others } = message;
   if (settings === undefined) return refuse("settings are missing");
   checkSettings(settings as ClusterSettings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -134,6 +135,7 @@ export function ringFromMessage(message: RingMessage): Ring {
     slots: expandRuns(message.slots, settings.msn, entryOf),
     ...(forced.length > 0 ? { forced: forced.map(forcedFromMessage) } : {}),
     ...(users.length > 0 ? { users } : {}),
+    ...(versionsAbove === 0 ? {} : { versionsAbove }),
   };
   checkRing(ring);
   return ring;
@@ -201,6 +203,7 @@ export function checkRing(ring: Ring): void {
   checkSettings(ring.settings);
   checkCount(ring.version, 1, "version");
   checkCount(ring.level, 1, "level");
+  checkCount(ring.versionsAbove ?? 0, 0, "versionsAbove");
   for (const name of ["clusterId", "writer", "nonce"] as const) {
     if (ring[name] === "") refuse(`${name} is empty`);
   }
@@ -322,7 +325,7 @@ export function documentBytesAtWorst(ring: Ring): number {
     nodes: nodes.map((node) => ({ ...moving(node), standIn: true })),
     standbys: standbys.map(moving),
   };
-  const grown = { version: COUNT, assigned, slots, previousNonce: ring.nonce };
+  const grown = { version: COUNT, versionsAbove: INCARNATION, assigned, slots, previousNonce: ring.nonce };
   return new TextEncoder().encode(ringToJson({ ...ring, ...members, ...grown })).length;
 }
 

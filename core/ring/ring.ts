@@ -9,7 +9,9 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
  * Counts the changes of messages, files and the ring that older versions of kv do not understand. A new one gets the next
  * level, and is used only when the ring has that. So old and new servers can run together, while they are replaced one by one.
  */
-export const LEVEL = 1;
+export const LEVEL = 2;
+/** From this level on a ring may have `versionsAbove`, and a log may skip LSNs. */
+export const SKIPPING_LEVEL = 2;
 
 export interface Ring {
   /** Rises by one with every write. */
@@ -34,6 +36,8 @@ export interface Ring {
   readonly slots: readonly SlotEntry[];
   /** The latest {@link FORCED_MAX}, the newest last; absent: none. */
   readonly forced?: readonly ForcedOwner[];
+  /** Writes get higher versions, because a backup was restored. Never falls. Absent: 0. */
+  readonly versionsAbove?: number;
   /** By name; absent: none. Clients are not told. */
   readonly users?: readonly User[];
   /** The master that wrote this version. */
@@ -116,6 +120,23 @@ export interface LoneStart {
  * salvaged in an earlier epoch, and lost too.
  */
 export const SKIPPED_LSNS = 10 ** 9;
+
+/** The LSN of the write that follows `lastLsn`. To get above `versionsAbove` it skips a multiple of SKIPPED_LSNS. */
+export function lsnOfWrite(lastLsn: number, versionsAbove: number): number {
+  if (lastLsn >= versionsAbove) return lastLsn + 1;
+  return lastLsn + 1 + Math.ceil((versionsAbove - lastLsn) / SKIPPED_LSNS) * SKIPPED_LSNS;
+}
+
+/** How many records a log has behind `afterLsn` through `throughLsn`: skipped LSNs do not count. */
+export function recordsBetween(afterLsn: number, throughLsn: number): number {
+  const lsns = throughLsn - afterLsn;
+  return lsns < SKIPPED_LSNS ? lsns : lsns % SKIPPED_LSNS;
+}
+
+/** The epoch of a lineage that follows `epoch`. Its versions lie above all that were given before, raised ones too. */
+export function lineageAfter(epoch: number, versionsAbove = 0): number {
+  return Math.max(epoch + 1, versionsAbove > 0 ? Math.ceil(versionsAbove / SKIPPED_LSNS) + 2 : 0);
+}
 
 /** Higher versions were written without a copy whose log ends in this epoch; Infinity: there are none. */
 export function lastSharedVersion({ alone = [], lineage = 0 }: SlotEntry, lastEpoch: number): number {

@@ -291,7 +291,9 @@ export class Checkpoints {
 const MAGIC = 0x5043564b; // "KVCP"
 
 /** The format of the whole folder: it rises when the log or the data files change, too. */
-const FORMAT = 5;
+const FORMAT = 6;
+/** Its logs skip no LSNs. All else is the same. */
+const FORMER_FORMAT = 5;
 const HEAD_BYTES = 16;
 
 interface ManifestFile {
@@ -404,7 +406,7 @@ function encodeSlot(slot: ManifestSlot, out: ByteWriter): void {
 export function decodeManifest(content: Uint8Array): Manifest {
   const from = new ByteReader(bodyOf(content));
   const format = from.u32();
-  if (format !== FORMAT) {
+  if (format !== FORMAT && format !== FORMER_FORMAT) {
     throw new KvError(
       "refused",
       `the folder was made by another version of kv: it has format ${format}, and this version reads ${FORMAT}. ` +

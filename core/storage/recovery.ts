@@ -1,5 +1,6 @@
 import { KvError } from "../platform/errors.ts";
 import type { Disk, Log } from "../platform/ports.ts";
+import { recordsBetween } from "../ring/ring.ts";
 import {
   decodeManifest,
   EMPTY_MANIFEST,
@@ -16,7 +17,7 @@ import { decodeIdentity, type Identity, IDENTITY_NAME, newIdentity } from "./ide
 import { isSpare, LogWriter, segmentPath } from "./log/group_commit.ts";
 import { COMMIT_MARK, type EncodedRecord, RecordKind } from "./log/record.ts";
 import { type Broken, listSegments, type ReadLog, readLog, type ScannedRecord } from "./log/scan.ts";
-import type { Damage } from "./log/slot_log.ts";
+import { type Damage, follows } from "./log/slot_log.ts";
 import type { EngineLimits, EngineOptions } from "./options.ts";
 import { OR_START_EMPTY, readTwins } from "./twins.ts";
 
@@ -265,7 +266,7 @@ class Replay {
     if (record.kind === COMMIT_MARK) return this.#commit(slot, track, record);
     if (record.kind === RecordKind.Truncate) return this.#truncate(slot, track, record);
     if (record.lsn <= slot.committedLsn || this.#isCopy(slot, record)) return;
-    if (record.lsn !== track.lastLsn + 1) this.#gap(track, record.lsn);
+    if (!follows(record, track.lastLsn)) this.#gap(track, record.lsn);
     track.lastLsn = record.lsn;
     track.lastEpoch = Math.max(track.lastEpoch, record.epoch);
     track.broken ||= broken;
@@ -280,13 +281,13 @@ class Replay {
 
   /** Whether the record was carried forward from an older segment that has been read too. */
   #isCopy(slot: SlotState, record: EncodedRecord): boolean {
-    return slot.tail[record.lsn - slot.committedLsn - 1]?.epoch === record.epoch;
+    return slot.epochAt(record.lsn) === record.epoch;
   }
 
   /** Records are missing below `lsn`; one that comes again lacks the truncation before it. */
   #gap(track: Track, lsn: number): void {
     track.broken = true;
-    if (this.#vouched) this.#missing += lsn > track.lastLsn ? lsn - track.lastLsn - 1 : 1;
+    if (this.#vouched) this.#missing += lsn > track.lastLsn ? recordsBetween(track.lastLsn, lsn - 1) : 1;
   }
 
   #commit(slot: SlotState, track: Track, { lsn, epoch }: EncodedRecord): void {

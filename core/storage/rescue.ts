@@ -2,7 +2,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import { isRefusal } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
 import { jsonField } from "../platform/text.ts";
-import { type LoneStart, SKIPPED_LSNS } from "../ring/ring.ts";
+import { SKIPPED_LSNS } from "../ring/ring.ts";
 import type { ReplacingParts } from "./snapshot.ts";
 import type { Entries, SlotState } from "./entries/entries.ts";
 import { type LogRecord, RecordKind } from "./log/record.ts";
@@ -19,8 +19,6 @@ interface Salvaged {
    * nobody knows.
    */
   readonly lost: readonly string[];
-  /** Where the log ended, if the copy was sound: all writes through there live on. */
-  readonly start: LoneStart | undefined;
 }
 
 /** Saves what can be read of copies that nothing better can replace, or that an operator has given up. */
@@ -41,7 +39,6 @@ export class Rescue {
   async salvage(number: number, epoch: number): Promise<Salvaged> {
     const slot = this.slot(number);
     const lost: string[] = [];
-    let start: LoneStart | undefined;
     await this.parts.replace(slot, "it is being salvaged", async () => {
       const { entries } = this.parts;
       for (const record of slot.take(slot.durableLsn)) entries.apply(slot, record);
@@ -50,13 +47,11 @@ export class Rescue {
         entries.drop(slot, row);
       }
       const { committedLsn, committedEpoch } = slot;
-      const isSound = slot.damage === undefined && lost.length === 0;
-      if (isSound) start = { epoch, lastEpoch: committedEpoch, lastLsn: committedLsn };
       slot.damage = undefined;
       const lsn = Math.max(committedLsn + SKIPPED_LSNS, epoch * SKIPPED_LSNS);
       slot.goOnBehind(lsn, Math.max(epoch, committedEpoch));
     });
-    return { kept: slot.keys, lost, start };
+    return { kept: slot.keys, lost };
   }
 
   async #unreadable(slot: SlotState): Promise<number[]> {

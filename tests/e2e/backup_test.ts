@@ -67,13 +67,10 @@ Deno.test("backup: all keys come back in a new cluster, and no version does", as
 Deno.test("restore: a cluster that has keys stays healthy, and each slot gets higher versions", async () => {
   await using folder = await TempFolder.make();
   const file = `${folder.path}/all.kv`;
-  // With a second data node slots would move at the start, and their old copies be set aside.
-  const { up, addr, run } = await start(`${folder.path}/kv`, "--data", "1");
+  const { up, addr, run } = await start(`${folder.path}/kv`);
   await using _ = up;
-  // So much that the slots are raised in turns.
-  const value = "v".repeat((2 << 20) / KEYS);
   const lines = (prefix: string) =>
-    Array.from({ length: KEYS }, (_, i) => `{"key":"${prefix}${i}","value":"${value}"}\n`).join("");
+    Array.from({ length: KEYS }, (_, i) => `{"key":"${prefix}${i}","value":"${i}"}\n`).join("");
   await run(["import"], lines("kept-") + lines("lost-"));
   assertEquals((await run(["backup", file])).code, 0);
   assertEquals((await run(["del", "--prefix", "lost-", "--yes"])).code, 0);

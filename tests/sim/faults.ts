@@ -6,7 +6,7 @@ import { DISK_FAULTS, ROOM_FAULTS } from "./faults/disk.ts";
 import type { Fault } from "./faults/fault.ts";
 import { MEMBERSHIP_FAULTS } from "./faults/membership.ts";
 import { NETWORK_FAULTS } from "./faults/network.ts";
-import { PEOPLE_FAULTS } from "./faults/people.ts";
+import { PEOPLE_FAULTS, RESTORE } from "./faults/people.ts";
 import { HIDDEN_PAUSES, PROCESS_FAULTS, SEEN_PAUSES } from "./faults/process.ts";
 import { LATE_FAULTS, RETURN_FAULTS } from "./faults/returns.ts";
 import type { SeededRandom } from "./world/random.ts";
@@ -27,6 +27,7 @@ export const FAULTS: readonly Fault[] = [
   ...SEEN_PAUSES,
   ...LATE_FAULTS,
   ...ROOM_FAULTS,
+  RESTORE,
 ];
 
 /** Injects the faults that the plan has, until told to stop. */

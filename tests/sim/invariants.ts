@@ -22,6 +22,7 @@
  * 12  n has deleted its copy => n not in R.isr, and the slot's history has all that the copy had                 logs.ts
  * 13  After the faults: slots with a good copy in sync can be written, and their copies are equal.                 run.ts
  * 14  What was on the disk is there after a restart, and good unless the disk has rotted.                       logs.ts
+ * 15  A lineage begins above all versions that were given before.                                              truth.ts
  */
 
 import { Copy } from "./invariants/copy.ts";
@@ -54,7 +55,8 @@ export class Invariants {
     rings.onChange = (changed) => {
       for (const slot of changed) {
         const lineage = rings.ring?.slots[slot]?.lineage ?? 0;
-        if (lineage !== this.truth(slot).lineage) this.truth(slot).forced(lineage);
+        const problem = lineage === this.truth(slot).lineage ? undefined : this.truth(slot).forced(lineage);
+        if (problem !== undefined) this.#violated(slot, problem);
         this.#checkMembers(slot);
       }
     };

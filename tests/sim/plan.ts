@@ -185,7 +185,8 @@ function drawFaults(
   faults: readonly FaultKind[],
   profile: string,
 ): Map<string, number> {
-  const chances = PROFILES[profile] ?? RARE[profile]!;
+  // A restore must disturb nobody, so every kind of run may have it.
+  const chances: Readonly<Record<string, number>> = { restore: 0.4, ...PROFILES[profile] ?? RARE[profile] };
   // Fewer kinds at a time in most runs: what one kind shows, ten others hide.
   const share = random.pick([0.3, 1, 1]);
   const faultEveryMs = new Map<string, number>();

@@ -315,7 +315,7 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "a log cut to the commit mark",
     file: "core/replication/progress.ts",
-    find: "      if (known === epoch) return lsn;\n",
+    find: "    if (lsn >= runStart && ours.epochAt(lsn) === epoch) return lsn;\n",
     replace: "",
     why: "a follower acknowledged what it is made to forget",
   },
@@ -435,6 +435,21 @@ export const PLANTED: readonly Planted[] = [
     replace: "if (committedEpoch >= lineage && !this.heard(slot, epoch)) {",
     why: "it would still listen to owners of earlier epochs, while its log is of a later one",
     profile: "operators",
+  },
+  {
+    name: "an owner by force forgets that versions were raised",
+    file: "core/master/operator.ts",
+    find: "lineageAfter(entry.epoch, ring.versionsAbove)",
+    replace: "entry.epoch + 1",
+    why: "it gives versions again that clients may know",
+    profile: "operators",
+  },
+  {
+    name: "a start takes skipped LSNs for lost records",
+    file: "core/storage/recovery.ts",
+    find: "!follows(record, track.lastLsn)",
+    replace: "record.lsn !== track.lastLsn + 1",
+    why: "a good copy counts as damaged after a restore",
   },
   {
     name: "copies on standbys alone",

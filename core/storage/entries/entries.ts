@@ -356,6 +356,8 @@ export interface SlotView {
   readonly digest: number;
   /** The records above committedLsn, in order. */
   readonly tail: readonly EncodedRecord[];
+  /** The one of these that has this LSN, or has skipped it. */
+  recordFrom(lsn: number): EncodedRecord | undefined;
 }
 
 /** A digest of a slot's committed state; equal states have equal digests. */

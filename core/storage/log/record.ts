@@ -9,7 +9,7 @@ export interface LogRecord {
   readonly slot: number;
   /** Never falls within a slot's log. */
   readonly epoch: number;
-  /** Position in the slot's log, from 1, without gaps. */
+  /** Position in the slot's log, from 1. It has no gaps, but a write may skip: see `lsnOfWrite`. */
   readonly lsn: number;
   /** Binary string: one char (0..255) per byte of the key; "" where the kind has none. */
   readonly key: string;

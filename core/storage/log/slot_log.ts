@@ -1,4 +1,5 @@
 import { assert } from "../../platform/assert.ts";
+import { recordsBetween } from "../../ring/ring.ts";
 import { type EncodedRecord, type LogRecord, RecordKind } from "./record.ts";
 
 /**
@@ -23,7 +24,7 @@ export class SlotLog {
   constructor(readonly slot: number) {}
 
   get lastLsn(): number {
-    return this.committedLsn + this.tail.length;
+    return this.tail.at(-1)?.lsn ?? this.committedLsn;
   }
 
   get lastEpoch(): number {
@@ -32,7 +33,22 @@ export class SlotLog {
 
   /** Epoch of the record, for the tail and the one before it; undefined for others. */
   epochAt(lsn: number): number | undefined {
-    return lsn === this.committedLsn ? this.committedEpoch : this.tail[lsn - this.committedLsn - 1]?.epoch;
+    if (lsn === this.committedLsn) return this.committedEpoch;
+    const record = this.recordFrom(lsn);
+    return record?.lsn === lsn ? record.epoch : undefined;
+  }
+
+  /** The record of the tail that has this LSN, or has skipped it. */
+  recordFrom(lsn: number): EncodedRecord | undefined {
+    return lsn > this.committedLsn ? this.tail[this.#countThrough(lsn - 1)] : undefined;
+  }
+
+  /** How many records of the tail have this LSN or a lower one. committedLsn <= lsn */
+  #countThrough(lsn: number): number {
+    const { tail, committedLsn, lastLsn } = this;
+    if (lsn >= lastLsn) return tail.length;
+    const hasSkipped = lastLsn - committedLsn > tail.length;
+    return hasSkipped ? tail.findIndex((record) => record.lsn > lsn) : lsn - committedLsn;
   }
 
   /** The records above committedLsn that the disk has: also those cut by a record that is not durable yet. */
@@ -46,7 +62,7 @@ export class SlotLog {
   append(record: EncodedRecord): Undo {
     const { kind, lsn, epoch } = record;
     if (kind === RecordKind.Truncate) return this.#cut(lsn);
-    if (lsn !== this.lastLsn + 1 || epoch < this.lastEpoch) {
+    if (!follows(record, this.lastLsn) || epoch < this.lastEpoch) {
       throw new RangeError(
         `slot ${this.slot}: record (epoch ${epoch}, lsn ${lsn}) does not follow ` +
           `(epoch ${this.lastEpoch}, lsn ${this.lastLsn})`,
@@ -91,9 +107,11 @@ export class SlotLog {
       );
     }
     if (lsn <= this.committedLsn) return [];
-    const taken = this.tail.splice(0, lsn - this.committedLsn);
+    const taken = this.tail.splice(0, this.#countThrough(lsn));
+    const last = taken.at(-1);
+    assert(last?.lsn === lsn, "a log is committed through one of its records");
     this.committedLsn = lsn;
-    this.committedEpoch = taken[taken.length - 1]!.epoch;
+    this.committedEpoch = last.epoch;
     return taken;
   }
 
@@ -110,13 +128,13 @@ export class SlotLog {
   };
 
   #cut(lsn: number): Undo {
-    if (lsn < this.committedLsn || lsn > this.lastLsn) {
+    if (this.epochAt(lsn) === undefined) {
       throw new RangeError(
         `slot ${this.slot}: truncation to lsn ${lsn} is not within ${this.committedLsn}..${this.lastLsn}`,
       );
     }
     const cut = { lsn, tail: this.tail.slice(), durableLsn: this.durableLsn };
-    const removed = this.tail.splice(lsn - this.committedLsn);
+    const removed = this.tail.splice(this.#countThrough(lsn));
     this.#cuts.push(cut);
     this.durableLsn = Math.min(this.durableLsn, lsn);
     return () => {
@@ -125,6 +143,11 @@ export class SlotLog {
       this.durableLsn = cut.durableLsn;
     };
   }
+}
+
+/** Whether no record is missing before this one. An epoch begins without a skip: its LSN may be of another lineage. */
+export function follows({ kind, lsn }: LogRecord, lastLsn: number): boolean {
+  return lsn === lastLsn + 1 || kind !== RecordKind.EpochStart && recordsBetween(lastLsn, lsn) === 1;
 }
 
 /** Takes an append back; in the reverse order of the appends. */

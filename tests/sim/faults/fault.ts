@@ -13,7 +13,8 @@ export type FaultGroup =
   | "aimed"
   | "busy"
   | "returns"
-  | "late";
+  | "late"
+  | "restore";
 
 /** Ends trouble that lasts. */
 export type End = () => void;

@@ -68,6 +68,19 @@ export const PEOPLE_FAULTS: readonly Fault[] = [
   },
 ];
 
+/** The first step of a restore, for a backup of this very moment. */
+export const RESTORE: Fault = {
+  name: "versions raised",
+  group: "restore",
+  inject: ({ clients, invariants, rings }) => {
+    const admin = clients.find(({ alive }) => alive)?.program?.client.admin;
+    if (admin === undefined || rings.ring === undefined) return undefined;
+    const versions = rings.ring.slots.map((_, slot) => invariants.truth(slot).committed);
+    admin.raiseVersions(Math.max(...versions)).catch(() => {});
+    return true;
+  },
+};
+
 /** Asks the master again and again, until the slot has changed hands, or needs it no more. */
 function ask(
   cluster: Cluster,

@@ -73,9 +73,9 @@ export class Copy {
 
   /** Looks whether a copy that came back with less has everything again. */
   recovers(log: LogView, acknowledgedLsn: number): void {
-    const { durableLsn, committedLsn } = log;
+    const { durableLsn } = log;
     if (this.had === undefined || isUnusable(log) || durableLsn < acknowledgedLsn) return;
-    const epoch = log.tail[durableLsn - committedLsn - 1]?.epoch ?? log.committedEpoch ?? 0;
+    const epoch = recordAt(log, durableLsn)?.epoch ?? log.committedEpoch ?? 0;
     const { epoch: before, lsn } = this.had;
     if (epoch > before || (epoch === before && durableLsn >= lsn)) this.had = undefined;
   }
@@ -91,6 +91,12 @@ export class Copy {
     this.unusable = isUnusable(log) || this.had !== undefined;
     this.busy = false;
   }
+}
+
+/** The record of the tail with this LSN. */
+export function recordAt({ tail, committedLsn }: LogView, lsn: number): LogRecord | undefined {
+  const record = tail[placeInLineage(lsn) - placeInLineage(committedLsn) - 1];
+  return record?.lsn === lsn ? record : undefined;
 }
 
 export function isUnusable(log: LogView): boolean {

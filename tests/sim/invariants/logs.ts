@@ -1,7 +1,7 @@
 import type { NodeRef, SlotEntry } from "../../../core/ring/ring.ts";
 import { RecordKind } from "../../../core/storage/log/record.ts";
-import { type Copy, isUnusable, type LogView, type ReplicaView } from "./copy.ts";
-import { placeInLineage, type SlotTruth } from "./truth.ts";
+import { type Copy, isUnusable, type LogView, recordAt, type ReplicaView } from "./copy.ts";
+import { placeInLineage, placesBetween, type SlotTruth } from "./truth.ts";
 
 /** The checks of a copy need this besides the copy. */
 export interface CopyContext {
@@ -38,7 +38,10 @@ export function checkLog(
     copy.busy = copy.unusable = true;
     return;
   }
-  if (lineage > 0 && !isUnusable(log) && log.committedLsn - copy.committedLsn > JUMP_LSNS) {
+  if (
+    context.truth.isVoid(copy.committedLsn) && !isUnusable(log) &&
+    log.committedLsn - copy.committedLsn > JUMP_LSNS
+  ) {
     context.count("copy of another lineage");
     copy.jumped(log);
   }
@@ -74,7 +77,7 @@ function checkRestart(copy: Copy, log: LogView, context: CopyContext): void {
     violated(`restarted with the log durable through ${log.durableLsn}, before through ${copy.durableLsn}`);
   }
   const durableEpoch = copy.epochs[placeInLineage(copy.durableLsn)];
-  const found = log.tail[copy.durableLsn - log.committedLsn - 1]?.epoch;
+  const found = recordAt(log, copy.durableLsn)?.epoch;
   if (found !== undefined && durableEpoch !== undefined && found !== durableEpoch) {
     violated(`restarted with epoch ${found} at lsn ${copy.durableLsn}, before it was ${durableEpoch}`);
   }
@@ -109,29 +112,28 @@ function checkDropped(copy: Copy, { truth, entry, violated, count, isAside }: Co
   count("copy dropped");
   copy.deleted = { durableLsn, inEpoch: entry()?.epoch ?? 0 };
   if (truth.lineage > 0 || isAside(lastEpoch, lastLsn)) return;
-  for (let lsn = committedLsn + 1; lsn <= lastLsn; lsn++) {
-    const [epoch, committed] = [epochs[lsn], truth.epochs[lsn]];
+  for (const place of placesBetween(committedLsn, lastLsn)) {
+    const [epoch, committed] = [epochs[place], truth.epochs[place]];
     const agree = epoch === undefined || committed === undefined || epoch === committed;
-    if (lsn <= truth.committed && agree) continue;
-    violated(`deleted with a record (epoch ${epoch}, lsn ${lsn}) that the slot's history does not have`);
+    if (place <= placeInLineage(truth.committed) && agree) continue;
+    violated(`deleted with a record (epoch ${epoch}, place ${place}) that the slot's history does not have`);
   }
 }
 
 /** Invariant 4: two logs with the same epoch at one LSN are the same through there. */
 function readTail(copy: Copy, log: LogView, { truth, violated, count }: CopyContext): void {
-  const { tail, committedLsn, lastLsn } = log;
+  const { tail, committedLsn } = log;
   const { epochs } = copy;
-  const same = copy.lastLsn <= committedLsn || tail[copy.lastLsn - committedLsn - 1] === copy.lastRecord;
+  const same = copy.lastLsn <= committedLsn || recordAt(log, copy.lastLsn) === copy.lastRecord;
   if (!same) {
-    for (let lsn = copy.durableLsn + 1; lsn <= copy.lastLsn; lsn++) {
-      truth.withdraw(lsn, epochs[placeInLineage(lsn)], copy.nodeId);
+    for (const place of placesBetween(copy.durableLsn, copy.lastLsn)) {
+      truth.withdraw(place, epochs[place], copy.nodeId);
     }
   }
-  const from = same ? Math.max(copy.lastLsn, committedLsn) + 1 : committedLsn + 1;
-  for (let lsn = from; lsn <= lastLsn; lsn++) {
-    const record = tail[lsn - committedLsn - 1]!;
-    const previous = tail[lsn - committedLsn - 2]?.epoch ?? log.committedEpoch ??
-      truth.epochs[placeInLineage(lsn - 1)];
+  for (const [i, record] of tail.entries()) {
+    const { lsn } = record;
+    if (same && lsn <= copy.lastLsn) continue;
+    const previous = tail[i - 1]?.epoch ?? log.committedEpoch ?? truth.epochs[placeInLineage(lsn - 1)];
     const place = placeInLineage(lsn);
     if (epochs[place] !== undefined && lsn <= copy.lastLsn && epochs[place] !== record.epoch) {
       count("log parted from another and was brought back");
@@ -158,12 +160,12 @@ function readCommits(
   const known = committedEpoch === undefined || epochs[placeInLineage(committedLsn)] === committedEpoch;
   if (!known && copy.lastLsn < truth.acknowledged) truth.mayHaveParted = true;
   if (committedEpoch !== undefined) epochs[placeInLineage(committedLsn)] = committedEpoch;
-  for (let lsn = copy.committedLsn + 1; lsn <= committedLsn; lsn++) {
+  for (const place of placesBetween(copy.committedLsn, committedLsn)) {
     const problem = truth.commits(
-      lsn,
-      known || lsn === committedLsn ? epochs[placeInLineage(lsn)] : undefined,
+      place,
+      known || place === placeInLineage(committedLsn) ? epochs[place] : undefined,
     );
-    if (problem !== undefined) violated(`the committed record at lsn ${lsn} ${problem}`);
+    if (problem !== undefined) violated(`the committed record at place ${place} ${problem}`);
   }
   // A copy that becomes the first state of a lineage is committed before its owner begins.
   const isOwner = owner !== undefined || copy.ownEpoch > 0 ||

@@ -144,7 +144,7 @@ function slotProblems(slot: number, before: SlotEntry, after: SlotEntry): string
     problems.push(`epoch of slot ${slot} fell from ${before.epoch} to ${after.epoch}`);
   }
   const [lineageBefore, lineage] = [before.lineage ?? 0, after.lineage ?? 0];
-  if (lineage !== lineageBefore && lineage !== before.epoch + 1) {
+  if (lineage !== lineageBefore && (lineage <= before.epoch || lineage !== after.epoch)) {
     problems.push(`lineage of slot ${slot} went from ${lineageBefore} to ${lineage}`);
   }
   if (after.isrSeq < before.isrSeq) problems.push(`isrSeq of slot ${slot} fell`);

@@ -20,9 +20,15 @@ export interface Seen {
 /** By how much the LSNs of one lineage go on above those of the one before. */
 const LINEAGE_LSNS = 1_000_000_000;
 
-/** Place of the LSN among those of its lineage. */
+/** Place of the LSN among those of its lineage. Places have no gaps, even where a write has skipped LSNs. */
 export function placeInLineage(lsn: number): number {
   return lsn % LINEAGE_LSNS;
+}
+
+/** The places of the records behind `afterLsn` through `throughLsn`. */
+export function* placesBetween(afterLsn: number, throughLsn: number): Generator<number> {
+  const last = afterLsn < throughLsn ? placeInLineage(throughLsn) : 0;
+  for (let place = placeInLineage(afterLsn) + 1; place <= last; place++) yield place;
 }
 
 /** All that is known of a slot, over all nodes and the whole run. Where it has several lineages, the present one counts. */
@@ -50,17 +56,19 @@ export class SlotTruth {
   mayHaveParted = false;
   readonly #seen = new Map<number, Seen>();
   readonly #writes = new Map<string, number>();
-  /** By client: the LSN of the committed record that dropped it. */
+  /** By client: the place of the committed record that dropped it. */
   readonly #forgotten = new Map<string, number>();
 
-  /** An operator forced an owner on the slot: what was promised before is void. */
-  forced(lineage: number): void {
+  /** An operator forced an owner on the slot: what was promised before is void. Returns what is wrong. */
+  forced(lineage: number): string | undefined {
+    const { committed } = this;
     this.lineage = lineage;
     this.acknowledged = this.committed = 0;
     this.epochs.length = this.digests.length = 0;
     this.thin.clear();
     this.#writes.clear();
     this.#forgotten.clear();
+    return this.isVoid(committed) ? undefined : `lineage ${lineage} may give version ${committed} again`;
   }
 
   part(): void {
@@ -94,33 +102,32 @@ export class SlotTruth {
   }
 
   /** The node took its append back, as a full disk makes it do: as long as nobody else has the record, it never was. */
-  withdraw(lsn: number, epoch: number | undefined, node: string): void {
+  withdraw(place: number, epoch: number | undefined, node: string): void {
     if (epoch === undefined) return;
-    const place = placeOf(lsn, epoch);
-    if (this.#seen.get(place)?.node === node) this.#seen.delete(place);
+    const at = placeOf(place, epoch);
+    if (this.#seen.get(at)?.node === node) this.#seen.delete(at);
   }
 
   /** Notes that the record is committed; returns what is wrong. `epoch` undefined: nobody could look. */
-  commits(lsn: number, epoch: number | undefined): string | undefined {
-    const place = placeInLineage(lsn);
+  commits(place: number, epoch: number | undefined): string | undefined {
     const known = this.epochs[place];
     if (epoch === undefined) return undefined;
     if (known !== undefined) {
       return known === epoch ? undefined : `is of epoch ${epoch}, but what was committed there of ${known}`;
     }
     this.epochs[place] = epoch;
-    const { write = "", forgets = "" } = this.#seen.get(placeOf(lsn, epoch)) ?? {};
+    const { write = "", forgets = "" } = this.#seen.get(placeOf(place, epoch)) ?? {};
     for (let i = 0; i < forgets.length; i += CLIENT_ID_BYTES) {
-      this.#forgotten.set(forgets.slice(i, i + CLIENT_ID_BYTES), lsn);
+      this.#forgotten.set(forgets.slice(i, i + CLIENT_ID_BYTES), place);
     }
     if (write === "") return undefined;
     const forgottenAt = this.#forgotten.get(write.slice(0, CLIENT_ID_BYTES)) ?? Infinity;
-    if (forgottenAt < lsn) return `is of a client that was forgotten at lsn ${forgottenAt}`;
+    if (forgottenAt < place) return `is of a client that was forgotten at place ${forgottenAt}`;
     const other = this.#writes.get(write);
-    this.#writes.set(write, lsn);
-    return other === undefined || other === lsn
+    this.#writes.set(write, place);
+    return other === undefined || other === place
       ? undefined
-      : `repeats what was committed at lsn ${other} for the same client and sequence`;
+      : `repeats what was committed at place ${other} for the same client and sequence`;
   }
 
   /** Notes the state at a committed LSN; returns what is wrong. */
@@ -144,9 +151,9 @@ function writeOf({ kind, clientId, sequence }: LogRecord): string {
 /** Values are unique and begin with what makes them so. */
 const VALUE_BYTES = 24;
 
-function hashOf({ kind, key, clientId, sequence, outcome, value, dueMs }: LogRecord): number {
+function hashOf({ kind, lsn, key, clientId, sequence, outcome, value, dueMs }: LogRecord): number {
   let hash = fnv1a32Binary(key) ^ fnv1a32Binary(clientId);
-  for (const number of [kind, sequence, outcome, value.length, dueMs]) {
+  for (const number of [kind, lsn, sequence, outcome, value.length, dueMs]) {
     hash = Math.imul(hash ^ number, 0x01000193);
     hash ^= hash >>> 15;
   }

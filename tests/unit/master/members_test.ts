@@ -394,7 +394,7 @@ Deno.test("level: it rises when all members know a higher one, and not while one
   const raised = () => {
     const { view } = world;
     const registered = view.registered.map((each) => ({ ...each, level: levels.get(each.ref.id) }));
-    return withLevel({ ...view, registered }, 4)?.level;
+    return withLevel({ ...view, ring: { ...view.ring, level: 1 }, registered }, 4)?.level;
   };
   assertEquals(raised(), 2);
   levels.delete("b");

@@ -1,4 +1,4 @@
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { withHigherVersions } from "../../../core/master/operator.ts";
 import { applyProposals } from "../../../core/master/proposals.ts";
 import { newestById } from "../../../core/master/view.ts";
@@ -140,21 +140,13 @@ Deno.test("proposals: over random ones, right and wrong, the ring holds its inva
   }
 });
 
-Deno.test("raise: all slots go on above a version, in a lineage of its own; what lies there already stays", () => {
+Deno.test("raise: versions go on far above a backup's, and all slots keep their owners and copies", () => {
   const world = cluster(["a", "b"], ["s"]);
   world.sync(["s"]);
-  const raise = (above: number, slots: number[] = []) => {
-    const raised = withHigherVersions(world.ring, above, slots);
-    assert(typeof raised === "object");
-    return raised;
-  };
-  const some = raise(5e9, [1, 4]).slots;
-  assertEquals([...some.keys()].filter((slot) => some[slot] !== world.ring.slots[slot]), [1, 4]);
-  const first = raise(5e9 + 7);
-  assert(first.slots.every(({ lineage, epoch, isr }) => lineage === 7 && epoch === 7 && isr.length === 1));
-  world.become(first);
-  assertEquals(raise(5e9 + 9).slots, world.ring.slots);
-  assert(raise(6e9).slots.every(({ lineage, epoch }) => lineage === 8 && epoch === 8));
-  assertEquals(withHigherVersions(world.ring, Number.MAX_SAFE_INTEGER, []), "9007199254740991 is no version");
-  assertEquals(withHigherVersions(new World().ring, 1, []), "no data node has joined the cluster yet");
+  const raised = withHigherVersions(world.ring, 5e9 + 7);
+  assert(typeof raised === "object");
+  assertEquals(raised, { ...world.ring, versionsAbove: 6e9 + 7 });
+  assert(withHigherVersions(raised, 5e9) === raised, "what lies there already stays");
+  assertMatch(String(withHigherVersions(raised, Number.MAX_SAFE_INTEGER)), /the limit is 4503599627370496$/);
+  assertMatch(String(withHigherVersions({ ...world.ring, level: 1 }, 1)), /older version of kv/);
 });

@@ -8,22 +8,24 @@ import { SeededRandom } from "../../sim/world/random.ts";
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
 
-/** By then the old copies of slots that have moved are deleted, or set aside. */
-const LEFTOVERS_MS = 15_000;
+const SETTLED_MS = 15_000;
 
-Deno.test("raise: all copies are made anew, and none is set aside", async () => {
+Deno.test("raise: later writes get higher versions, and no slot changes its epoch or its copies", async () => {
   const load = { keys: KEYS, operations: 5000, clientConcurrency: 4, thinkMs: 20 };
   const cluster = new Cluster(quietPlan({ dataNodes: 2, standbys: 2, ...load }), new SeededRandom(1));
   const { scheduler, rings } = cluster;
   const pass = (ms: number) => scheduler.runUntil(() => false, scheduler.nowMs + ms);
   for (const machine of cluster.machines) machine.start();
-  await pass(LEFTOVERS_MS);
-  void cluster.clients[0]!.program!.client.admin.raiseVersions(0, []);
+  await pass(SETTLED_MS);
+  const before = rings.ring!.slots;
+  const { client } = cluster.clients[0]!.program!;
+  void client.admin.raiseVersions(5e9);
   await pass(1000);
   assert(cluster.workload.left > 0, "the clients wrote all the time");
+  const puts = Promise.all(KEYS.map((key) => client.put(`other-${key}`, "new")));
   cluster.workload.left = 0;
-  await pass(LEFTOVERS_MS);
-  assert(rings.ring!.slots.every(({ lineage }) => lineage !== undefined));
+  await pass(SETTLED_MS);
+  assertEquals((await puts).filter(({ version }) => version <= 6e9), []);
+  assertEquals(rings.ring!.slots, before);
   assertEquals([...cluster.violations, ...differences(cluster)], []);
-  assertEquals(cluster.nodes.flatMap(({ disk }) => disk!.aside()), []);
 });

@@ -12,7 +12,7 @@ import type { Log } from "../../../core/platform/ports.ts";
 import { whyKept } from "../../../core/replication/leftovers.ts";
 import { Uncommitted } from "../../../core/replication/pending.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
-import type { LoneStart, NodeRef, Ring, RingNode } from "../../../core/ring/ring.ts";
+import type { NodeRef, Ring, RingNode } from "../../../core/ring/ring.ts";
 import { NOTHING } from "../../../core/replication/link.ts";
 import { PUT } from "../../../core/storage/entries/data_record.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
@@ -329,20 +329,6 @@ Deno.test("leftovers: a node that has left keeps what others are to have first, 
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("snapshots: a copy of an earlier lineage is set aside, unless the owner began with all of it", async () => {
-  const { world, a, b } = await two();
-  const isSetAside = (slot: number, salvaged?: LoneStart) =>
-    a.copies.replica.setAsideIfAhead(slot, { lineage: 5 }, salvaged);
-  const whole = { epoch: 5, lastEpoch: 1, lastLsn: 1 };
-  assert(!isSetAside(0, whole) && !isSetAside(0, { ...whole, lastLsn: 9 }));
-  assert(isSetAside(1), "the owner's copy was damaged, or it was started again since");
-  assert(isSetAside(2, { ...whole, lastLsn: 0 }), "the owner had less");
-  assert(isSetAside(3, { ...whole, lastEpoch: 2, lastLsn: 9 }), "the logs may have parted");
-  assert(isSetAside(4, { ...whole, epoch: 4 }), "that was another lineage");
-  await world.runMs(1000);
-  for (const { copies } of [a, b]) copies.stop();
-});
-
 Deno.test("snapshots: what came of one is deleted with the session; where there is no room, so is a useless copy", async () => {
   const { world, a, b } = await two();
   const disk = a.engine.options.disk as SimDisk;
@@ -350,7 +336,7 @@ Deno.test("snapshots: what came of one is deleted with the session; where there 
   a.rings.offer(ring(1));
   const stream = a.copies.replica.open({ send: () => true, end: () => {}, cancel: () => {} });
   const query = (epoch: number) => ({ ...NOTHING, from: B.ref, to: A.ref, queries: [{ slot: SLOT, epoch }] });
-  const begin = { since: 0, ringVersion: 1, alone: [], salvaged: undefined };
+  const begin = { since: 0, ringVersion: 1, alone: [] };
   const records = part(SLOT, PUT, "other", 5, new Uint8Array(100));
   const first = (epoch: number) => ({
     ...NOTHING,

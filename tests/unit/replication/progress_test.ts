@@ -80,6 +80,17 @@ Deno.test("fork: logs part behind the last record with the same epoch, as compar
   }
 });
 
+Deno.test("fork: is found where both logs have skipped billions of LSNs behind it", () => {
+  // Both have LSNs 1 to 5 of epoch 1. Then their owner skipped in that epoch, and ours in epoch 2.
+  let looks = 0;
+  const epochAt = (lsn: number) => {
+    assert(++looks < 100, "it looks at every LSN");
+    return lsn > 5 ? 2 : 1;
+  };
+  const theirs = { ...position([], 0), committedLsn: 3, runEpochs: [1], runLsns: [4e9 + 9] };
+  assertEquals(forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, epochAt }, theirs), 5);
+});
+
 Deno.test("fork: a follower that has committed what we do not have is of another history", () => {
   const known = { lastLsn: 5, committedLsn: 5, epochAt: (lsn: number) => lsn === 5 ? 2 : undefined };
   assertEquals(forkOf(known, position([1, 1, 1, 1, 3, 3, 3], 7)), undefined);

@@ -24,6 +24,7 @@ import {
   createRing,
   isAheadOf,
   isBlank,
+  LEVEL,
   LONE_STARTS_MAX,
   type LoneStart,
   type NodeRef,
@@ -232,7 +233,7 @@ const SPOILS: [string, (draft: Draft) => unknown, string][] = [
   [
     "a higher level",
     (d) => d.level = 9,
-    "the cluster has level 9, and this version of kv knows 1: start a newer one",
+    `the cluster has level 9, and this version of kv knows ${LEVEL}: start a newer one`,
   ],
   ["no cluster", (d) => delete d.clusterId, "clusterId is empty"],
   ["no nonce", (d) => d.nonce = "", "nonce is empty"],

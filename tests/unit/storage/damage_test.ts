@@ -1,5 +1,6 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
+import { lsnOfWrite } from "../../../core/ring/ring.ts";
 import { type Engine, RecordKind } from "../../../core/storage/engine.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { fetched } from "./script.ts";
@@ -65,6 +66,9 @@ async function usedDisk(): Promise<{ disk: SimDisk; truth: (string | undefined)[
   await engine.compacted();
   await written(engine, () => [2, 3, 4].forEach((slot) => put(engine, slot, `key${slot}`, "in the log")));
   await written(engine, () => remove(engine, 3, "key3"));
+  // Without this record its slot lacks one, not billions.
+  const lsn = lsnOfWrite(engine.slot(2).lastLsn, 5e9);
+  await written(engine, () => engine.append(recordFor(engine, 2, { key: "raised", lsn })));
   await written(engine, () => put(engine, 1, "key1", "behind"));
   const newest = disk.paths().findLast((each) => folderOf(each) === "log")!;
   const marksAt = logEnd(disk, newest);
@@ -580,8 +584,7 @@ Deno.test("salvage: what is readable stays, the rest goes, and LSNs go on far ab
   pass(disk, 25);
   const slot = damagedSlot(engine);
   assertThrows(() => engine.digestAt(slot), KvError, path);
-  const { kept, lost, start } = await engine.rescue.salvage(slot, 0);
-  assertEquals(start, undefined, "other copies may have what this one lost");
+  const { kept, lost } = await engine.rescue.salvage(slot, 0);
   assertEquals([kept, lost.length], [6, 1]);
   assertEquals([engine.slot(slot).keys, engine.slot(slot).lastLsn], [6, before + 10 ** 9]);
   await written(engine, () => put(engine, slot, "new", "x"));

@@ -324,3 +324,25 @@ Deno.test("digest: a copy that is distrusted is damaged until a snapshot of all 
   assertEquals(engine.digestAt(1), other.digestAt(1));
   for (const each of [engine, other]) await each.close();
 });
+
+Deno.test("storage: a write may skip billions of LSNs, in a tail that is cut, committed and read again", async () => {
+  const disk = newDisk();
+  let engine = await openOn(disk);
+  const append = (fields: Partial<LogRecord>) => engine.append(recordFor(engine, 1, fields));
+  const lsns = () => engine.slot(1).tail.map(({ lsn }) => lsn);
+  append({ key: "a" });
+  assertThrows(() => append({ key: "b", lsn: 2e9 + 3 }), RangeError);
+  assertThrows(() => append({ kind: RecordKind.EpochStart, lsn: 2e9 + 2 }), RangeError);
+  append({ key: "b", lsn: 2e9 + 2 });
+  append({ key: "c" });
+  assertEquals([engine.slot(1).recordFrom(2)?.key, engine.epochAt(1, 2)], ["b", undefined]);
+  assertThrows(() => append({ kind: RecordKind.Truncate, lsn: 2 }), RangeError);
+  append({ kind: RecordKind.Truncate, lsn: 2e9 + 2 });
+  append({ key: "d", lsn: 5e9 + 3 });
+  await nextGroup(engine);
+  engine = await openOn(disk.kill());
+  assertEquals(lsns(), [1, 2e9 + 2, 5e9 + 3]);
+  engine.commit(1, 2e9 + 2);
+  assertEquals([engine.versionOf(1, "b"), lsns()], [2e9 + 2, [5e9 + 3]]);
+  await engine.close();
+});

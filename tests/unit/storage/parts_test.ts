@@ -32,7 +32,7 @@ import { Sectors } from "../../sim/world/sectors.ts";
 import { bugOf } from "../platform/bugs.ts";
 import formerFolder from "./former_folder.json" with { type: "json" };
 import { EveryChoice } from "./script.ts";
-import { bytesOf, FOLDER, openOn, seeded, TestClock } from "./world.ts";
+import { bytesOf, FOLDER, openOn, put, seeded, TestClock, written } from "./world.ts";
 
 Deno.test("file lock: many readers or one writer, first come, first served", () => {
   const lock = new FileLock();
@@ -247,19 +247,33 @@ Deno.test("simulated disk: what was not synced may be lost, kept or torn; names 
   assertEquals(file.sizeBytes(), 5);
 });
 
+function setFormat(disk: SimDisk, path: string, format: number): void {
+  const content = disk.content(path).slice();
+  const view = new DataView(content.buffer);
+  view.setUint32(16, format, true);
+  view.setUint32(4, crc32(content.subarray(8)), true);
+  disk.open(path, "never").write(content, 0);
+}
+
 Deno.test("manifest: a folder of another format is refused, and left as it is", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   await (await openOn(disk)).close();
-  const path = `${FOLDER}/checkpoint`;
-  const content = disk.content(path).slice();
-  const view = new DataView(content.buffer);
-  view.setUint32(16, 99, true);
-  view.setUint32(4, crc32(content.subarray(8)), true);
-  disk.open(path, "never").write(content, 0);
+  setFormat(disk, `${FOLDER}/checkpoint`, 99);
   const contents = () => disk.paths().map((each) => [each, disk.content(each)]);
   const before = contents();
   const error = await assertRejects(() => openOn(disk), KvError, "format 99");
   assertEquals([error.code, contents()], ["refused", before]);
+});
+
+Deno.test("manifest: a folder from before logs could skip LSNs is read", async () => {
+  const disk = new SimDisk(new TestClock(), seeded(1));
+  const before = await openOn(disk);
+  await written(before, () => put(before, 1, "a", "1"));
+  await before.close();
+  for (const name of ["checkpoint", "checkpoint.copy"]) setFormat(disk, `${FOLDER}/${name}`, 5);
+  const engine = await openOn(disk);
+  assertEquals(engine.versionOf(1, "a"), 1);
+  await engine.close();
 });
 
 Deno.test("manifest: a folder that an earlier version of kv has made is refused with the way out, and left as it is", async () => {

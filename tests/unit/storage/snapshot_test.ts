@@ -269,11 +269,10 @@ Deno.test("salvage: of a good copy the tail counts too, and the lineage begins w
   const disk = newRescueDisk();
   let engine = await withTail(disk);
   assertEquals([engine.slot(SLOT).committedLsn, engine.slot(SLOT).lastLsn], [2, 4]);
-  const { lastEpoch, lastLsn } = engine.slot(SLOT);
   const salvaged = engine.rescue.salvage(SLOT, 7);
   const late = assertThrows(() => put(engine, SLOT, "c", "late"), KvError);
   assertEquals(late.code, "unavailable");
-  assertEquals(await salvaged, { kept: 1, lost: [], start: { epoch: 7, lastEpoch, lastLsn } });
+  assertEquals(await salvaged, { kept: 1, lost: [] });
   const base = 7 * 10 ** 9;
   for (const isRestarted of [false, true]) {
     if (isRestarted) engine = await openOn(disk.kill());
@@ -308,11 +307,7 @@ Deno.test("salvage: an entry that was kept, and rots before a checkpoint, is dam
   const engine = await openOn(disk);
   await written(engine, () => put(engine, SLOT, "a", "1".repeat(5000)));
   await engine.checkpoint();
-  assertEquals(await engine.rescue.salvage(SLOT, 7), {
-    kept: 1,
-    lost: [],
-    start: { epoch: 7, lastEpoch: 1, lastLsn: 1 },
-  });
+  assertEquals(await engine.rescue.salvage(SLOT, 7), { kept: 1, lost: [] });
   const path = disk.paths().find((each) => each.includes("/files/"))!;
   for (const offset of [5, 20, 3000]) {
     let crashed = disk.copy().kill();
@@ -327,11 +322,7 @@ Deno.test("salvage: an entry that was kept, and rots before a checkpoint, is dam
 
 Deno.test("salvage: a slot of which nothing is here begins empty", async () => {
   const engine = await openOn(newRescueDisk());
-  assertEquals(await engine.rescue.salvage(SLOT, 2), {
-    kept: 0,
-    lost: [],
-    start: { epoch: 2, lastEpoch: 0, lastLsn: 0 },
-  });
+  assertEquals(await engine.rescue.salvage(SLOT, 2), { kept: 0, lost: [] });
   assertEquals([engine.slot(SLOT).committedLsn, engine.slot(SLOT).lastEpoch], [2 * 10 ** 9, 2]);
   await engine.close();
 });

@@ -85,8 +85,6 @@ export interface ForcedSlot {
 
 export interface RaiseVersionsRequest {
   above: number;
-  /** Empty: all. Each takes no writes for a moment, and has one copy until the others are made anew. */
-  slots: number[];
 }
 
 export interface ChangeUserRequest {
@@ -629,7 +627,7 @@ export const ForcedSlot = {
 };
 
 function createBaseRaiseVersionsRequest(): RaiseVersionsRequest {
-  return { above: 0, slots: [] };
+  return { above: 0 };
 }
 
 export const RaiseVersionsRequest = {
@@ -637,11 +635,6 @@ export const RaiseVersionsRequest = {
     if (message.above !== 0) {
       writer.uint32(8).uint64(message.above);
     }
-    writer.uint32(18).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
     return writer;
   },
 
@@ -659,23 +652,6 @@ export const RaiseVersionsRequest = {
 
           message.above = reader.uint64();
           continue;
-        case 2:
-          if (tag === 16) {
-            message.slots.push(reader.uint32());
-
-            continue;
-          }
-
-          if (tag === 18) {
-            const end2 = reader.uint32() + reader.pos;
-            while (reader.pos < end2) {
-              message.slots.push(reader.uint32());
-            }
-
-            continue;
-          }
-
-          break;
       }
       if ((tag & 7) === 4 || tag === 0) {
         break;

@@ -217,8 +217,6 @@ export interface SnapshotBegin {
   ringVersion: number;
   /** A copy that has more than the owner had at one of these is not replaced before it lies in the folder aside/. */
   alone: LoneStart[];
-  /** The owner began the lineage from a sound copy that ended there. A copy with no more than that is not set aside. */
-  salvaged: LoneStart | undefined;
 }
 
 /** The state that the snapshot is of. */
@@ -1583,7 +1581,7 @@ export const SnapshotPart = {
 };
 
 function createBaseSnapshotBegin(): SnapshotBegin {
-  return { since: 0, ringVersion: 0, alone: [], salvaged: undefined };
+  return { since: 0, ringVersion: 0, alone: [] };
 }
 
 export const SnapshotBegin = {
@@ -1596,9 +1594,6 @@ export const SnapshotBegin = {
     }
     for (const v of message.alone) {
       LoneStart.encode(v!, writer.uint32(26).fork()).ldelim();
-    }
-    if (message.salvaged !== undefined) {
-      LoneStart.encode(message.salvaged, writer.uint32(34).fork()).ldelim();
     }
     return writer;
   },
@@ -1630,13 +1625,6 @@ export const SnapshotBegin = {
           }
 
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
-          continue;
-        case 4:
-          if (tag !== 34) {
-            break;
-          }
-
-          message.salvaged = LoneStart.decode(reader, reader.uint32());
           continue;
       }
       if ((tag & 7) === 4 || tag === 0) {

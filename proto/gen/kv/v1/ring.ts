@@ -192,6 +192,8 @@ export interface Ring {
   users: User[];
   /** What all servers of the cluster understand. Only then a newer version of kv writes what an older one does not know. */
   level: number;
+  /** Writes get higher versions, because a backup was restored. */
+  versionsAbove: number;
 }
 
 function createBaseNodeRef(): NodeRef {
@@ -1157,6 +1159,7 @@ function createBaseRing(): Ring {
     forced: [],
     users: [],
     level: 0,
+    versionsAbove: 0,
   };
 }
 
@@ -1206,6 +1209,9 @@ export const Ring = {
     }
     if (message.level !== 0) {
       writer.uint32(144).uint32(message.level);
+    }
+    if (message.versionsAbove !== 0) {
+      writer.uint32(152).uint64(message.versionsAbove);
     }
     return writer;
   },
@@ -1322,6 +1328,13 @@ export const Ring = {
 
           message.level = reader.uint32();
           continue;
+        case 19:
+          if (tag !== 152) {
+            break;
+          }
+
+          message.versionsAbove = reader.uint64();
+          continue;
       }
       if ((tag & 7) === 4 || tag === 0) {
         break;
@@ -1352,6 +1365,7 @@ export const Ring = {
       forced: globalThis.Array.isArray(object?.forced) ? object.forced.map((e: any) => ForcedOwner.fromJSON(e)) : [],
       users: globalThis.Array.isArray(object?.users) ? object.users.map((e: any) => User.fromJSON(e)) : [],
       level: isSet(object.level) ? globalThis.Number(object.level) : 0,
+      versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0,
     };
   },
 
@@ -1401,6 +1415,9 @@ export const Ring = {
     }
     if (message.level !== 0) {
       obj.level = Math.round(message.level);
+    }
+    if (message.versionsAbove !== 0) {
+      obj.versionsAbove = Math.round(message.versionsAbove);
     }
     return obj;
   },
