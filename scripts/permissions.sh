@@ -17,9 +17,11 @@ kv_permissions=(
 # itself V8 begins one whenever its memory has grown by a tenth.
 kv_young=--max-semi-space-size=8,--no-parallel-scavenge
 kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-max-growing-factor=1.4
-# One thread compiles, and one marks: more of them would take all cores of a small machine at once.
-kv_helpers=--concurrent-marking-max-worker-num=1,--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
-kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_helpers")
+# Marking is left to its thread. Otherwise V8 takes every free moment of the event loop for it, 25 ms in all.
+kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
+# One thread compiles: more of them would take all cores of a small machine at once.
+kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
+kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers")
 
 # True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {

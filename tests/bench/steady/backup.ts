@@ -4,7 +4,7 @@ import { startPair } from "./mixed.ts";
 import { percentile } from "../failover/figures.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { NumberedKeys, SteadyLoad } from "../../e2e/harness/load.ts";
-import { pause, runKv, TempFolder } from "../../e2e/harness/process.ts";
+import { KvProcess, pause, TempFolder } from "../../e2e/harness/process.ts";
 
 export interface CommandFigures {
   readonly seconds: number;
@@ -41,17 +41,22 @@ export async function measureBackup(keyCount: number): Promise<Record<string, Co
 
 /** A write counts from the moment at which it was due. */
 async function besideWrites(client: Client, args: readonly string[]): Promise<CommandFigures> {
+  // To start a process holds this one up for 25 ms, and its writes with it. So a shell is started before, and waits.
+  await using command = new KvProcess(args, { via: ["sh", "-c", 'kill -STOP $$; exec "$0" "$@"'] });
   const tookMs: number[] = [];
   const put = async (index: number) => void await client.put(`other-${index % 1000}`, VALUE);
   await using writes = new SteadyLoad(WRITES_PER_SECOND, put, (ms) => tookMs.push(ms));
   await pause(WARM_UP_MS);
   tookMs.length = 0;
   await pause(BEFORE_MS);
-  const p99BeforeMs = percentile(tookMs.splice(0), 99);
+  const beforeMs = tookMs.splice(0);
   const startMs = performance.now();
-  const { code, err } = await runKv(args);
+  command.signal("SIGCONT");
+  const code = await command.ended();
   const seconds = (performance.now() - startMs) / 1000;
   await writes.stop();
-  if (code !== 0 || writes.errors.length > 0) throw new Error(`kv ${args[0]}: ${writes.errors[0] ?? err}`);
-  return { seconds, p99BeforeMs, p99MeanwhileMs: percentile(tookMs, 99) };
+  if (code !== 0 || writes.errors.length > 0) {
+    throw new Error(`kv ${args[0]}: ${writes.errors[0] ?? command.err}`);
+  }
+  return { seconds, p99BeforeMs: percentile(beforeMs, 99), p99MeanwhileMs: percentile(tookMs, 99) };
 }
