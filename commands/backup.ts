@@ -11,6 +11,8 @@ import { systemClock } from "../core/platform/system.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
+/** Servers on a small machine notice a busy core, even at a low priority. So a verify takes a quarter of one. */
+const VERIFY_RESTS = 3;
 /** A cluster that was just started takes its time. */
 const SERVED_WITHIN_MS = 60_000;
 
@@ -30,7 +32,7 @@ To read it yourself: zcat FILE | head`,
     giveWay();
     const path = context.args[0]!;
     if (context.flags.boolean("verify")) {
-      const { keys, atMs } = await verifyBackup(path);
+      const { keys, atMs } = await verifyBackup(path, VERIFY_RESTS);
       context.io.out(`complete: ${keys} keys of ${new Date(atMs).toISOString()}\n`);
       return ExitCode.done;
     }

@@ -11,6 +11,7 @@ import { KEYS_AT_ONCE } from "../import/puts.ts";
 import type { Imported } from "../import/source.ts";
 import type { Listed } from "../../core/client/api.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { restBehind } from "../../core/platform/own_time.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { jsonField } from "../../core/platform/text.ts";
 
@@ -87,12 +88,14 @@ export class BackupWriter {
   }
 }
 
-/** Reads all of a backup. Rejects if anything is missing. */
-export async function verifyBackup(path: string): Promise<Head & End> {
+/** Reads all of a backup, and rests behind each slot for so many times as long. Rejects if anything is missing. */
+export async function verifyBackup(path: string, restTimes = 0): Promise<Head & End> {
   const slots = linesOfSlots(path);
   for (;;) {
+    const startMs = systemClock.monotonicMs();
     const next = await slots.next();
     if (next.done) return next.value;
+    await restBehind(systemClock, startMs, restTimes);
   }
 }
 
