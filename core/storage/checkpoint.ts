@@ -221,8 +221,12 @@ export class Checkpoints {
     const { disk, folder, clock } = this.parts;
     const parts: Uint8Array[] = [];
     let isLarge = false;
-    // Slots may be waiting, and a rest takes longer than all the work on a small manifest.
-    const rest = () => isLarge ? clock.sleep(0) : Promise.resolve();
+    let startMs = clock.monotonicMs();
+    const rest = async () => {
+      // Slots may be waiting, and a rest takes longer than all the work on a small manifest.
+      if (isLarge) await restBehind(clock, startMs, this.#mayRest ? REST_TIMES : 0);
+      startMs = clock.monotonicMs();
+    };
     for (const part of encodeManifest(manifest)) {
       if (part.length > 0) parts.push(part);
       else isLarge = true;
@@ -252,15 +256,20 @@ export class Checkpoints {
     for (const file of created) file.created = false;
   }
 
-  /** Rests only while nothing waits: no other checkpoint, no stop, and no log that needs the room. */
   readonly #step: Step = async (work) => {
-    const { clock, writer, checkpointBytes, isShort } = this.parts;
+    const { clock } = this.parts;
     const startMs = clock.monotonicMs();
     await work();
+    if (this.#mayRest) await restBehind(clock, startMs, REST_TIMES);
+  };
+
+  /** Nothing waits: no other checkpoint, no stop, and no log that needs the room. */
+  get #mayRest(): boolean {
+    const { writer, checkpointBytes, isShort } = this.parts;
     const isBehind = this.#releases > 1 || writer.position - this.#lastPosition > checkpointBytes / 4;
     const isAwaited = this.#waiting > 1 || this.#replaced.size > 0 || this.#isStopped || isShort();
-    if (!isBehind && !isAwaited) await restBehind(clock, startMs, REST_TIMES);
-  };
+    return !isBehind && !isAwaited;
+  }
 
   /** In steps, which no start waits for. What fails for now is left to the next checkpoint. */
   async #releaseLog(first: number): Promise<void> {

@@ -233,8 +233,14 @@ export class Results {
   }
 
   #at(at: number): WriteResult {
-    const [lsn, epoch, outcome, requestHash, sum] = this.#kept.subarray(at + 1, at + WIDTH);
-    return { lsn: lsn!, epoch: epoch!, outcome: outcome!, requestHash: requestHash!, sum: sum! };
+    const kept = this.#kept;
+    return {
+      lsn: kept[at + 1]!,
+      epoch: kept[at + 2]!,
+      outcome: kept[at + 3]!,
+      requestHash: kept[at + 4]!,
+      sum: kept[at + 5]!,
+    };
   }
 
   #resize(room: number): void {
