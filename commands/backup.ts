@@ -11,8 +11,8 @@ import { systemClock } from "../core/platform/system.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
-/** Servers on a small machine notice a busy core, even at a low priority. So a verify takes a quarter of one. */
-const VERIFY_RESTS = 3;
+/** Servers on a small machine notice a busy core, even at a low priority. So a verify takes an eighth of one. */
+const VERIFY_RESTS = 7;
 /** A cluster that was just started takes its time. */
 const SERVED_WITHIN_MS = 60_000;
 
