@@ -8,6 +8,7 @@ import { putAll } from "./import/puts.ts";
 import type { Client, Listed } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
+import { lsnOfWrite } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const LOOK_MS = 200;
@@ -64,7 +65,7 @@ async function save({ io, connect }: Context, path: string): Promise<number> {
     bar.show(++done, keys);
   }
   await written;
-  await writer.end(await highestVersion(client));
+  await writer.end(await nextVersion(client));
   bar.end();
   io.err(`${keys} keys were saved in ${path}`);
   return ExitCode.done;
@@ -74,9 +75,11 @@ async function snapshotOf(client: Client, slot: number): Promise<{ entries: List
   return { entries: await client.snapshot(slot), atMs: systemClock.wallMs() };
 }
 
-async function highestVersion(client: Client): Promise<number> {
-  const { servers } = await client.status();
-  return Math.max(0, ...servers.flatMap(({ reply }) => reply?.slots ?? []).map(({ lastLsn }) => lastLsn));
+/** The highest that a next write gets. A slot that was not written since a restore has yet to skip. */
+async function nextVersion(client: Client): Promise<number> {
+  const { ring, servers } = await client.status();
+  const slots = servers.flatMap(({ reply }) => reply?.slots ?? []);
+  return Math.max(0, ...slots.map(({ lastLsn }) => lsnOfWrite(lastLsn, ring?.versionsAbove ?? 0)));
 }
 
 export const restoreCommand: Command = {

@@ -360,7 +360,8 @@ export class Engine {
   }
 
   /**
-   * All keys that the slot has now, over many turns. Keys that come or go meanwhile may be missing, and others among them.
+   * Gives the slot's keys over many turns. Each key that stays all the time is among them. So may be keys that have gone, or
+   * are of other slots.
    * Throws KvError unavailable if another copy has taken the place of this one.
    */
   *anyKeys(slot: number): Generator<string> {

@@ -90,6 +90,22 @@ Deno.test("restore: a cluster that has keys stays healthy, and each slot gets hi
   assertEquals(versions.filter((version) => Number(version) > SKIPPED_LSNS).length, KEYS);
 });
 
+Deno.test("restore: no version comes again, also if nothing was written between a restore and the next backup", async () => {
+  await using folder = await TempFolder.make();
+  const file = `${folder.path}/all.kv`;
+  const versions: number[] = [];
+  for (const name of ["first", "second", "third"]) {
+    const { up, run } = await start(`${folder.path}/${name}`);
+    await using _ = up;
+    if (name !== "first") assertEquals((await run(["restore", file])).code, 0);
+    assertEquals((await run(["backup", file])).code, 0);
+    await run(["put", "lock", name]);
+    versions.push(JSON.parse((await run(["get", "lock", "--output", "json"])).out).version);
+  }
+  const [first, second, third] = versions;
+  assert(second! - first! > SKIPPED_LSNS / 2 && third! - second! > SKIPPED_LSNS / 2, versions.join());
+});
+
 function isInstalled(program: string): boolean {
   return new Deno.Command("sh", { args: ["-c", `command -v ${program}`] }).outputSync().success;
 }

@@ -109,8 +109,8 @@ export class SlotLog {
     if (lsn <= this.committedLsn) return [];
     const taken = this.tail.splice(0, this.#countThrough(lsn));
     const last = taken.at(-1);
-    assert(last?.lsn === lsn, "a log is committed through one of its records");
-    this.committedLsn = lsn;
+    if (last === undefined) return taken;
+    this.committedLsn = last.lsn;
     this.committedEpoch = last.epoch;
     return taken;
   }
