@@ -75,7 +75,7 @@ async function snapshotOf(client: Client, slot: number): Promise<{ entries: List
   return { entries: await client.snapshot(slot), atMs: systemClock.wallMs() };
 }
 
-/** The highest that a next write gets. A slot that was not written since a restore has yet to skip. */
+/** The highest version that the next write of any slot gets. After a restore, some slots have yet to skip. */
 async function nextVersion(client: Client): Promise<number> {
   const { ring, servers } = await client.status();
   const slots = servers.flatMap(({ reply }) => reply?.slots ?? []);

@@ -261,7 +261,7 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
   return { ...chosen, slots, ...(versionsAbove > 0 && { versionsAbove }) };
 }
 
-/** Has all writes get versions far above that of a backup: its cluster went on after it. Or says why that is refused. */
+/** Raises versions far above a backup's, because its cluster went on writing. Or says why that is refused. */
 export function withHigherVersions(ring: Ring, above: number): Ring | string {
   const versionsAbove = above + SKIPPED_LSNS;
   if (versionsAbove <= (ring.versionsAbove ?? 0)) return ring;

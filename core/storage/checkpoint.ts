@@ -301,7 +301,7 @@ const MAGIC = 0x5043564b; // "KVCP"
 
 /** The format of the whole folder: it rises when the log or the data files change, too. */
 const FORMAT = 6;
-/** Its logs skip no LSNs. All else is the same. */
+/** This version reads it, too. It differs only in that its logs skip no LSNs. */
 const FORMER_FORMAT = 5;
 const HEAD_BYTES = 16;
 

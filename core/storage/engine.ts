@@ -360,8 +360,8 @@ export class Engine {
   }
 
   /**
-   * Gives the slot's keys over many turns. Each key that stays all the time is among them. So may be keys that have gone, or
-   * are of other slots.
+   * Gives the slot's keys over many turns. Each key that stays all the time is among them. It may also give deleted keys, and
+   * keys of other slots.
    * Throws KvError unavailable if another copy has taken the place of this one.
    */
   *anyKeys(slot: number): Generator<string> {

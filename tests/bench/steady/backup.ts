@@ -41,7 +41,7 @@ export async function measureBackup(keyCount: number): Promise<Record<string, Co
 
 /** A write counts from the moment at which it was due. */
 async function besideWrites(client: Client, args: readonly string[]): Promise<CommandFigures> {
-  // To start a process holds this one up for 25 ms, and its writes with it. So a shell is started before, and waits.
+  // A shell starts early, and waits: starting a process holds up our writes for 25 ms.
   await using command = new KvProcess(args, { via: ["sh", "-c", 'kill -STOP $$; exec "$0" "$@"'] });
   const tookMs: number[] = [];
   const put = async (index: number) => void await client.put(`other-${index % 1000}`, VALUE);
