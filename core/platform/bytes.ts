@@ -74,6 +74,15 @@ export function bytesFromText(text: string): Uint8Array {
   return bytes;
 }
 
+/**
+ * Reads a float64, little-endian, as a small integer if it is one. Once a field has held a float, V8 keeps each of its
+ * values in an object of its own.
+ */
+export function readNumber(view: DataView, at: number): number {
+  const number = view.getFloat64(at, true);
+  return (number | 0) === number ? number | 0 : number;
+}
+
 /** Appends numbers and strings to memory that grows; little-endian. */
 export class ByteWriter {
   #bytes: Uint8Array;
@@ -154,7 +163,7 @@ export class ByteReader {
 
   f64(): number {
     this.#at += 8;
-    return this.#view.getFloat64(this.#at - 8, true);
+    return readNumber(this.#view, this.#at - 8);
   }
 
   text(): string {

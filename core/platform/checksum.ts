@@ -50,6 +50,19 @@ function crcTables(): Int32Array {
 }
 
 /**
+ * Returns a function that tells which bits a seed flips in the CRC of `length` bytes. A CRC is linear, so that does not
+ * depend on the bytes: nobody has to read them again.
+ */
+export function seedEffects(length: number): (seed: number) => number {
+  const zeros = new Uint8Array(length);
+  const effectOf = (seed: number) => sliced(zeros, 0, length, seed) ^ sliced(zeros, 0, length, 0);
+  const t = Int32Array.from({ length: 0x400 }, (_, at) => effectOf((at & 0xff) << 8 * (at >> 8)));
+  return (seed) =>
+    t[seed & 0xff]! ^ t[0x100 + (seed >>> 8 & 0xff)]! ^ t[0x200 + (seed >>> 16 & 0xff)]! ^
+    t[0x300 + (seed >>> 24)]!;
+}
+
+/**
  * Seed for the checksum of a frame's header. The frame is then valid only at its own position, so a misplaced or
  * stale block is noticed. It is valid only in its own folder, so no value can hold a forged frame: clients do not
  * know the salt.

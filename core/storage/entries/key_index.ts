@@ -288,7 +288,7 @@ class KeyArena {
 
   compare(at: number, length: number, key: string): number {
     const page = this.#pages[Math.floor(at / PAGE_BYTES)]!;
-    const start = at % PAGE_BYTES;
+    const start = at & PAGE_BYTES - 1;
     for (let i = 0; i < length && i < key.length; i++) {
       const difference = page[start + i]! - key.charCodeAt(i);
       if (difference !== 0) return difference;

@@ -253,7 +253,7 @@ export class Results {
 
 /** Hashes a whole number into a hash: the rounds of MurmurHash3 (Austin Appleby, 2011) over its two halves. */
 export function mix(hash: number, number: number): number {
-  const mixed = mixHalf(mixHalf(hash, number % 2 ** 32), number / 2 ** 32);
+  const mixed = mixHalf(mixHalf(hash, number), number / 2 ** 32);
   return (mixed ^ (mixed >>> 16)) >>> 0;
 }
 

@@ -19,6 +19,7 @@ import {
   type EncodedRecord,
   encodeGroupHead,
   GROUP_HEAD_BYTES,
+  reseed,
 } from "./record.ts";
 import { Histogram } from "../../platform/metrics.ts";
 import type { SlotLog, Undo } from "./slot_log.ts";
@@ -382,7 +383,12 @@ export class LogWriter {
     const bodyBytes = bytes - GROUP_HEAD_BYTES;
     const head = { position, synced: this.#synced, bodyBytes, count: records.length };
     encodeGroupHead(head, buffer, 0, salt);
-    copyRecords(records, buffer, GROUP_HEAD_BYTES, (at) => placeSeed(salt, position + at));
+    let at = GROUP_HEAD_BYTES;
+    copyRecords(records, buffer.bytes, at);
+    for (const { byteLength } of records) {
+      reseed(buffer, at, placeSeed(salt, position + at));
+      at += byteLength;
+    }
     const offset = position - this.#start;
     try {
       this.#makeRoom(offset + bytes);

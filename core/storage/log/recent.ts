@@ -20,7 +20,8 @@ interface Run {
  * for V8 to move them to the old generation, and would be garbage there.
  */
 export class RecentRecords {
-  readonly #runs = new Map<number, Run>();
+  /** By slot. */
+  readonly #runs: (Run | undefined)[] = [];
   /** Grows to `bytesMax`. */
   #memory = bufferOf(new Uint8Array(0));
   /** Where the next record goes, counted over all rounds. */
@@ -31,18 +32,18 @@ export class RecentRecords {
   /** The records were committed, in order. */
   add(slot: number, records: readonly EncodedRecord[]): void {
     for (const record of records) {
-      if (record.byteLength > this.bytesMax) this.#runs.delete(slot);
+      if (record.byteLength > this.bytesMax) this.forget(slot);
       else this.#put(this.#runFor(slot, record.lsn), record);
     }
   }
 
   forget(slot: number): void {
-    this.#runs.delete(slot);
+    this.#runs[slot] = undefined;
   }
 
   /** The committed record, until the next one is added; undefined when it is not kept. */
   at(slot: number, lsn: number): EncodedRecord | undefined {
-    const run = this.#runs.get(slot);
+    const run = this.#runs[slot];
     if (run === undefined || lsn >= run.firstLsn + run.count) return undefined;
     const begin = run.begins[lsn - run.firstLsn];
     if (begin === undefined || this.#isGone(begin)) return undefined;
@@ -52,11 +53,9 @@ export class RecentRecords {
 
   /** The run that the record continues, or a new one. */
   #runFor(slot: number, lsn: number): Run {
-    const run = this.#runs.get(slot);
+    const run = this.#runs[slot];
     if (run === undefined || lsn !== run.firstLsn + run.count) {
-      const begun = { firstLsn: lsn, count: 0, begins: new Float64Array(BEGINS_MIN) };
-      this.#runs.set(slot, begun);
-      return begun;
+      return this.#runs[slot] = { firstLsn: lsn, count: 0, begins: new Float64Array(BEGINS_MIN) };
     }
     if (run.count === run.begins.length) this.#makeRoom(run);
     return run;

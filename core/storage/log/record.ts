@@ -1,5 +1,5 @@
-import { readBinary, writeBinary } from "../../platform/bytes.ts";
-import { crc32, crc32Within } from "../../platform/checksum.ts";
+import { readBinary, readNumber, writeBinary } from "../../platform/bytes.ts";
+import { crc32, crc32Within, seedEffects } from "../../platform/checksum.ts";
 import { KvError } from "../../platform/errors.ts";
 
 /** An entry of a slot's log: an effect, not a condition. */
@@ -93,10 +93,11 @@ export function noteValue(version: number): Uint8Array {
  *   16 u32 value length                                  56 u32 request hash
  *   60 f64 due                                           68 body: key, client id, value
  *
- * The head has its own CRC: of a record with a broken body it is still known which slot it belongs to. It is
- * made when the record is copied. Its seed is the record's place in the log, or 0 in a message.
+ * The head has its own CRC: of a record with a broken body it is still known which slot it belongs to. Its seed
+ * is 0 in memory and in messages. In the log it is the record's place.
  */
 const RECORD_HEAD_BYTES = 68;
+const seedEffect = seedEffects(RECORD_HEAD_BYTES - 4);
 
 /** A record of this kind tells how far a slot is committed (`lsn`); it only ever stands in the node's log. */
 export const COMMIT_MARK = 15;
@@ -135,8 +136,8 @@ export class EncodedRecord implements LogRecord {
     const { view } = buffer;
     this.kind = view.getUint8(at + 8);
     this.slot = view.getUint16(at + 10, true);
-    this.epoch = view.getFloat64(at + 24, true);
-    this.lsn = view.getFloat64(at + 32, true);
+    this.epoch = readNumber(view, at + 24);
+    this.lsn = readNumber(view, at + 32);
     this.#key = key;
     this.#clientId = clientId;
   }
@@ -154,11 +155,11 @@ export class EncodedRecord implements LogRecord {
   }
 
   get sequence(): number {
-    return this.buffer.view.getFloat64(this.at + 40, true);
+    return readNumber(this.buffer.view, this.at + 40);
   }
 
   get lowestUnfinished(): number {
-    return this.buffer.view.getFloat64(this.at + 48, true);
+    return readNumber(this.buffer.view, this.at + 48);
   }
 
   get requestHash(): number {
@@ -166,7 +167,7 @@ export class EncodedRecord implements LogRecord {
   }
 
   get dueMs(): number {
-    return this.buffer.view.getFloat64(this.at + 60, true);
+    return readNumber(this.buffer.view, this.at + 60);
   }
 
   get key(): string {
@@ -252,6 +253,7 @@ export function encoded(record: LogRecord): EncodedRecord {
   view.setFloat64(at + 48, record.lowestUnfinished, true);
   view.setUint32(at + 56, record.requestHash, true);
   view.setFloat64(at + 60, record.dueMs, true);
+  view.setUint32(at, crc32Within(bytes, at + 4, at + RECORD_HEAD_BYTES), true);
   return new EncodedRecord(shared, at, end, key, clientId);
 }
 
@@ -260,14 +262,13 @@ export function recordIn(buffer: Buffer, at: number): EncodedRecord {
   return new EncodedRecord(buffer, at, endOf(buffer.view, at));
 }
 
-/** Copies the records to `at`, one after the other. `seedAt` gives the seed for the head at each place. */
-export function copyRecords(
-  records: readonly EncodedRecord[],
-  into: Buffer,
-  at: number,
-  seedAt: (at: number) => number,
-): void {
-  const { bytes, view } = into;
+/** Gives the head at `at` this seed instead of 0, or 0 instead of this one. */
+export function reseed({ view }: Buffer, at: number, seed: number): void {
+  view.setInt32(at, view.getInt32(at, true) ^ seedEffect(seed), true);
+}
+
+/** Copies the records to `at`, one after the other. */
+export function copyRecords(records: readonly EncodedRecord[], bytes: Uint8Array, at: number): void {
   // Records that lie side by side, as most do, are copied at once.
   let first: EncodedRecord | undefined;
   let [firstAt, end] = [at, at];
@@ -279,10 +280,6 @@ export function copyRecords(
     first.copyTo(bytes, firstAt, record);
     first = undefined;
     firstAt = end;
-  }
-  for (const { byteLength } of records) {
-    view.setUint32(at, crc32Within(bytes, at + 4, at + RECORD_HEAD_BYTES, seedAt(at)), true);
-    at += byteLength;
   }
 }
 
@@ -312,9 +309,9 @@ export function isBodyIntact({ bytes, view }: Buffer, at: number, end: number): 
 
 /** The records one after the other, as a message for another node. */
 export function joined(records: readonly EncodedRecord[]): Uint8Array {
-  const message = bufferOf(new Uint8Array(records.reduce((sum, { byteLength }) => sum + byteLength, 0)));
-  copyRecords(records, message, 0, () => 0);
-  return message.bytes;
+  const message = new Uint8Array(records.reduce((sum, { byteLength }) => sum + byteLength, 0));
+  copyRecords(records, message, 0);
+  return message;
 }
 
 /** The records of such a message, as views of it. Throws KvError `invalid` when it is not as it was sent. */

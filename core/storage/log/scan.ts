@@ -12,6 +12,7 @@ import {
   isBodyIntact,
   recordEnd,
   recordIn,
+  reseed,
 } from "./record.ts";
 
 /** All that is left of a node's log after a checkpoint. */
@@ -169,9 +170,10 @@ class SegmentScan {
     this.#endGroup();
   }
 
-  /** Reads them one at a time: all records of a log at once could fill the memory. */
+  /** Gives them once, with heads as in memory. One at a time: all records of a log at once could fill the memory. */
   *records(): Generator<ScannedRecord> {
-    for (const at of this.#intact) {
+    for (const at of this.#intact.splice(0)) {
+      reseed(this.buffer, at, this.#seedAt(at));
       yield { record: recordIn(this.buffer, at), position: this.start + at };
     }
   }

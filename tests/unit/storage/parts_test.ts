@@ -19,12 +19,13 @@ import {
   bareRecord,
   bufferOf,
   COMMIT_MARK,
-  copyRecords,
   encoded,
   encodeGroupHead,
   GROUP_HEAD_BYTES,
+  joined,
   type LogRecord,
   RecordKind,
+  recordsOf,
 } from "../../../core/storage/log/record.ts";
 import { scanSegment } from "../../../core/storage/log/scan.ts";
 import { type Choose, SimDisk } from "../../sim/world/disk.ts";
@@ -114,13 +115,16 @@ function segmentWith(value: Uint8Array, position: number): Uint8Array {
   const buffer = bufferOf(bytes);
   const head = { position, synced: position, bodyBytes: record.byteLength, count: 1 };
   encodeGroupHead(head, buffer, 0, SALT);
-  copyRecords([record], buffer, GROUP_HEAD_BYTES, (at) => placeSeed(SALT, position + at));
+  record.copyTo(bytes, GROUP_HEAD_BYTES);
+  // As the format says, not as the log computes it.
+  const checked = bytes.subarray(GROUP_HEAD_BYTES + 4, GROUP_HEAD_BYTES + 68);
+  buffer.view.setUint32(GROUP_HEAD_BYTES, crc32(checked, placeSeed(SALT, position + GROUP_HEAD_BYTES)), true);
   return bytes;
 }
 
 Deno.test("log: a frame is valid at its own place and in its own folder alone", () => {
   const bytes = segmentWith(new Uint8Array(3), 1000);
-  const whole = scanSegment(bytes, "f", 1000, SALT);
+  const whole = scanSegment(bytes.slice(), "f", 1000, SALT);
   assertEquals([[...whole.records()].length, whole.broken.length, whole.synced], [1, 0, 1000]);
   assertEquals([...scanSegment(bytes, "f", 1000, SALT + 1).records()], []);
   const misplaced = new Uint8Array(bytes.length + 16);
@@ -128,6 +132,12 @@ Deno.test("log: a frame is valid at its own place and in its own folder alone", 
   misplaced.set(bytes.subarray(GROUP_HEAD_BYTES), GROUP_HEAD_BYTES + 16);
   const moved = scanSegment(misplaced, "f", 1000, SALT);
   assertEquals([[...moved.records()], moved.broken.length, moved.broken[0]!.lost], [[], 1, 1]);
+});
+
+Deno.test("log: a record that was read from the log can be sent as it is", () => {
+  const value = new Uint8Array([1, 2, 3]);
+  const [read] = scanSegment(segmentWith(value, 1000), "f", 1000, SALT).records();
+  assertEquals([...recordsOf(joined([read!.record]))].map((record) => record.value), [value]);
 });
 
 Deno.test("log: a segment ends where only zeros follow, but not within a group", () => {
