@@ -81,7 +81,9 @@ export class Operations {
     private readonly ownership: Ownership,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax">,
     private readonly clock: Clock,
-  ) {}
+  ) {
+    ownership.onAnswered(this.#senders.sendReplies);
+  }
 
   /** See {@link OwnKeys}. */
   readonly ownKeys: OwnKeys = {
@@ -352,6 +354,8 @@ export class Senders {
   /** The last time that any other stream sent. */
   #otherAtMs = -Infinity;
   #quickAtMs = -Infinity;
+  /** The streams whose replies wait. */
+  #replying: OperateStream[] = [];
 
   /** Takes notice of a message, and returns the limits of its stream. */
   sent(by: OperateStream, nowMs: number): typeof ALONE {
@@ -361,6 +365,17 @@ export class Senders {
     if (nowMs - this.#otherAtMs >= SHARED_MS) return ALONE;
     return nowMs - this.#quickAtMs < QUICK_FOR_MS ? SHARED_QUICK : SHARED;
   }
+
+  /** The stream's replies leave at the end of this turn at the latest. */
+  hasReplies(stream: OperateStream): void {
+    if (this.#replying.push(stream) === 1) queueMicrotask(this.sendReplies);
+  }
+
+  readonly sendReplies = (): void => {
+    const streams = this.#replying;
+    this.#replying = [];
+    for (const stream of streams) stream.sendReplies();
+  };
 
   answered(kind: OperationKind, reply: Reply, cameAtMs: number, nowMs: number): void {
     this.answers.add(kind, reply, cameAtMs, nowMs);
@@ -452,14 +467,15 @@ export class OperateStream implements Incoming<OperationBatch> {
     this.#replies.push(reply);
     this.#replyBytes += bytesOf(reply);
     if (this.#replyBytes >= REPLY_BYTES) this.#flush();
-    if (this.#flushing) return;
+    if (!this.#flushing) this.senders.hasReplies(this);
     this.#flushing = true;
-    queueMicrotask(() => {
-      this.#flushing = false;
-      this.#flush();
-      // The replies of other streams leave first.
-      if (this.#paused) queueMicrotask(() => this.#begin());
-    });
+  }
+
+  sendReplies(): void {
+    this.#flushing = false;
+    this.#flush();
+    // The replies of other streams leave first, and the writes that were answered are applied.
+    if (this.#paused) queueMicrotask(() => this.#begin());
   }
 
   /** Begins the operations that may begin. While others have to wait, no more messages are read. */

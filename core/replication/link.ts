@@ -6,7 +6,7 @@ import { Patience } from "../platform/own_time.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
-import { type Progress, STUCK_REFUSALS } from "./progress.ts";
+import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
 import { SnapshotSender, type TransferBudget, type TransferProgress } from "./snapshot_sender.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -41,6 +41,11 @@ export const NOTHING: ReplicateBatch = {
 const BATCH_BYTES = 256 << 10;
 /** No more than this is sent before it is acknowledged, so that a slow follower fills no memory. */
 const WINDOW_BYTES = 4 << 20;
+/**
+ * A batch tells the commits of so many slots. Under load each then has several records, which cost the follower less
+ * together. It tells more if too many slots would wait: a heartbeat has all of them applied in one step.
+ */
+const [TOLD_SLOTS, UNTOLD_SLOTS_MAX] = [16, 128];
 const REOPEN_MS = 100;
 /** Twice as long after each further refusal: what does not fit on the follower's disk would be sent without end. */
 const ASK_AGAIN_MS = 100;
@@ -90,6 +95,8 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #slots = new Map<number, Progress>();
   /** Copies for which there may be records to send. */
   #ready = new Set<Progress>();
+  /** Copies that have acknowledged records since a batch told them what is committed. The first has waited longest. */
+  readonly #untold = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
@@ -188,6 +195,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#unackedBytes = 0;
     this.#heartbeats.clear();
     this.#ready.clear();
+    this.#untold.clear();
     this.#snapshots.clear();
     for (const progress of this.#slots.values()) progress.restart();
     this.#down();
@@ -337,6 +345,7 @@ export class Link implements Incoming<ReplicateReply> {
   #restart(progress: Progress, askAtMs = 0): void {
     progress.restart(askAtMs);
     this.#ready.delete(progress);
+    this.#untold.delete(progress);
     this.#snapshots.drop(progress);
   }
 
@@ -393,8 +402,10 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   #sendRecords(records: Uint8Array, marks: readonly Mark[]): void {
-    const committedSlots = marks.map(({ progress }) => progress.slot);
-    const committedLsns = marks.map(({ progress }) => progress.owner.committedLsn);
+    const told = [...this.#untold.values().take(Math.max(TOLD_SLOTS, this.#untold.size - UNTOLD_SLOTS_MAX))];
+    for (const progress of told) this.#untold.delete(progress);
+    const committedSlots = told.map(({ slot }) => slot);
+    const committedLsns = told.map(({ owner }) => owner.committedLsn);
     this.#send({ number: this.#sending(records, marks, false), records, committedSlots, committedLsns });
   }
 
@@ -422,15 +433,18 @@ export class Link implements Incoming<ReplicateReply> {
     const count = this.#sent.findLastIndex((batch) => batch.number <= number) + 1;
     const acked = this.#sent.splice(0, count);
     const nowMs = this.parts.clock.monotonicMs();
+    const owners: Owner[] = [];
     for (const { bytes, marks } of acked) {
       this.#unackedBytes -= bytes;
       assert(this.#unackedBytes >= 0, "no more bytes are acknowledged than were sent");
       for (const { progress, session, lsn } of marks) {
         if (progress.session !== session) continue;
         progress.acked(lsn, nowMs);
+        this.#untold.add(progress);
+        owners.push(progress.owner);
       }
     }
-    for (const { marks } of acked) for (const { progress } of marks) progress.owner.advance();
+    this.parts.ownership.advance(owners);
     this.#snapshots.acked(acked.filter(({ isOfSnapshot }) => isOfSnapshot).length);
     this.#flush();
   }

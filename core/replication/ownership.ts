@@ -44,6 +44,9 @@ export class Ownership implements GivenPromises {
   readonly #ends = new Listeners<[slot: number]>();
   /** Told when this process does not own a slot any more. */
   readonly onEnd = this.#ends.add;
+  readonly #answered = new Listeners<[]>();
+  /** Told that the answers of writes may leave. Whoever is told must not begin an operation. */
+  readonly onAnswered = this.#answered.add;
   #ring: Ring | undefined;
   /** How often this process has begun to own a slot. */
   begun = 0;
@@ -58,7 +61,7 @@ export class Ownership implements GivenPromises {
     this.clocks = new SlotClocks(msn, clock);
     this.salvages = new Salvages(engine, clock, log, (slots) => this.#salvaged(slots));
     engine.onDurable((slots) => {
-      for (const slot of slots) this.#owners.get(slot)?.advance();
+      this.advance([...slots].map((slot) => this.#owners.get(slot)).filter((owner) => owner !== undefined));
     });
     engine.onRejected((slot, fromLsn, error) => {
       this.#confirmed.delete(slot);
@@ -94,6 +97,13 @@ export class Ownership implements GivenPromises {
   ownerOf(hash: number): SlotOwner {
     const slot = slotOf(hash, this.parts.msn);
     return this.#owners.get(slot) ?? this.refuse(slot);
+  }
+
+  /** Commits what is in sync. The answers leave first, so clients go on while the records are applied. */
+  advance(owners: readonly Pick<SlotOwner, "answer" | "advance">[]): void {
+    for (const owner of owners) owner.answer();
+    this.#answered.tell();
+    for (const owner of owners) owner.advance();
   }
 
   /** Says why this process does not own the slot. */

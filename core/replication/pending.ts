@@ -9,7 +9,7 @@ import { mix } from "../storage/entries/sessions.ts";
 import { type LogRecord, Outcome } from "../storage/log/record.ts";
 
 /** While there are more clients, those that wait for nothing are not remembered. */
-const IDLE_CLIENTS_MAX = 16;
+const IDLE_CLIENTS_MAX = 64;
 
 /** A record that was appended and is not committed yet. */
 export interface PendingRecord {
@@ -33,7 +33,8 @@ export interface PendingRecord {
   readonly told: Uint8Array | undefined;
   /** See `LogRecord`. */
   readonly requestHash: number;
-  readonly waiter: Waiter;
+  /** Undefined: it has its answer. */
+  waiter: Waiter | undefined;
   /** Taken of {@link Uncommitted}. */
   heldBytes: number;
   /** Retries of the same write, and answers that change nothing and were decided on the state this record makes. */
@@ -47,9 +48,6 @@ export class PendingRecords {
   /** The ends of a list in LSN order; both or none are undefined. */
   #oldest: PendingRecord | undefined;
   #newest: PendingRecord | undefined;
-  /** The last record of each key, by the key's hash: to find a number costs far less than a string. */
-  readonly #byHash = new NumberMap<PendingRecord>();
-  readonly #byWriteId = new Map<string, NumberMap<PendingRecord>>();
 
   /** Sum over the records. */
   heldBytes = 0;
@@ -60,19 +58,25 @@ export class PendingRecords {
     return this.#oldest === undefined;
   }
 
+  get oldest(): PendingRecord | undefined {
+    return this.#oldest;
+  }
+
   last(key: string, hash: number): PendingRecord | undefined {
     if (this.isEmpty) return undefined;
-    let record = this.#byHash.get(hash | 0);
+    let record = this.uncommitted.byHash.get(hash | 0);
     while (record !== undefined && record.key !== key) record = record.otherKey;
     return record;
   }
 
+  /** It may be of another slot, if two processes use one client id. */
   ofWrite(clientId: string, sequence: number): PendingRecord | undefined {
-    return this.#byWriteId.get(clientId)?.get(sequence);
+    return this.uncommitted.byWriteId.get(clientId)?.get(sequence);
   }
 
-  hasClient(clientId: string): boolean {
-    return (this.#byWriteId.get(clientId)?.size ?? 0) > 0;
+  /** The clients that have records here. */
+  clientIds(): Set<string> {
+    return new Set(this.#all().map(({ clientId }) => clientId));
   }
 
   /** Adds the record that the write has made. `version` and `told`: see {@link PendingRecord}. */
@@ -107,8 +111,9 @@ export class PendingRecords {
     this.#hold(record, key.length + request.value.length);
     this.#link(record);
     if (clientId === "") return;
-    let writes = this.#byWriteId.get(clientId);
-    if (writes === undefined) this.#byWriteId.set(clientId, writes = new NumberMap());
+    const { byWriteId } = this.uncommitted;
+    let writes = byWriteId.get(clientId);
+    if (writes === undefined) byWriteId.set(clientId, writes = new NumberMap());
     writes.set(sequence, record);
   }
 
@@ -133,13 +138,18 @@ export class PendingRecords {
 
   /** Takes out all records from `fromLsn` on, oldest first. */
   takeFrom(fromLsn: number): PendingRecord[] {
-    const all: PendingRecord[] = [];
-    for (let record = this.#oldest; record !== undefined; record = record.next) all.push(record);
+    const all = this.#all();
     const taken = all.filter((record) => record.lsn >= fromLsn);
     for (const record of taken) this.#forget(record);
     this.#oldest = this.#newest = undefined;
     for (const record of all) if (record.lsn < fromLsn) this.#link(record);
     return taken;
+  }
+
+  #all(): PendingRecord[] {
+    const all: PendingRecord[] = [];
+    for (let record = this.#oldest; record !== undefined; record = record.next) all.push(record);
+    return all;
   }
 
   #link(record: PendingRecord): void {
@@ -154,18 +164,18 @@ export class PendingRecords {
   #setLast(record: PendingRecord): void {
     const { hash, key } = record;
     this.#unsetLast(this.last(key, hash));
-    record.otherKey = this.#byHash.get(hash);
-    this.#byHash.set(hash, record);
+    record.otherKey = this.uncommitted.byHash.get(hash);
+    this.uncommitted.byHash.set(hash, record);
   }
 
   /** Takes the record out, if it is the last one of its key. */
   #unsetLast(record: PendingRecord | undefined): void {
     if (record === undefined) return;
     const { hash, otherKey } = record;
-    let before = this.#byHash.get(hash);
+    let before = this.uncommitted.byHash.get(hash);
     if (before === record) {
-      if (otherKey === undefined) this.#byHash.take(hash);
-      else this.#byHash.set(hash, otherKey);
+      if (otherKey === undefined) this.uncommitted.byHash.take(hash);
+      else this.uncommitted.byHash.set(hash, otherKey);
       return;
     }
     while (before !== undefined && before.otherKey !== record) before = before.otherKey;
@@ -182,11 +192,12 @@ export class PendingRecords {
     this.uncommitted.giveBack(record.heldBytes);
     this.heldBytes -= record.heldBytes;
     if (record.key !== "") this.#unsetLast(record);
-    const writes = this.#byWriteId.get(record.clientId);
+    const { byWriteId } = this.uncommitted;
+    const writes = byWriteId.get(record.clientId);
     if (writes === undefined) return;
     writes.take(record.sequence);
     // Most clients write again soon, and a new map for each write costs more than the rest of it.
-    if (writes.size === 0 && this.#byWriteId.size > IDLE_CLIENTS_MAX) this.#byWriteId.delete(record.clientId);
+    if (writes.size === 0 && byWriteId.size > IDLE_CLIENTS_MAX) byWriteId.delete(record.clientId);
   }
 }
 
@@ -200,6 +211,13 @@ const OWN_SHARE = 1 / 64;
  * that of a copy in sync, may hang for any time while clients go on writing. Twice the limit at most.
  */
 export class Uncommitted {
+  /**
+   * The last record of each key, by the key's hash: to find a number costs far less than a string. All slots share the
+   * tables, which then stay in the processor's cache.
+   */
+  readonly byHash = new NumberMap<PendingRecord>();
+  /** By client id and sequence. */
+  readonly byWriteId = new Map<string, NumberMap<PendingRecord>>();
   #bytes = 0;
 
   constructor(readonly bytesMax: number) {}

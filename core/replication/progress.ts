@@ -42,6 +42,8 @@ export interface Owner extends KnownLog {
   promised(progress: Progress, sentMs: number, sentWallMs: number): void;
   /** The owner of the epoch before answers nothing any more. */
   released(): void;
+  /** Answers the writes that `advance` is about to commit. */
+  answer(): void;
   /** Looks whether more can be committed. */
   advance(): void;
 }

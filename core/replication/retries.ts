@@ -44,7 +44,7 @@ export class Retries {
     const sessions = this.engine.sessions(this.slot);
     const client = sessions.get(clientId);
     if (client === undefined) {
-      if (clientId > sessions.forgotten || this.pending.hasClient(clientId)) return false;
+      if (clientId > sessions.forgotten || this.pending.clientIds().has(clientId)) return false;
       waiter.failed(this.#forgotten(sessions.forgotten, retry));
       return true;
     }
@@ -72,8 +72,8 @@ export class Retries {
   forgetIdle(besides: string, epoch: number): void {
     const sessions = this.engine.sessions(this.slot);
     if (sessions.size <= this.clientsMax || this.#beingForgotten !== undefined) return;
-    const isBusy = (id: string) => id === besides || this.pending.hasClient(id);
-    const dropped = chooseForgotten(sessions, this.clientsMax, isBusy);
+    const busy = this.pending.clientIds().add(besides);
+    const dropped = chooseForgotten(sessions, this.clientsMax, (id) => busy.has(id));
     if (dropped.length === 0) return;
     const record = forgetRecord(this.slot, epoch, this.engine.slot(this.slot).lastLsn + 1, dropped);
     this.engine.append(record);

@@ -387,17 +387,27 @@ export class SlotOwner implements Owner {
     return present !== undefined && present.length <= TOLD_BYTES_MAX ? present : undefined;
   }
 
+  /** Answers the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
+  answer(): void {
+    if (this.#state !== "serving") return;
+    const throughLsn = this.#mayCommitLsn();
+    for (let record = this.#pending.oldest; record && record.lsn <= throughLsn; record = record.next) {
+      record.waiter?.done(record.outcome, record.version, this.epoch, record.told);
+      record.waiter = undefined;
+    }
+  }
+
   /** Commits what is in sync, and answers it. To be called after each sync, acknowledgement, promise and ring. */
   advance(): void {
     if (this.#state === "closed" || (this.#state === "starting" && !this.#begin())) return;
-    const throughLsn = this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
+    const throughLsn = this.#mayCommitLsn();
     if (throughLsn <= this.committedLsn) return;
     this.#commit(throughLsn);
     for (;;) {
       const record = this.#pending.takeThrough(throughLsn);
       if (record === undefined) return;
       const { outcome, version, told, waiter, others } = record;
-      waiter.done(outcome, version, this.epoch, told);
+      waiter?.done(outcome, version, this.epoch, told);
       if (others === undefined) continue;
       for (const other of others) other.done(outcome, version, this.epoch, told);
     }
@@ -491,6 +501,10 @@ export class SlotOwner implements Owner {
       this.#why = error.message;
       return false;
     }
+  }
+
+  #mayCommitLsn(): number {
+    return this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
   }
 
   /** Through which LSN everything is on stable storage on all members. */
@@ -648,7 +662,7 @@ export class SlotOwner implements Owner {
 
   #fail(fromLsn: number, error: KvError): void {
     for (const { waiter, others } of this.#pending.takeFrom(fromLsn)) {
-      waiter.failed(error);
+      waiter?.failed(error);
       others?.forEach((other) => other.failed(error));
     }
   }

@@ -280,7 +280,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   };
   const operations = new Operations(
     engine,
-    { ownerOf: () => owner } as unknown as Ownership,
+    { ownerOf: () => owner, onAnswered: () => {} } as unknown as Ownership,
     { keyBytesMax: 10, valueBytesMax: 10 },
     clock,
   );

@@ -3,13 +3,14 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Ownership } from "../../../core/replication/ownership.ts";
-import { Uncommitted } from "../../../core/replication/pending.ts";
+import { Uncommitted, type WriteRequest } from "../../../core/replication/pending.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
+import { Outcome } from "../../../core/storage/log/record.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { ringOf } from "../client/world.ts";
-import { openOn, seeded, SETTINGS, TestClock } from "../storage/world.ts";
-import { unheard } from "./world.ts";
+import { nextGroup, openOn, seeded, SETTINGS, TestClock } from "../storage/world.ts";
+import { collect, put, unheard } from "./world.ts";
 
 const SLOT = 1;
 
@@ -78,6 +79,51 @@ Deno.test("ownership: while the ring is behind what a message told, nobody serve
   assertEquals(ownership.ownerOf(SLOT).epoch, 8);
   ownership.adopt(ring(6, 6));
   assertEquals([refusal(), ownership.highest(SLOT)], ["unavailable", 8]);
+  await engine.close();
+});
+
+/** The same when its slots are served. */
+async function serving() {
+  const { engine, ownership, ring } = await owning();
+  for (const [slot, owner] of ownership.owners) {
+    ownership.confirmed(slot);
+    owner.adopt(ring(3, 3).slots[slot]!, []);
+    owner.released();
+  }
+  await nextGroup(engine);
+  const answers: string[] = [];
+  const write = (slot: number, sequence: number, fields: Partial<WriteRequest> = {}) =>
+    ownership.ownerOf(slot).write(
+      put(sequence, { key: `k${slot}`, hash: slot, ...fields }),
+      collect(answers),
+    );
+  return { engine, ownership, answers, write };
+}
+
+Deno.test("ownership: answers leave before their writes are applied, and each is given once", async () => {
+  const { engine, ownership, answers, write } = await serving();
+  const versions = () => [1, 2].map((slot) => engine.versionOf(slot, `k${slot}`, slot));
+  const seen: unknown[] = [];
+  ownership.onAnswered(() => seen.push([answers.length, versions()]));
+  write(1, 1);
+  write(2, 2);
+  await nextGroup(engine);
+  assertEquals(seen, [[2, [0, 0]]]);
+  assertEquals([answers, versions()], [[`${Outcome.Created} 2`, `${Outcome.Created} 2`], [2, 2]]);
+  await engine.close();
+});
+
+Deno.test("ownership: a write under way in one slot brings no forgotten client back in another", async () => {
+  const { engine, answers, write } = await serving();
+  const [first, ...others] = ["a", "b", "c"].map((letter) => letter.repeat(16)) as [string, string, string];
+  for (const clientId of [first, ...others]) {
+    write(1, 1, { clientId });
+    await nextGroup(engine);
+  }
+  answers.length = 0;
+  write(2, 2, { clientId: first });
+  write(1, 1, { clientId: first, retry: true });
+  assertEquals(answers, ["outcome-unknown"]);
   await engine.close();
 });
 

@@ -9,10 +9,9 @@ import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { nextGroup, openOn, seeded, TestClock } from "../storage/world.ts";
-import { NO_PROMISES, unheard } from "./world.ts";
+import { collect, NO_PROMISES, put, unheard } from "./world.ts";
 
 const SLOT = 1;
-const CLIENT = "0123456789abcdef";
 
 async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, confirm?: () => void) {
   const clock = new TestClock();
@@ -39,28 +38,6 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
   owner.adopt({ owner: self, epoch: 1, isr: [self], isrSeq: 1 }, []);
   await nextGroup(engine);
   return { engine, owner, disk, clock, self };
-}
-
-/** A put of the key "k", with what the caller changes. */
-function put(sequence: number, fields: Partial<WriteRequest> = {}): WriteRequest {
-  const plain = { kind: "put", key: "k", hash: fnv1a32Binary("k"), value: bytesFromBinary("v") } as const;
-  const id = {
-    clientId: CLIENT,
-    sequence,
-    lowestUnfinished: 1,
-    retry: false,
-    condition: undefined,
-    ttlMs: 0,
-  };
-  return { ...plain, ...id, ...fields };
-}
-
-/** Collects "outcome version" or the error's code. */
-function collect(answers: string[]): Waiter {
-  return {
-    done: (outcome, version) => answers.push(`${outcome} ${version}`),
-    failed: (error) => answers.push(error.code),
-  };
 }
 
 Deno.test("slot owner: a retry that changes nothing is logged, and an earlier sending that comes late finds its answer", async () => {
@@ -395,7 +372,7 @@ Deno.test("slot owner: adds that come together cost one sync, and each retry is 
   const again = await openOn(disk.kill());
   again.commit(SLOT, again.slot(SLOT).durableLsn);
   const kept = again.sessions(SLOT);
-  assertEquals([1, 2, 3].map((sequence) => kept.get(CLIENT)?.result(sequence)?.sum), [5, -2, 38]);
+  assertEquals([1, 2, 3].map((sequence) => kept.get(put(1).clientId)?.result(sequence)?.sum), [5, -2, 38]);
   await again.close();
 });
 

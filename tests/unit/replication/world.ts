@@ -1,3 +1,6 @@
+import { bytesFromBinary } from "../../../core/platform/bytes.ts";
+import type { Waiter, WriteRequest } from "../../../core/replication/pending.ts";
+import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { SlotClocks } from "../../../core/replication/slot_clocks.ts";
 import type { GivenPromises, OwnerParts } from "../../../core/replication/slot_owner.ts";
@@ -15,4 +18,26 @@ export const NO_PROMISES: GivenPromises = {
 /** Nobody is told what an owner does. */
 export function unheard(clock: Clock): Pick<OwnerParts, "began" | "committed" | "clocks"> {
   return { began: () => {}, committed: () => false, clocks: new SlotClocks(13, clock) };
+}
+
+/** A put of the key "k", with what the caller changes. */
+export function put(sequence: number, fields: Partial<WriteRequest> = {}): WriteRequest {
+  const plain = { kind: "put", key: "k", hash: fnv1a32Binary("k"), value: bytesFromBinary("v") } as const;
+  const id = {
+    clientId: "0123456789abcdef",
+    sequence,
+    lowestUnfinished: 1,
+    retry: false,
+    condition: undefined,
+    ttlMs: 0,
+  };
+  return { ...plain, ...id, ...fields };
+}
+
+/** Collects "outcome version" or the error's code. */
+export function collect(answers: string[]): Waiter {
+  return {
+    done: (outcome, version) => answers.push(`${outcome} ${version}`),
+    failed: (error) => answers.push(error.code),
+  };
 }

@@ -146,7 +146,7 @@ export interface ReplicateBatch {
   /** Records of the log, of any slots, one after the other, in the form that they have in the log's files. */
   records: Uint8Array;
   /**
-   * How far slots of which there are records here are committed, so that the follower need not wait for a heartbeat and
+   * How far some slots of earlier batches are committed, so that the follower need not wait for a heartbeat and
    * then apply much at once. It speaks in the epoch of the slot's beginning.
    */
   committedSlots: number[];
