@@ -10,7 +10,7 @@ import {
 } from "./checkpoint.ts";
 import type { DataFile } from "./entries/data_file.ts";
 import { DataFiles } from "./entries/data_files.ts";
-import { CLEAR, DataScan, PUT, type ScannedData, whyBroken } from "./entries/data_record.ts";
+import { CLEAR, DataScan, isIntact, PUT, type ScannedData, whyBroken } from "./entries/data_record.ts";
 import { Entries, SlotState } from "./entries/entries.ts";
 import { Places } from "./entries/key_index.ts";
 import { decodeIdentity, type Identity, IDENTITY_NAME, newIdentity } from "./identity.ts";
@@ -152,7 +152,7 @@ function loadFile(
     if (kind === PUT) entries.put(slot, { ...record, file });
     else if (kind === CLEAR) entries.removeIn(slot, file.index);
     else entries.remove(slot, key);
-    if (!record.intact) suspects.push({ record, file });
+    if (!isIntact(file, record)) suspects.push({ record, file });
   }
   for (const range of scan.broken) {
     broken.push({ file: file.path, offset: range.offset, reason: whyBroken(range) });

@@ -11,6 +11,7 @@ import {
   DataScan,
   PUT,
   type ScannedData,
+  settled,
 } from "./data_record.ts";
 import type { Entries, SlotState } from "./entries.ts";
 
@@ -178,9 +179,10 @@ export class Compaction {
     let { bytes } = record;
     if (bytes.length === 0) older.fillReadable(bytes = new Uint8Array(length), record.offset);
     if (dataChecksum(bytes) !== record.checksum) return;
-    const value = bytes.subarray(DATA_HEAD_BYTES + record.keyBytes);
     const current = files.currentOf(shard);
-    const offset = entries.copy(current, record, value);
+    const offset = current.append(
+      settled(bytes, DATA_HEAD_BYTES + record.keyBytes, current.seed, current.size),
+    );
     entries.leaving(slot, row);
     entries.places.move(row, current.id, offset);
     older.addLive(-length);

@@ -125,10 +125,17 @@ const VERIFIED_VALUE_BYTES_MAX = 64 << 10;
 export interface ScannedData extends DataHead {
   readonly key: string;
   readonly offset: number;
-  /** False: the value is broken. True for values too long to be verified here. */
-  readonly intact: boolean;
   /** The record's bytes; empty for values too long. Valid until the next one is read. */
   readonly bytes: Uint8Array;
+}
+
+/** Whether the value is as it was written. One that is too long to be verified here only has to be complete. */
+export function isIntact(
+  file: DataFile,
+  { offset, keyBytes, valueBytes, bytes, checksum }: ScannedData,
+): boolean {
+  const isComplete = offset + dataRecordBytes(keyBytes, valueBytes) <= file.storedBytes;
+  return isComplete && (bytes.length === 0 || dataChecksum(bytes) === checksum);
 }
 
 /** Bytes that are no part of any valid record. */
@@ -190,12 +197,10 @@ export class DataScan {
     const at = offset - this.#start;
     const key = readBinary(this.#window.bytes, at + DATA_HEAD_BYTES, at + DATA_HEAD_BYTES + head.keyBytes);
     const bytes = whole ? this.#window.bytes.subarray(at, at + length) : this.#window.bytes.subarray(0, 0);
-    const complete = offset + length <= this.file.storedBytes && (!whole || bytes.length === length);
-    const intact = complete && (!whole || dataChecksum(bytes) === head.checksum);
     this.offset = Math.min(offset + length, this.file.size);
     // Written out: to spread the head costs more than all the rest.
     const { kind, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
-    return { kind, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, intact, bytes };
+    return { kind, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, bytes };
   }
 
   #skip(until: number): void {

@@ -11,7 +11,6 @@ import {
   dataRecordBytes,
   DataRecordEncoder,
   PUT,
-  type ScannedData,
   settled,
   TOMBSTONE,
 } from "./data_record.ts";
@@ -206,11 +205,6 @@ export class Entries {
     const { files, places } = this;
     const rows = slot.index.rows().filter((row) => files.byId(places.file(row)).index === fileIndex);
     for (const row of rows) this.remove(slot, places.key(row));
-  }
-
-  /** Puts the same entry into another file, for compaction; returns its offset there. */
-  copy(file: DataFile, { slot, version, dueMs, key }: ScannedData, value: Uint8Array): number {
-    return file.append(this.#encoder.encode(PUT, slot, version, dueMs, key, value, file.seed, file.size));
   }
 
   #discount(slot: SlotState, keyBytes: number, row: number): void {

@@ -10,6 +10,7 @@ import {
   dataRecordBytes,
   DataRecordEncoder,
   DataScan,
+  isIntact,
   PUT,
 } from "../../../core/storage/entries/data_record.ts";
 import { KeyIndex, Places } from "../../../core/storage/entries/key_index.ts";
@@ -495,7 +496,7 @@ Deno.test("data scan: of long values only the keys are read, and small records t
   const found: number[] = [];
   let readLong = 0;
   for (let record = scan.next(); record !== undefined; record = scan.next()) {
-    assert(record.intact && record.key === `key ${found.length}`);
+    assert(isIntact(file, record) && record.key === `key ${found.length}`);
     if (found.push(record.valueBytes) === long.length) readLong = read();
   }
   assertEquals([found, scan.broken], [[...long, ...small, ...long], []]);
