@@ -188,7 +188,7 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "a forgotten client's retry is executed",
     file: "core/replication/retries.ts",
-    find: "if (clientId > sessions.forgotten || this.pending.hasClient(clientId)) return false;",
+    find: "if (clientId > sessions.forgotten || this.pending.clientIds().has(clientId)) return false;",
     replace: "return false;",
     why: "a retried write takes effect twice when its client was forgotten in between",
   },
@@ -329,7 +329,7 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "a client forgotten right before its own write",
     file: "core/replication/retries.ts",
-    find: "id === besides || ",
+    find: ".add(besides)",
     replace: "",
     why: "it comes back without its other results, and a retry is executed again",
   },
