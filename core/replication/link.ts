@@ -95,7 +95,7 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #slots = new Map<number, Progress>();
   /** Copies for which there may be records to send. */
   #ready = new Set<Progress>();
-  /** Copies that have acknowledged records since a batch told them what is committed. The first has waited longest. */
+  /** These copies wait to hear that what they have acknowledged is committed. The first has waited longest. */
   readonly #untold = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   #outgoing: Outgoing<ReplicateBatch> | undefined;

@@ -209,6 +209,7 @@ const OWN_SHARE = 1 / 64;
 /**
  * The memory that a node's owners use for writes that are not committed yet. The whole node has one limit. Its disk, or
  * that of a copy in sync, may hang for any time while clients go on writing. Twice the limit at most.
+ * It also has the tables by which the owners find these writes.
  */
 export class Uncommitted {
   /**

@@ -262,7 +262,7 @@ export function recordIn(buffer: Buffer, at: number): EncodedRecord {
   return new EncodedRecord(buffer, at, endOf(buffer.view, at));
 }
 
-/** Gives the head at `at` this seed instead of 0, or 0 instead of this one. */
+/** Changes the seed of the head's checksum from 0 to this one, or back. */
 export function reseed({ view }: Buffer, at: number, seed: number): void {
   view.setInt32(at, view.getInt32(at, true) ^ seedEffect(seed), true);
 }

@@ -170,7 +170,10 @@ class SegmentScan {
     this.#endGroup();
   }
 
-  /** Gives them once, with heads as in memory. One at a time: all records of a log at once could fill the memory. */
+  /**
+   * Gives the records one at a time: all at once could fill the memory.
+   * It changes their seeds to 0 in place, so a second call gives none.
+   */
   *records(): Generator<ScannedRecord> {
     for (const at of this.#intact.splice(0)) {
       reseed(this.buffer, at, this.#seedAt(at));
