@@ -1,6 +1,7 @@
 import { assert, known } from "../platform/assert.ts";
 import { Buffer } from "node:buffer";
 import { readBinary } from "../platform/bytes.ts";
+import { crc32 } from "../platform/checksum.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { DiskError, type DiskFile, isRefusal, type World } from "../platform/ports.ts";
 import {
@@ -80,30 +81,27 @@ export class OutgoingSnapshot {
       const row = this.#order[this.#next]!;
       this.#next += 2;
       slot.checkUsable();
-      const key = places.key(row);
-      // It may have been deleted, and its row may be another entry's.
-      if (entries.rowOf(slot, key) !== row) continue;
+      if (!places.isOf(row, slot.slot)) continue;
       const version = places.version(row);
       yield version <= since
-        ? encode(KEEP, version, key, NOTHING)
-        : entries.recordAt(slot, row, (file, offset, length) => files.stretches.read(file, offset, length));
+        ? encode(KEEP, version, places.key(row), NOTHING)
+        : entries.recordAt(slot, row, files.stretches.read);
     }
   }
 }
 
-/**
- * Calls `take` with each record of a part, a view of it. Throws KvError `invalid` when the part is not as it was sent.
- */
-function readPart(part: Uint8Array, slot: number, take?: (head: DataHead, record: Uint8Array) => void): void {
+/** Calls `take` with each record of a part. Throws KvError `invalid` if one is incomplete, or `take` returns false. */
+function readPart(
+  part: Uint8Array,
+  take: (head: DataHead, from: number, to: number) => boolean | void,
+): void {
   const buffer = bufferOf(part);
   for (let at = 0; at < part.length;) {
     const head = readDataHead(buffer, at);
     const end = at + dataRecordBytes(head?.keyBytes ?? 0, head?.valueBytes ?? 0);
-    const record = part.subarray(at, end);
-    if (head?.slot !== slot || end > part.length || dataChecksum(record) !== head.checksum) {
+    if (head === undefined || end > part.length || take(head, at, end) === false) {
       throw new KvError("invalid", `a part of a snapshot is broken at byte ${at} of ${part.length}`);
     }
-    take?.(head, record);
     at = end;
   }
 }
@@ -129,6 +127,11 @@ export interface ReplacingParts extends Pick<World, "disk" | "clock"> {
   readonly replace: (slot: SlotState, why: string, change: () => Promise<void>) => Promise<void>;
 }
 
+interface KeptPart {
+  readonly length: number;
+  readonly checksum: number;
+}
+
 /** After this much was put in place, others have their turn. */
 const STEP_BYTES = 256 << 10;
 
@@ -138,8 +141,8 @@ const STEP_BYTES = 256 << 10;
  */
 export class IncomingSnapshot {
   #file: DiskFile | undefined;
-  /** The length of each part in the file, in order. */
-  readonly #lengths: number[] = [];
+  /** The parts in the file, in order. */
+  readonly #kept: KeptPart[] = [];
   #bytes = 0;
   /** How much of it is in place. #placed <= #bytes */
   #placed = 0;
@@ -156,7 +159,10 @@ export class IncomingSnapshot {
   /** Keeps a part. Throws KvError `invalid` when it is not as it was sent, `disk-full`, and `unavailable`. */
   add(part: Uint8Array): void {
     const { disk, admit, owe, failed } = this.parts;
-    readPart(part, this.slot.slot);
+    readPart(
+      part,
+      ({ slot, checksum }, from, to) => slot === this.slot.slot && dataChecksum(part, from, to) === checksum,
+    );
     admit(part.length);
     try {
       this.#file ??= disk.open(this.path, "new");
@@ -166,7 +172,7 @@ export class IncomingSnapshot {
       const isFull = isRefusal(error) && error.fault === "full";
       throw new KvError(isFull ? "disk-full" : "unavailable", messageOf(error), {}, { cause: error });
     }
-    this.#lengths.push(part.length);
+    this.#kept.push({ length: part.length, checksum: crc32(part) });
     this.#bytes += part.length;
     owe(part.length);
   }
@@ -206,8 +212,9 @@ export class IncomingSnapshot {
       stays[isKept ? this.#keep(key, head.version) : entries.addSent(slot, record, key, head)] = 1;
     };
     let step = 0;
-    for (const length of this.#lengths) {
-      this.#read(this.#placed, length, take);
+    for (const { length, checksum } of this.#kept) {
+      const part = this.#read(this.#placed, { length, checksum });
+      readPart(part, (head, from, to) => take(head, part.subarray(from, to)));
       this.#placed += length;
       assert(this.#placed <= this.#bytes, "placed <= bytes");
       owe(-length);
@@ -225,17 +232,18 @@ export class IncomingSnapshot {
     this.discard();
   }
 
-  /** Takes the records of a part in the file. If the file has rotted, the slot is damaged. */
-  #read(at: number, length: number, take: (head: DataHead, record: Uint8Array) => void): void {
+  /** Returns a part in the file. If the file has rotted, the slot is damaged, and the part is empty. */
+  #read(at: number, { length, checksum }: KeptPart): Uint8Array {
     const part = new Uint8Array(length);
     try {
       known(this.#file, "the file with the parts").read(part, at);
-      readPart(part, this.slot.slot, take);
+      if (crc32(part) === checksum) return part;
+      this.#damaged(at, "a part of a snapshot is broken");
     } catch (error) {
-      const isOfPart = error instanceof KvError || (error instanceof DiskError && error.path === this.path);
-      if (!isOfPart) throw error;
-      this.#damaged(at, messageOf(error));
+      if (!(error instanceof DiskError)) throw error;
+      this.#damaged(at, error.message);
     }
+    return NOTHING;
   }
 
   /** Returns the row of an entry that the slot has already. */

@@ -69,8 +69,8 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "an entry left out of a snapshot",
     file: "core/storage/snapshot.ts",
-    find: "if (entries.rowOf(slot, key) !== row) continue;",
-    replace: "if (entries.rowOf(slot, key) !== row || places.version(row) % 5 === 0) continue;",
+    find: "if (!places.isOf(row, slot.slot)) continue;",
+    replace: "if (!places.isOf(row, slot.slot) || places.version(row) % 5 === 0) continue;",
     why: "the copy lacks a key",
   },
   {
@@ -102,9 +102,8 @@ export const PLANTED: readonly Planted[] = [
   {
     name: "checksums of values not looked at",
     file: "core/storage/entries/data_record.ts",
-    find: "export function dataChecksum(record: Uint8Array): number {",
-    replace: "export function dataChecksum(record: Uint8Array): number {\n" +
-      "  if (record.length > 0) return new DataView(record.buffer, record.byteOffset).getUint32(4, true);",
+    find: "  return crc32Within(bytes, from + 8, to);",
+    replace: "  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(from + 4, true);",
     why: "rot is served as data",
     profile: "disks",
   },

@@ -26,7 +26,7 @@ class StretchReader {
   #end = 0;
 
   /** The bytes, until the next call. */
-  read(file: DataFile, offset: number, length: number): Uint8Array {
+  readonly read = (file: DataFile, offset: number, length: number): Uint8Array => {
     const at = offset % STRETCH_BYTES;
     if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readAside(offset, length);
     if (file !== this.#file || offset < this.#start || offset + length > this.#end) {
@@ -37,7 +37,7 @@ class StretchReader {
       this.#file = file;
     }
     return this.#bytes.subarray(at, at + length);
-  }
+  };
 }
 
 /** The prime-sharded files of a node. A file is rewritten under a new generation: `files/2/0.7`. */

@@ -1,5 +1,5 @@
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
-import { crc32, crc32Within, placeSeed } from "../../platform/checksum.ts";
+import { crc32Within, placeSeed } from "../../platform/checksum.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import { BLOCK_BYTES, type DataFile } from "./data_file.ts";
 import { type Buffer, bufferOf } from "../log/record.ts";
@@ -107,9 +107,9 @@ export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | un
   };
 }
 
-/** Checksum of the content of the record that fills `record`, to be compared with the one it was given. */
-export function dataChecksum(record: Uint8Array): number {
-  return crc32(record.subarray(8));
+/** Checksum of the content of the record in these bytes, to be compared with the one it was given. */
+export function dataChecksum(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
+  return crc32Within(bytes, from + 8, to);
 }
 
 /** The seed of all records in a file. */

@@ -178,7 +178,7 @@ export class Entries {
     const hash = hashOf(key, knownHash);
     let row = slot.index.get(key, hash);
     if (row < 0) {
-      row = this.places.add(key);
+      row = this.places.add(key, slot.slot);
       slot.index.add(hash, row);
       slot.order.add(key, row);
     } else {

@@ -112,7 +112,9 @@ const ROW_BYTES = 40;
 const F64 = ROW_BYTES / 8;
 const U32 = ROW_BYTES / 4;
 const [VERSION, OFFSET, KEY_AT] = [0, 1, 2];
-const [VALUE_BYTES, CHECKSUM, FILE, KEY_BYTES] = [6, 7, 8, 9];
+const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
+/** The slot of a row that is free. */
+const NO_SLOT = 0xffff;
 
 /**
  * The committed entries, but for their values: one row of 40 bytes per key, and the key's bytes. A million objects
@@ -127,17 +129,18 @@ export class Places {
   #withDue = 0;
 
   /** A row for the key; the rest of it is yet to be set. */
-  add(key: string): number {
+  add(key: string, slot: number): number {
     const row = this.#free.pop() ?? this.#newRow();
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
     f64[F64 * (row & ROW_MASK) + KEY_AT] = this.#keys.add(key);
-    u32[U32 * (row & ROW_MASK) + KEY_BYTES] = key.length;
+    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << 16 | key.length;
     return row;
   }
 
   release(row: number): void {
     this.#setDue(row, 0);
     this.#keys.remove(this.#f64(row, KEY_AT), this.keyBytes(row));
+    this.#chunks[row >> CHUNK_BITS]!.u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES]! |= NO_SLOT << 16;
     this.#free.push(row);
   }
 
@@ -227,7 +230,12 @@ export class Places {
   }
 
   keyBytes(row: number): number {
-    return this.#u32(row, KEY_BYTES);
+    return this.#u32(row, SLOT_AND_KEY_BYTES) & 0xffff;
+  }
+
+  /** Whether the row holds an entry of the slot. Once it is released, it may get that of any slot. */
+  isOf(row: number, slot: number): boolean {
+    return this.#u32(row, SLOT_AND_KEY_BYTES) >>> 16 === slot;
   }
 
   #f64(row: number, column: number): number {

@@ -16,7 +16,7 @@ Deno.test("key order: keys come in the order of their bytes, whatever is added a
       const key = inOrder ? String(i).padStart(5, "0") : text(random.below(3000));
       const row = keys.get(key);
       if (row === undefined) {
-        const added = places.add(key);
+        const added = places.add(key, 0);
         keys.set(key, added);
         order.add(key, added);
       } else {

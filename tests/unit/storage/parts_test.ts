@@ -352,7 +352,7 @@ Deno.test("key index: equals a Map through adding, removing and growing", () => 
     const row = index.get(key, hashOf(key));
     assertEquals(row, twin.get(key) ?? -1);
     if (row < 0 && random.below(3) > 0) {
-      const added = places.add(key);
+      const added = places.add(key, 0);
       index.add(hashOf(key), added);
       twin.set(key, added);
     } else if (random.below(2) === 0) {

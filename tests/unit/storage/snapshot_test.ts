@@ -2,7 +2,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
 import { type Engine, type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
-import { PUT } from "../../../core/storage/entries/data_record.ts";
+import { DATA_HEAD_BYTES, PUT } from "../../../core/storage/entries/data_record.ts";
 import type { IncomingSnapshot } from "../../../core/storage/snapshot.ts";
 import { fetched, part, type Sent } from "./script.ts";
 import {
@@ -79,6 +79,28 @@ Deno.test("snapshot: until all of it is here the copy stays as it is, also when 
   commitAll(again);
   assertEquals([incoming(killed), entriesOf(again, 1)], [[], ["change 2 1", "keep 1 1"]]);
   await again.close();
+});
+
+Deno.test("snapshot: a part that rots while it waits for the others is damage", async () => {
+  const disk = newDisk();
+  const engine = await openOn(disk);
+  const snapshot = engine.incomingSnapshot(1, 0);
+  snapshot.add(part(1, PUT, "key", 8, bytesOf("value")));
+  disk.flip(incoming(disk)[0]!, 40, 0);
+  await snapshot.install({ lsn: 8, epoch: 1, newestLsn: 8 });
+  assertEquals(engine.slot(1).damage?.reason, "a part of a snapshot is broken");
+  await engine.close();
+});
+
+Deno.test("snapshot: leaves out what is deleted meanwhile, also if another slot has its row by then", async () => {
+  const engine = await openOn(newDisk());
+  await written(engine, () => ["a", "b", "c"].forEach((key) => put(engine, 1, key, key)));
+  const { records } = engine.outgoingSnapshot(1, 0);
+  await written(engine, () => ["a", "b"].forEach((key) => remove(engine, 1, key)));
+  await written(engine, () => put(engine, 2, "d", "d"));
+  const entries = records.map((record) => record.slice()).filter((record) => record[8] === PUT);
+  assertEquals([...entries.map((record) => textOf(record.subarray(DATA_HEAD_BYTES)))], ["cc"]);
+  await engine.close();
 });
 
 Deno.test("snapshot: of what has changed, other entries stay; one to be kept that is not there is damage", async () => {
