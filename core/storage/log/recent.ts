@@ -22,7 +22,7 @@ interface Run {
 export class RecentRecords {
   /** By slot. */
   readonly #runs: (Run | undefined)[] = [];
-  /** Grows to `bytesMax`. */
+  /** Empty until the first record. Then it has its full size: to grow would hold up the event loop. */
   #memory = bufferOf(new Uint8Array(0));
   /** Where the next record goes, counted over all rounds. */
   #end = 0;
@@ -80,17 +80,11 @@ export class RecentRecords {
     const at = this.#end % this.bytesMax;
     if (at + bytes > this.bytesMax) this.#end += this.bytesMax - at;
     const begin = this.#end % this.bytesMax;
-    if (begin + bytes > this.#memory.bytes.length) this.#grow(begin + bytes);
+    if (this.#end === 0) this.#memory = bufferOf(new Uint8Array(this.bytesMax));
     record.copyTo(this.#memory.bytes, begin);
     run.begins[run.count++] = this.#end;
     assert(run.count <= run.begins.length, "count <= begins.length");
     this.#end += bytes;
-  }
-
-  #grow(bytes: number): void {
-    const larger = new Uint8Array(Math.min(this.bytesMax, 2 ** Math.ceil(Math.log2(bytes))));
-    larger.set(this.#memory.bytes);
-    this.#memory = bufferOf(larger);
   }
 
   /** Whether something was written over the record. */
