@@ -7,7 +7,7 @@ import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
-import { SnapshotSender, type TransferBudget, type TransferProgress } from "./snapshot_sender.ts";
+import { SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -20,6 +20,7 @@ import type {
   SlotPosition,
   SnapshotEnd,
 } from "../../proto/gen/kv/v1/cluster.ts";
+import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A message to a follower that says nothing. */
 export const NOTHING: ReplicateBatch = {
@@ -46,6 +47,8 @@ const WINDOW_BYTES = 4 << 20;
  * together. It tells more if too many slots would wait: a heartbeat has all of them applied in one step.
  */
 const [TOLD_SLOTS, UNTOLD_SLOTS_MAX] = [16, 128];
+/** While whole slots are on their way, records that no write waits for gather so long. Each batch costs both ends a turn. */
+const GATHER_MS = 25;
 const REOPEN_MS = 100;
 /** Twice as long after each further refusal: what does not fit on the follower's disk would be sent without end. */
 const ASK_AGAIN_MS = 100;
@@ -100,6 +103,7 @@ export class Link implements Incoming<ReplicateReply> {
   readonly #snapshots: SnapshotSender;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
+  #cancelGathering: Cancel | undefined;
   /** Not acknowledged yet, in order of their numbers. */
   #sent: SentBatch[] = [];
   #sentNumber = 0;
@@ -126,8 +130,15 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   /** Whole copies that are on their way; undefined while there are none. */
-  get transfer(): TransferProgress | undefined {
+  get transfer(): TransferStatus | undefined {
     return this.#snapshots.progress;
+  }
+
+  /** Since when the follower gets whole copies, or puts them in place. Undefined: it has them all. */
+  get fetchingSinceMs(): number | undefined {
+    const isInstalled = ({ isCopied, phase }: Progress) => !isCopied || phase === "streaming";
+    const isFetching = this.#snapshots.isBusy || !this.#slots.values().every(isInstalled);
+    return isFetching ? this.#snapshots.sinceMs : undefined;
   }
 
   /** Brings the copy to its owner's log from now on. */
@@ -150,6 +161,7 @@ export class Link implements Incoming<ReplicateReply> {
   close(): void {
     this.#closed = true;
     this.#cancelReopen?.();
+    this.#cancelGathering?.();
     this.#down();
     for (const slot of [...this.#slots.keys()]) this.leave(slot);
     this.#outgoing?.end();
@@ -361,8 +373,19 @@ export class Link implements Incoming<ReplicateReply> {
     });
   }
 
-  /** Sends what is due, one batch after the other, as long as the stream takes it. */
   #flush(): void {
+    if (this.#ready.size === 0) return;
+    if (!this.#snapshots.isBusy || this.#ready.values().some(({ counts }) => counts)) {
+      return this.#sendReady();
+    }
+    this.#cancelGathering ??= this.parts.clock.after(GATHER_MS, () => {
+      this.#cancelGathering = undefined;
+      this.#sendReady();
+    });
+  }
+
+  /** Sends one batch after the other, as long as the stream takes it. */
+  #sendReady(): void {
     while (
       this.#ready.size > 0 && !this.#blocked && this.#outgoing !== undefined &&
       this.#unackedBytes < WINDOW_BYTES

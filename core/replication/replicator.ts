@@ -261,8 +261,7 @@ export class Replicator {
     const placement = known(this.#placement, "the placement of the newest ring");
     const limits = { promiseMs: ring.promiseMs, lagMsMax };
     const nowMs = clock.monotonicMs();
-    const isFetching = ({ transfer }: Link) =>
-      transfer !== undefined && nowMs - transfer.sinceMs < FETCHING_MS_MAX;
+    const isFetching = ({ fetchingSinceMs = -Infinity }: Link) => nowMs - fetchingSinceMs < FETCHING_MS_MAX;
     const fetching = [...this.#links.values()].filter(isFetching).map(({ to }) => to);
     const leaving = membersOf(ring).filter((member) => member.leaving).map(({ ref }) => ref);
     const heirs = this.#retiring ? this.#heirs(ring) : undefined;

@@ -8,6 +8,7 @@ import type { Progress } from "./progress.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { OutgoingSnapshot } from "../storage/snapshot.ts";
 import type { SnapshotEnd } from "../../proto/gen/kv/v1/cluster.ts";
+import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
 interface Pace {
   readonly partBytes: number;
@@ -43,19 +44,6 @@ interface SnapshotListener {
   send(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void;
   /** The slot's copy cannot be read now, or is damaged, as the engine tells too: the rest of the snapshot does not come. */
   unreadable(progress: Progress): void;
-}
-
-/** The snapshots that are on their way over a link. */
-export interface TransferProgress {
-  /** Including those that wait for their turn. */
-  readonly slots: number;
-  readonly bytesSent: number;
-  /** About: what the follower has already is counted in. */
-  readonly bytesLeft: number;
-  /** Since `sinceMs`. */
-  readonly bytesPerSecond: number;
-  /** Until then there was nothing to send. */
-  readonly sinceMs: number;
 }
 
 interface Part {
@@ -104,7 +92,7 @@ export class SnapshotSender {
   /** It leaves the processors to requests until then. */
   #restsUntilMs = 0;
   /** The start of the snapshots that were sent without a rest between them. */
-  #sinceMs = 0;
+  sinceMs = 0;
   #bytesSent = 0;
   #timer: Cancel | undefined;
 
@@ -117,8 +105,8 @@ export class SnapshotSender {
 
   /** Sends the slot in its turn; what the follower has of the state at `since` is left out. */
   add(progress: Progress, since: number): void {
-    if (this.#slots === 0) {
-      this.#sinceMs = this.clock.monotonicMs();
+    if (!this.isBusy) {
+      this.sinceMs = this.clock.monotonicMs();
       this.#bytesSent = 0;
       this.#quickestMs = Infinity;
     }
@@ -146,16 +134,20 @@ export class SnapshotSender {
     this.#timer = undefined;
   }
 
+  get isBusy(): boolean {
+    return this.#slots > 0;
+  }
+
   /** Undefined while nothing is on its way. */
-  get progress(): TransferProgress | undefined {
+  get progress(): TransferStatus | undefined {
     const slots = this.#slots;
     if (slots === 0) return undefined;
     let bytesLeft = 0;
     for (const { snapshot } of this.#group.values()) bytesLeft += snapshot.bytesLeft;
     for (const { slot } of this.#waiting.keys()) bytesLeft += this.engine.slot(slot).bytes;
-    const seconds = (this.clock.monotonicMs() - this.#sinceMs) / 1000;
+    const seconds = (this.clock.monotonicMs() - this.sinceMs) / 1000;
     const bytesPerSecond = seconds > 0 ? this.#bytesSent / seconds : 0;
-    return { slots, bytesSent: this.#bytesSent, bytesLeft, bytesPerSecond, sinceMs: this.#sinceMs };
+    return { slots, bytesSent: this.#bytesSent, bytesLeft, bytesPerSecond };
   }
 
   /** The follower has so many more parts on stable storage. */
@@ -194,7 +186,7 @@ export class SnapshotSender {
   /** Sends the next part when it may go, one in a turn. */
   #pump(): void {
     if (this.#timer !== undefined || this.#unacked.length >= this.#pace.partsMax) return;
-    if (this.#slots === 0) return;
+    if (!this.isBusy) return;
     const waitMs = Math.max(this.#restsUntilMs, this.budget.notBeforeMs) - this.clock.monotonicMs();
     if (waitMs > 0) return this.#pumpAfter(waitMs);
     if (this.#roomBytes > 0 && this.#waiting.size > 0) this.#take();

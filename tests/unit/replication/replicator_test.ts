@@ -235,6 +235,42 @@ Deno.test("a slot is copied once, however much is written to others meanwhile", 
   assertEquals(sent, 1, "copies");
 });
 
+Deno.test("while a whole slot is on its way, records gather unless a write waits for them", async () => {
+  const { standbys, ...first } = ringOf(1, [OWNER], () => OWNER);
+  const config = { transferBytesPerSecond: 1 << 20 };
+  let answer = unwilling;
+  const { world, copies, offer } = await cluster(
+    { ...first, standbys, writer: MASTER },
+    () => answer(),
+    config,
+  );
+  const written = (slot: number, bytes: number, key?: string) =>
+    world.run(new Promise<void>((done) => put(copies, slot, bytes, done, key)));
+  // Slot 1 is read together with slot 2, and slot 3 after them.
+  for (let i = 0; i < 160; i++) await written(i < 130 ? 2 : 3, 1 << 17, `${i}`);
+  let batches = 0;
+  world.network.onMessage = ({ message }) => {
+    if ((message as Partial<ReplicateBatch>).records?.length) batches++;
+  };
+  const writeTwenty = async () => {
+    batches = 0;
+    for (let i = 0; i < 20; i++) {
+      put(copies, 1, 10, () => {});
+      await world.runMs(5);
+    }
+    return batches;
+  };
+  const { inSync } = copies.ownership.owners.get(1)!;
+  offer({ ...first, version: 2, standbys: [STANDBY], writer: MASTER });
+  await world.runUntil(() => inSync.followers[0]!.phase === "streaming");
+  const gathered = await writeTwenty();
+  assert(gathered > 0 && gathered < 10, `${gathered} batches`);
+  answer = () => ({ ring: undefined, refused: [] });
+  await world.runUntil(() => inSync.effective.length === 1);
+  assertEquals(await writeTwenty(), 20);
+  assertEquals(copies.view(3).owner!.effectiveIsr.length, 1, "slot 3 is still on its way");
+});
+
 Deno.test("reads of all slots that wait to be confirmed share heartbeats, one after the other", async () => {
   const { world, copies } = await owning({ reads: "confirmed" });
   let sent = 0;
