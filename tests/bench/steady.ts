@@ -69,7 +69,8 @@ async function overload(): Promise<Row[]> {
     ["p99 of those that were answered", ms(figures.p99Ms), ""],
     ["errors", errors.join("; "), ""],
     ["all is quiet after", ms(figures.quietAfterMs), "2000 ms"],
-    ["a put of another program takes so many times longer", figures.slowdown.toFixed(1), "3 at most"],
+    ["a put of a modest program takes so many times longer", figures.slowdown.toFixed(1), "3 at most"],
+    ["the same if that one never rests between two puts", figures.restlessSlowdown.toFixed(1), "3 at most"],
   ];
 }
 

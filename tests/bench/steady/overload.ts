@@ -20,24 +20,33 @@ export interface OverloadFigures {
   readonly errors: Readonly<Record<string, number>>;
   /** From the end of the load until nothing is under way. */
   readonly quietAfterMs: number;
-  /** Puts of another program, one after the other: the mean time of one beside the load, divided by that without. */
+  /** The mean time of another program's put beside the load, divided by that without. That program is modest. */
   readonly slowdown: number;
+  /** The same if it sends each put as soon as the one before is answered. */
+  readonly restlessSlowdown: number;
 }
 
 const TIMES = 10;
 const IN_FLIGHT = 256;
 const KEYS = 100_000;
+/** Between two puts of a modest program. */
+const MODEST_REST_MS = 10;
 const TICK_MS = 2;
 /** After a longer stop the load leaves out what it could not ask for. */
 const BEHIND_MS_MAX = 10;
 const VALUE = new Uint8Array(100).fill(0x76);
 
 /** The greedy program is a process of its own: the two share the servers and the processors, and nothing else. */
-export async function measureOverload(seconds = 4): Promise<OverloadFigures> {
+export async function measureOverload(seconds = 12): Promise<OverloadFigures> {
   await using parts = new AsyncDisposableStack();
   const { cluster, observer } = await startPair(parts);
   const put = (index: number) => observer.client.put(`modest-${index % KEYS}`, VALUE);
-  const alone = await measure(1, seconds / 2, put);
+  const meansMs = async () => ({
+    restless: await meanMs(put, seconds / 4, 0),
+    modest: await meanMs(put, seconds / 4, MODEST_REST_MS),
+  });
+  await meansMs(); // warms up
+  const alone = await meansMs();
   const program = new Deno.Command(Deno.execPath(), {
     args: [
       "run",
@@ -53,18 +62,39 @@ export async function measureOverload(seconds = 4): Promise<OverloadFigures> {
   }).spawn();
   const lines = program.stdout.pipeThrough(new TextDecoderStream()).getReader();
   await lines.read(); // half of its load is over
-  const beside = await measure(1, seconds / 4, put);
+  const beside = await meansMs();
   const { value = "" } = await lines.read();
   await program.status;
-  return { ...JSON.parse(value), slowdown: alone.perSecond / beside.perSecond };
+  const [slowdown, restlessSlowdown] = [beside.modest / alone.modest, beside.restless / alone.restless];
+  return { ...JSON.parse(value), slowdown, restlessSlowdown };
 }
 
-/** Asks at a given rate, and does not wait for answers. */
+/** How long a put takes, if one follows the other after a rest. */
+async function meanMs(
+  put: (index: number) => Promise<unknown>,
+  seconds: number,
+  restMs: number,
+): Promise<number> {
+  let [puts, sumMs] = [0, 0];
+  for (const untilMs = performance.now() + seconds * 1000; performance.now() < untilMs;) {
+    const startMs = performance.now();
+    await put(puts++);
+    sumMs += performance.now() - startMs;
+    if (restMs > 0) await pause(restMs);
+  }
+  return sumMs / puts;
+}
+
+/**
+ * Asks at a given rate, and does not wait for answers. It shares the processors with the servers, so it does little
+ * itself: to `await` a refusal would throw, which costs more than the call.
+ */
 class OpenLoad {
   readonly tookMs: number[] = [];
   readonly errors: Record<string, number> = {};
   asked = 0;
   underWay = 0;
+  readonly #keys = Array.from({ length: KEYS }, (_, index) => `greedy-${index}`);
 
   constructor(private readonly client: Client, private readonly perSecond: number) {}
 
@@ -74,25 +104,28 @@ class OpenLoad {
       await pause(TICK_MS);
       const nowMs = performance.now();
       const due = this.perSecond * Math.min(nowMs - lastMs, BEHIND_MS_MAX) / 1000;
-      for (let i = 0; i < due; i++) void this.#put(nowMs);
+      const answered = () => {
+        this.underWay--;
+        this.tookMs.push(performance.now() - nowMs);
+      };
+      for (let i = 0; i < due; i++, this.underWay++) {
+        this.client.put(this.#keys[this.asked++ % KEYS]!, VALUE).then(answered, this.#failed);
+      }
       lastMs = nowMs;
     }
   }
 
-  async #put(startMs: number): Promise<void> {
-    this.underWay++;
-    try {
-      await this.client.put(`greedy-${this.asked++ % KEYS}`, VALUE);
-      this.tookMs.push(performance.now() - startMs);
-    } catch (error) {
-      const code = error instanceof KvError ? error.code : "internal";
-      this.errors[code] = (this.errors[code] ?? 0) + 1;
-    }
+  readonly #failed = (error: unknown): void => {
     this.underWay--;
-  }
+    const code = error instanceof KvError ? error.code : "internal";
+    this.errors[code] = (this.errors[code] ?? 0) + 1;
+  };
 }
 
-async function askForTooMuch(master: string, seconds: number): Promise<Omit<OverloadFigures, "slowdown">> {
+async function askForTooMuch(
+  master: string,
+  seconds: number,
+): Promise<Omit<OverloadFigures, "slowdown" | "restlessSlowdown">> {
   const client = connect(master);
   const put = (index: number) => client.put(`greedy-${index % KEYS}`, VALUE);
   const { perSecond: bestPerSecond } = await measure(IN_FLIGHT, seconds / 2, put);
