@@ -132,9 +132,6 @@ interface KeptPart {
   readonly checksum: number;
 }
 
-/** After this much was put in place, others have their turn. */
-const STEP_BYTES = 256 << 10;
-
 /**
  * A snapshot that comes from another node. Its parts are kept in a file until all are here: so long the slot's present
  * copy stays as it is. The file is never synced, and is deleted when all of it is in place, or at the next start.
@@ -211,17 +208,14 @@ export class IncomingSnapshot {
       const isKept = head.kind === KEEP;
       stays[isKept ? this.#keep(key, head.version) : entries.addSent(slot, record, key, head)] = 1;
     };
-    let step = 0;
     for (const { length, checksum } of this.#kept) {
       const part = this.#read(this.#placed, { length, checksum });
       readPart(part, (head, from, to) => take(head, part.subarray(from, to)));
       this.#placed += length;
       assert(this.#placed <= this.#bytes, "placed <= bytes");
       owe(-length);
-      step += length;
-      if (step < STEP_BYTES) continue;
-      step = 0;
-      await clock.sleep(0);
+      // Others have their turn between two parts, which are small while clients write.
+      if (this.#placed < this.#bytes) await clock.sleep(0);
     }
     for (const row of former) if (stays[row] === 0) entries.drop(slot, row);
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
