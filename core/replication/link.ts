@@ -47,7 +47,7 @@ const WINDOW_BYTES = 4 << 20;
  * together. It tells more if too many slots would wait: a heartbeat has all of them applied in one step.
  */
 const [TOLD_SLOTS, UNTOLD_SLOTS_MAX] = [16, 128];
-/** While whole slots are on their way, records that no write waits for gather so long. Each batch costs both ends a turn. */
+/** During a transfer, records gather so long unless a write waits for them. Each batch costs both ends a turn. */
 const GATHER_MS = 25;
 const REOPEN_MS = 100;
 /** Twice as long after each further refusal: what does not fit on the follower's disk would be sent without end. */

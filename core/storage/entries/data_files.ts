@@ -25,7 +25,7 @@ class StretchReader {
   #start = 0;
   #end = 0;
 
-  /** The bytes, until the next call. */
+  /** Returns the bytes. They last until the next call. */
   readonly read = (file: DataFile, offset: number, length: number): Uint8Array => {
     const at = offset % STRETCH_BYTES;
     if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readAside(offset, length);

@@ -113,7 +113,7 @@ const F64 = ROW_BYTES / 8;
 const U32 = ROW_BYTES / 4;
 const [VERSION, OFFSET, KEY_AT] = [0, 1, 2];
 const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
-/** The slot of a row that is free. */
+/** A free row has this slot. Slot and length of the key take 16 bits each. */
 const NO_SLOT = 0xffff;
 
 /**
