@@ -40,7 +40,7 @@ const STAGES: readonly Stage[] = [
   { name: "simulation", run: { command: simulation() }, minutesMax: 48 },
   { name: "zookeeper", run: { tests: ["tests/zookeeper"] }, minutesMax: 20 },
   { name: "e2e", run: { tests: ["tests/e2e"] }, minutesMax: 100 },
-  { name: "build", run: { command: [`${project}scripts/build`] }, minutesMax: 12 },
+  { name: "build", run: { command: [`${project}scripts/build`, "packed"] }, minutesMax: 12 },
   { name: "e2e-built", run: { tests: [NO_CHAOS, "tests/e2e"] }, env: { KV_BIN: binary }, minutesMax: 80 },
 ];
 
