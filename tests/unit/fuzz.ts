@@ -1,0 +1,31 @@
+/**
+ * Runs seeded fuzz tests. By default a test runs a fixed number of cases, so it is quick and repeatable.
+ *
+ *   KV_FUZZ_SECONDS=60   run each fuzz test for 60 s, with new seeds
+ *   KV_FUZZ_SEED=TEXT    run only the case that a failure has named
+ */
+
+import { SeededRandom } from "../sim/world/random.ts";
+
+/** Calls `check` once per case, each time with another seed. Choose `cases` so that they take about a second. */
+export async function fuzz(cases: number, check: (random: SeededRandom) => unknown): Promise<void> {
+  for (const seed of seeds(cases)) {
+    try {
+      await check(new SeededRandom(seed));
+    } catch (cause) {
+      throw new Error(`a fuzz case failed; repeat it with KV_FUZZ_SEED=${seed}`, { cause });
+    }
+  }
+}
+
+function* seeds(cases: number): Generator<string> {
+  const [seed, seconds] = [Deno.env.get("KV_FUZZ_SEED"), Deno.env.get("KV_FUZZ_SECONDS")];
+  if (seed) return yield seed;
+  if (!seconds) {
+    for (let i = 0; i < cases; i++) yield `${i}`;
+    return;
+  }
+  if (!(Number(seconds) > 0)) throw new Error(`KV_FUZZ_SECONDS must be a positive number, not "${seconds}"`);
+  const [run, untilMs] = [Date.now().toString(36), performance.now() + 1000 * Number(seconds)];
+  for (let i = 0; performance.now() < untilMs; i++) yield `${run}-${i}`;
+}
