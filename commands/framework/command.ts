@@ -19,7 +19,7 @@ export interface Command {
   /** How many arguments there may be beside the flags, inclusive; absent: none. */
   readonly arity?: readonly [least: number, most: number];
   readonly flags: readonly Flag[];
-  /** It makes a few calls and ends. So its client uses `BriefTransport`, which is loaded faster. */
+  /** It makes a few calls and ends. So its client uses `CliTransport`, which is loaded faster. */
   readonly isBrief?: boolean;
   /** All that the first argument may be; absent: anything. */
   readonly choices?: readonly string[];

@@ -66,15 +66,15 @@ const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, a
     const { connect } = await import("../../core/client/connect.ts");
     return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls });
   }
-  const [{ openClient }, { BriefTransport }] = await Promise.all([
+  const [{ openClient }, { CliTransport }] = await Promise.all([
     import("../../core/client/open.ts"),
-    import("../../core/rpc/brief.ts"),
+    import("../../core/rpc/cli_transport.ts"),
   ]);
   const ports = { clock: briefClock, log: stderrLog(logLevel, "kv") };
   return openClient(
     addresses,
     { timeoutMs, pingPeriodMs, ...ports },
-    ({ clock }) => new BriefTransport(clock),
+    ({ clock }) => new CliTransport(clock),
   );
 };
 
@@ -95,13 +95,13 @@ async function getAtOnce(
   if (tls !== "off" || environment("KV_TOKEN") !== undefined || keys.length > KEYS_AT_ONCE_MAX) {
     return undefined;
   }
-  const [{ getThrough }, { BriefTransport }, { clusterAddresses }] = await Promise.all([
+  const [{ getThrough }, { CliTransport }, { clusterAddresses }] = await Promise.all([
     import("../../core/client/single.ts"),
-    import("../../core/rpc/brief.ts"),
+    import("../../core/rpc/cli_transport.ts"),
     import("../../core/platform/address.ts"),
   ]);
   const server = clusterAddresses(addresses)[0]!;
-  const transport = new BriefTransport(briefClock);
+  const transport = new CliTransport(briefClock);
   const withinMs = Math.min(timeoutMs / 2, AT_ONCE_MS);
   const get = (key: Uint8Array) => getThrough(transport, server, { key }, withinMs);
   return await Promise.all(keys.map(get)).catch(() => undefined).finally(() => transport.close());

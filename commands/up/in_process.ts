@@ -8,7 +8,6 @@ import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address, World } from "../../core/platform/ports.ts";
-import { Neighbours } from "../../core/rpc/local.ts";
 
 const COPIED =
   "this cluster runs already: one of the two folders is a copy of the other. Stop it, or name an empty one with --dir";
@@ -19,11 +18,7 @@ export async function startInProcess(plan: Plan, started: Started): Promise<Addr
   const folder = `${plan.folder}/coordinator`;
   const coordinator = new EmbeddedCoordinator({ disk, log, folder, failed: started.fail });
   started.add(() => coordinator.close());
-  const neighbours = new Neighbours();
-  const worldOf = async (name: string) => {
-    const world = await realWorld(plan.config, name);
-    return { ...world, transport: neighbours.join(world.transport, world) };
-  };
+  const worldOf = (name: string) => realWorld(plan.config, name);
   const masters = await startMasters(plan, worldOf, coordinator, started);
   await startNodes(plan, async (node) => {
     const options = {

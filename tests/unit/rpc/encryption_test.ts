@@ -6,7 +6,7 @@ import { once } from "node:events";
 import http2 from "node:http2";
 import { createConnection, type Socket } from "node:net";
 import { TestAuthority } from "./certificates.ts";
-import { batch, bindFixture, key, newBriefTransport, newNoticed, newTransport } from "./fixture.ts";
+import { batch, bindFixture, key, newCliTransport, newNoticed, newTransport } from "./fixture.ts";
 import { RingAccess } from "../../../core/cluster/access.ts";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { splitAddress } from "../../../core/platform/address.ts";
@@ -76,7 +76,7 @@ Deno.test("encryption: servers and users are let in by their certificates, other
     rings.offer(ringWith(2, user("alice")));
     assertEquals(await get(address, authority.open("alice")), "found");
     assertMatch(await get(address, authority.open("bob")), /^forbidden: there is no user bob/);
-    for (const client of [newTransport(), newBriefTransport()]) {
+    for (const client of [newTransport(), newCliTransport()]) {
       assertMatch(await getBy(client, address), /^unreachable: .*it ends the connection/);
     }
     assertMatch(await get(address, other.open("node")), /^unreachable: .*not from the authority in ca.crt/);

@@ -8,8 +8,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import type { Address, Listener, Log, Outgoing, Services, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import type { TransportOptions } from "../../../core/rpc/connections.ts";
-import { BriefTransport } from "../../../core/rpc/brief.ts";
-import { Neighbours } from "../../../core/rpc/local.ts";
+import { CliTransport } from "../../../core/rpc/cli_transport.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcTransport } from "../../../core/rpc/transport.ts";
 import { endAtBugs } from "../../../main.ts";
@@ -24,8 +23,8 @@ export function newTransport(options: Partial<TransportOptions> = {}): Transport
 }
 
 /** That of commands that end soon. */
-export function newBriefTransport(clock = systemClock): Transport {
-  return new BriefTransport(clock);
+export function newCliTransport(clock = systemClock): Transport {
+  return new CliTransport(clock);
 }
 
 export interface Noticed {
@@ -134,18 +133,17 @@ export function newNoticed(): Noticed {
   };
 }
 
-/** A listening fixture and a client for it; both are closed at the end of the test. `neighbours`: those of the server. */
+/** A listening fixture and a client for it; both are closed at the end of the test. */
 export async function withServer(
   test: (
     use: { address: Address; client: Transport; server: Listener; noticed: Noticed; logged: string[] },
   ) => Promise<void>,
   client = newTransport(),
-  neighbours = new Neighbours(),
 ): Promise<void> {
   const logged: string[] = [];
   const log: Log = (level, message) => void logged.push(`${level} ${message}`);
   const noticed = newNoticed();
-  const server = await neighbours.join(newTransport({ log }), { clock: systemClock, log }).listen(
+  const server = await newTransport({ log }).listen(
     "127.0.0.1:0",
     (services) => bindFixture(services, noticed),
   );

@@ -8,9 +8,8 @@ import type { Address, Method, Outgoing, Transport } from "../../../core/platfor
 import { systemClock } from "../../../core/platform/system.ts";
 import { CHANNEL_OPTIONS } from "../../../core/rpc/connections.ts";
 import { DIRECT_PATHS } from "../../../core/rpc/direct.ts";
-import { Neighbours } from "../../../core/rpc/local.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
-import { batch, bindFixture, key, newBriefTransport, newTransport, page, withServer } from "./fixture.ts";
+import { batch, bindFixture, key, newCliTransport, newTransport, page, withServer } from "./fixture.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -37,8 +36,8 @@ function open<Q, A>(
 
 type Test = Parameters<typeof withServer>[0];
 
-/** A test of what servers of one process do without the network, too. */
-function withNeighbours(name: string, test: Test): void {
+/** Runs the test with direct streams, and with gRPC alone. */
+function withBothProtocols(name: string, test: Test): void {
   Deno.test(`transport: ${name}`, () => withServer(test));
   // Programs in other languages know no direct streams.
   Deno.test(`transport by gRPC alone: ${name}`, () => {
@@ -46,40 +45,13 @@ function withNeighbours(name: string, test: Test): void {
     paths.delete(kv.operate.path);
     return withServer(test).finally(() => paths.add(kv.operate.path));
   });
-  Deno.test(`transport in one process: ${name}`, () => {
-    const neighbours = new Neighbours();
-    return withServer(
-      test,
-      neighbours.join(newTransport(), { clock: systemClock, log: () => {} }),
-      neighbours,
-    );
-  });
 }
 
 /** A test of what the transport of commands does, too. */
 function withAll(name: string, test: Test): void {
-  withNeighbours(name, test);
-  Deno.test(`transport of commands: ${name}`, () => withServer(test, newBriefTransport()));
+  withBothProtocols(name, test);
+  Deno.test(`transport of commands: ${name}`, () => withServer(test, newCliTransport()));
 }
-
-Deno.test("transport in one process: nothing goes over the network", () => {
-  const neighbours = new Neighbours();
-  const refuse = () => {
-    throw new Error("this went over the network");
-  };
-  const network: Transport = { call: refuse, stream: refuse, listen: refuse, close() {} };
-  return withServer(
-    async ({ address, client }) => {
-      assertEquals((await client.call(address, kv.get, key("a"), TIMEOUT_MS)).found, true);
-      const { stream, messages, closed } = open(client, address, kv.operate, (stream) => stream.end());
-      stream.send(batch(1));
-      assertEquals([await closed, messages.length], [undefined, 1]);
-      assertThrows(() => client.stream("127.0.0.1:1", kv.operate, { message() {}, closed() {} }));
-    },
-    neighbours.join(network, { clock: systemClock, log: () => {} }),
-    neighbours,
-  );
-});
 
 withAll("a call and its reply", async ({ address, client }) => {
   const reply = await client.call(address, kv.get, key("a"), TIMEOUT_MS);
@@ -118,7 +90,7 @@ withAll("a call that is not answered in time", async ({ address, client }) => {
   assertEquals(error.message, `${address} does not answer (the time limit has passed)`);
 });
 
-withNeighbours("a stream both ways, ended by the client", async ({ address, client, noticed }) => {
+withBothProtocols("a stream both ways, ended by the client", async ({ address, client, noticed }) => {
   const { stream, messages, closed } = open(client, address, kv.operate);
   for (let id = 1; id <= 5; id++) stream.send(batch(id));
   stream.end();
@@ -129,7 +101,7 @@ withNeighbours("a stream both ways, ended by the client", async ({ address, clie
   assertEquals(stream.send(batch(6)), false);
 });
 
-withNeighbours("an error ends a stream at both ends", async ({ address, client, noticed }) => {
+withBothProtocols("an error ends a stream at both ends", async ({ address, client, noticed }) => {
   const { stream, closed } = open(client, address, kv.operate);
   stream.send(batch(99));
   const error = await closed;
@@ -154,7 +126,7 @@ withAll("a client that cancels a stream", async ({ address, client, server, noti
   assert(noticed.closed[0] instanceof UnreachableError);
 });
 
-withNeighbours(
+withBothProtocols(
   "one request, many replies, and a sender that waits for room",
   async ({ address, client, noticed }) => {
     const { stream, messages, closed } = open(client, address, routing.watchRing);
@@ -165,7 +137,7 @@ withNeighbours(
   },
 );
 
-withNeighbours("a client that sends too fast is told to wait", async ({ address, client }) => {
+withBothProtocols("a client that sends too fast is told to wait", async ({ address, client }) => {
   const { stream, drained, closed } = open(client, address, kv.operate, (stream) => {
     if (drained.length > 0) stream.end();
   });
@@ -174,7 +146,7 @@ withNeighbours("a client that sends too fast is told to wait", async ({ address,
   assertEquals(drained[0], stream);
 });
 
-withNeighbours("a message that is too large fails alone", async ({ address, client }) => {
+withBothProtocols("a message that is too large fails alone", async ({ address, client }) => {
   const large = { key: new Uint8Array(5 * 1024 * 1024) };
   const error = await assertRejects(() => client.call(address, kv.get, large, TIMEOUT_MS), KvError);
   assertEquals(error.code, "too-large");
@@ -187,7 +159,7 @@ withNeighbours("a message that is too large fails alone", async ({ address, clie
   assertEquals(messages.length, 1);
 });
 
-withNeighbours(
+withBothProtocols(
   "a reply that is too large breaks its stream, whoever sends it, and nothing else",
   async ({ address, client, noticed }) => {
     noticed.whenDrained = (replies) => replies.send(page(5 * 1024 * 1024));
@@ -200,7 +172,7 @@ withNeighbours(
   },
 );
 
-withNeighbours(
+withBothProtocols(
   "an error when there is room again breaks the stream, at either end",
   async ({ address, client, noticed }) => {
     noticed.whenDrained = () => {
@@ -222,30 +194,33 @@ withNeighbours(
   },
 );
 
-withNeighbours("who pauses is sent no more, and then all in order", async ({ address, client, noticed }) => {
-  const { stream, messages, drained, closed } = open(client, address, kv.operate);
-  stream.send(batch(98));
-  const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
-  let sent = 1;
-  while (stream.send(large)) sent++;
-  // More than the buffers of the system take.
-  for (; sent < 64; sent++) stream.send(large);
-  await noticed.paused.promise;
-  // Answers to calls pass it.
-  await client.call(address, kv.get, key("a"), TIMEOUT_MS);
-  assertEquals([messages.length, drained.length], [1, 0]);
-  noticed.resume();
-  stream.end();
-  assertEquals(await closed, undefined);
-  assertEquals(messages.length, sent + 1);
-});
+withBothProtocols(
+  "who pauses is sent no more, and then all in order",
+  async ({ address, client, noticed }) => {
+    const { stream, messages, drained, closed } = open(client, address, kv.operate);
+    stream.send(batch(98));
+    const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
+    let sent = 1;
+    while (stream.send(large)) sent++;
+    // More than the buffers of the system take.
+    for (; sent < 64; sent++) stream.send(large);
+    await noticed.paused.promise;
+    // Answers to calls pass it.
+    await client.call(address, kv.get, key("a"), TIMEOUT_MS);
+    assertEquals([messages.length, drained.length], [1, 0]);
+    noticed.resume();
+    stream.end();
+    assertEquals(await closed, undefined);
+    assertEquals(messages.length, sent + 1);
+  },
+);
 
 withAll("a value of the largest size goes through", async ({ address, client }) => {
   const large = { key: new Uint8Array(1024 * 1024 + 4096).fill(3) };
   assertEquals((await client.call(address, kv.get, large, TIMEOUT_MS)).value, large.key);
 });
 
-withNeighbours("an address that is taken", async ({ address, client }) => {
+withBothProtocols("an address that is taken", async ({ address, client }) => {
   const error = await assertRejects(
     () => client.listen(address, () => {}),
     KvError,
@@ -255,7 +230,7 @@ withNeighbours("an address that is taken", async ({ address, client }) => {
   assertStringIncludes(error.message, address);
 });
 
-withNeighbours(
+withBothProtocols(
   "a server that closes answers the calls that run",
   async ({ address, client, server, noticed }) => {
     let closing: Promise<void> | undefined;
@@ -268,7 +243,7 @@ withNeighbours(
   },
 );
 
-withNeighbours(
+withBothProtocols(
   "a server that closes breaks streams off, and comes back",
   async ({ address, client, server, noticed }) => {
     const first = Promise.withResolvers<void>();
@@ -363,7 +338,7 @@ Deno.test("transport of commands: a stream brings all messages, and ends in good
     rings.stream.send({ aboveVersion: 200 });
     await rings.closed;
     assertEquals(rings.messages.length, 200);
-  }, newBriefTransport()));
+  }, newCliTransport()));
 
 Deno.test("transport of commands: who sends too fast is told to wait", () =>
   withServer(async ({ address, client }) => {
@@ -374,7 +349,7 @@ Deno.test("transport of commands: who sends too fast is told to wait", () =>
     while (stream.send(batch(1))) sent++;
     await closed;
     assertEquals([messages.length, drained[0]], [sent, stream]);
-  }, newBriefTransport()));
+  }, newCliTransport()));
 
 Deno.test("transport: who is connected and asks for nothing is let go, who has a stream open stays", async () => {
   const name = "grpc.max_connection_idle_ms";

@@ -14,7 +14,7 @@ import { ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 /** The first byte with which a server of TLS refuses. */
 const TLS_ALERT = 0x15;
 
-export class BriefTransport implements Transport {
+export class CliTransport implements Transport {
   readonly #open = new Set<Pick<Outgoing<never>, "cancel">>();
   #isClosed = false;
 
@@ -53,15 +53,15 @@ export class BriefTransport implements Transport {
     for (const stream of this.#open) stream.cancel(new UnreachableError("the transport has been closed"));
   }
 
-  #begin<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): BriefStream<Q, A> {
-    const stream: BriefStream<Q, A> = new BriefStream(to, method, replies, () => this.#open.delete(stream));
+  #begin<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): CliStream<Q, A> {
+    const stream: CliStream<Q, A> = new CliStream(to, method, replies, () => this.#open.delete(stream));
     this.#open.add(stream);
     if (this.#isClosed) this.close();
     return stream;
   }
 }
 
-class BriefStream<Q, A> implements Outgoing<Q> {
+class CliStream<Q, A> implements Outgoing<Q> {
   cancelOpenTimer = () => {};
   readonly #socket: Promise<Deno.TcpConn>;
   /** The last frame that waits to be written, and the bytes of all. */
