@@ -10,7 +10,7 @@ import { messageOf } from "./core/platform/errors.ts";
  */
 async function load() {
   try {
-    return await import("./commands/framework/program.ts");
+    return await import("./commands/program.ts");
   } catch (error) {
     systemIo().err(
       `kv: cannot be loaded: ${messageOf(error)}\n` +

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { jsonLine } from "../../../commands/framework/io.ts";
-import { program } from "../../../commands/framework/program.ts";
+import { program } from "../../../commands/program.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { placementOf, rebalanced } from "../../../core/ring/placement.ts";
 import { ref, Told } from "../client/insight_world.ts";

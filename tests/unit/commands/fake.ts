@@ -1,7 +1,7 @@
 /** A client that keeps its keys in memory, and an Io that remembers, for the tests of the command line. */
 
 import type { Io } from "../../../commands/framework/io.ts";
-import { program } from "../../../commands/framework/program.ts";
+import { program } from "../../../commands/program.ts";
 import type {
   Admin,
   Change,

@@ -1,5 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { program } from "../../../commands/framework/program.ts";
+import { program } from "../../../commands/program.ts";
 import type { ServerStatus } from "../../../core/client/api.ts";
 import { UnreachableError } from "../../../core/platform/errors.ts";
 import { kv as methods } from "../../../core/rpc/messages.ts";

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { exitCodeOf, UnfinishedError, UsageError } from "../../../commands/framework/command.ts";
 import { bytesOf, duration, oneLine } from "../../../commands/framework/io.ts";
-import { COMMANDS, parseCommandLine } from "../../../commands/framework/program.ts";
+import { COMMANDS, parseCommandLine } from "../../../commands/program.ts";
 import { splitWords } from "../../../commands/shell/lines.ts";
 import { CoordinatorError } from "../../../core/coordination/coordinator.ts";
 import { ConfigError, settingFlags } from "../../../core/platform/config.ts";

@@ -1,6 +1,6 @@
 import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
 import { UsageError } from "../../../commands/framework/command.ts";
-import { program } from "../../../commands/framework/program.ts";
+import { program } from "../../../commands/program.ts";
 import { bytesOf } from "../../../commands/framework/io.ts";
 import { History, historyPath, OPENING, PROMPT } from "../../../commands/shell/terminal.ts";
 import { splitWords } from "../../../commands/shell/lines.ts";

@@ -6,7 +6,7 @@ import {
   assertStringIncludes,
   assertThrows,
 } from "@std/assert";
-import { COMMANDS } from "../../../commands/framework/program.ts";
+import { COMMANDS } from "../../../commands/program.ts";
 import {
   joinAddress,
   listenAddress,

@@ -11,51 +11,44 @@ import {
   FlagValues,
   UsageError,
   whichName,
-} from "./command.ts";
-import type { Io } from "./io.ts";
-import type { Client, Versioned } from "../../core/client/api.ts";
-import {
-  type Config,
-  loadConfig,
-  settingFlags,
-  settingsHelp,
-  WIDTH,
-  wrap,
-} from "../../core/platform/config.ts";
-import { messageOf } from "../../core/platform/errors.ts";
-import { briefClock, environment, stderrLog } from "../../core/platform/system.ts";
-import { closest, didYouMean } from "../../core/platform/text.ts";
+} from "./framework/command.ts";
+import type { Io } from "./framework/io.ts";
+import type { Client, Versioned } from "../core/client/api.ts";
+import { type Config, loadConfig, settingFlags, settingsHelp, WIDTH, wrap } from "../core/platform/config.ts";
+import { messageOf } from "../core/platform/errors.ts";
+import { briefClock, environment, stderrLog } from "../core/platform/system.ts";
+import { closest, didYouMean } from "../core/platform/text.ts";
 
 /**
  * Each is loaded alone, so that it starts fast. To add a command, write its file and add it here. In the order of
  * `kv help`.
  */
 export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
-  ["up", async () => (await import("../up.ts")).upCommand],
-  ["shell", async () => (await import("../shell.ts")).shellCommand],
-  ["get", async () => (await import("../keys.ts")).getCommand],
-  ["put", async () => (await import("../keys.ts")).putCommand],
-  ["del", async () => (await import("../keys.ts")).delCommand],
-  ["add", async () => (await import("../keys.ts")).addCommand],
-  ["list", async () => (await import("../lists.ts")).listCommand],
-  ["count", async () => (await import("../lists.ts")).countCommand],
-  ["watch", async () => (await import("../lists.ts")).watchCommand],
-  ["dump", async () => (await import("../dump.ts")).dumpCommand],
-  ["status", async () => (await import("../status.ts")).statusCommand],
-  ["explain", async () => (await import("../explain.ts")).explainCommand],
-  ["plan", async () => (await import("../plan.ts")).planCommand],
-  ["user", async () => (await import("../user.ts")).userCommand],
-  ["cert", async () => (await import("../cert.ts")).certCommand],
-  ["admin", async () => (await import("../admin.ts")).adminCommand],
-  ["bench", async () => (await import("../bench.ts")).benchCommand],
-  ["export", async () => (await import("../export.ts")).exportCommand],
-  ["import", async () => (await import("../export.ts")).importCommand],
-  ["backup", async () => (await import("../backup.ts")).backupCommand],
-  ["restore", async () => (await import("../backup.ts")).restoreCommand],
-  ["master", async () => (await import("../servers.ts")).masterCommand],
-  ["data", async () => (await import("../servers.ts")).dataCommand],
-  ["standby", async () => (await import("../servers.ts")).standbyCommand],
-  ["completion", async () => (await import("../completion.ts")).completionCommand],
+  ["up", async () => (await import("./up.ts")).upCommand],
+  ["shell", async () => (await import("./shell.ts")).shellCommand],
+  ["get", async () => (await import("./keys.ts")).getCommand],
+  ["put", async () => (await import("./keys.ts")).putCommand],
+  ["del", async () => (await import("./keys.ts")).delCommand],
+  ["add", async () => (await import("./keys.ts")).addCommand],
+  ["list", async () => (await import("./lists.ts")).listCommand],
+  ["count", async () => (await import("./lists.ts")).countCommand],
+  ["watch", async () => (await import("./lists.ts")).watchCommand],
+  ["dump", async () => (await import("./dump.ts")).dumpCommand],
+  ["status", async () => (await import("./status.ts")).statusCommand],
+  ["explain", async () => (await import("./explain.ts")).explainCommand],
+  ["plan", async () => (await import("./plan.ts")).planCommand],
+  ["user", async () => (await import("./user.ts")).userCommand],
+  ["cert", async () => (await import("./cert.ts")).certCommand],
+  ["admin", async () => (await import("./admin.ts")).adminCommand],
+  ["bench", async () => (await import("./bench.ts")).benchCommand],
+  ["export", async () => (await import("./export.ts")).exportCommand],
+  ["import", async () => (await import("./export.ts")).importCommand],
+  ["backup", async () => (await import("./backup.ts")).backupCommand],
+  ["restore", async () => (await import("./backup.ts")).restoreCommand],
+  ["master", async () => (await import("./servers.ts")).masterCommand],
+  ["data", async () => (await import("./servers.ts")).dataCommand],
+  ["standby", async () => (await import("./servers.ts")).standbyCommand],
+  ["completion", async () => (await import("./completion.ts")).completionCommand],
 ]);
 
 /** Opens the client of a command; tests give another one. */
@@ -63,12 +56,12 @@ type Connect = (config: Config, addresses: string | undefined, isBrief?: boolean
 
 const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isBrief) => {
   if (!isBrief || tls !== "off") {
-    const { connect } = await import("../../core/client/connect.ts");
+    const { connect } = await import("../core/client/connect.ts");
     return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls });
   }
   const [{ openClient }, { CliTransport }] = await Promise.all([
-    import("../../core/client/open.ts"),
-    import("../../core/rpc/cli_transport.ts"),
+    import("../core/client/open.ts"),
+    import("../core/rpc/cli_transport.ts"),
   ]);
   const ports = { clock: briefClock, log: stderrLog(logLevel, "kv") };
   return openClient(
@@ -96,9 +89,9 @@ async function getAtOnce(
     return undefined;
   }
   const [{ getThrough }, { CliTransport }, { clusterAddresses }] = await Promise.all([
-    import("../../core/client/single.ts"),
-    import("../../core/rpc/cli_transport.ts"),
-    import("../../core/platform/address.ts"),
+    import("../core/client/single.ts"),
+    import("../core/rpc/cli_transport.ts"),
+    import("../core/platform/address.ts"),
   ]);
   const server = clusterAddresses(addresses)[0]!;
   const transport = new CliTransport(briefClock);
@@ -131,7 +124,7 @@ export async function program(words: readonly string[], io: Io, connect?: Connec
       return ExitCode.usage;
     }
     if (first === "--version" || first === "version") {
-      const { VERSION } = await import("../../core/cluster/rings.ts");
+      const { VERSION } = await import("../core/cluster/rings.ts");
       io.out(`kv ${VERSION}\n`);
       return ExitCode.done;
     }
