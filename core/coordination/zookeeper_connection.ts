@@ -4,7 +4,7 @@ import type { Buffer } from "node:buffer";
 import tls from "node:tls";
 import { CoordinatorError, type CoordinatorFault } from "./coordinator.ts";
 import { splitAddress } from "../platform/address.ts";
-import { type Certificates, peerNamed, SERVER_NAME } from "../platform/certificates.ts";
+import { type Certificates, identityOf, SERVER_NAME } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
 
@@ -156,9 +156,7 @@ export class ZooKeeperConnection {
       ...{ ...pems, host, port, servername: SERVER_NAME },
       // Its certificate may be one of this cluster, or name its host.
       checkServerIdentity: (_, certificate) =>
-        peerNamed(certificate.subjectaltname).isMember
-          ? undefined
-          : tls.checkServerIdentity(host, certificate),
+        identityOf(certificate).isMember ? undefined : tls.checkServerIdentity(host, certificate),
     });
     manager.socket = socket;
     socket.setNoDelay();

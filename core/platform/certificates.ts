@@ -2,6 +2,7 @@
 
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
+import { parseCertificate } from "./certificates/x509.ts";
 import { KvError, messageOf } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 import type { Cancel, Peer, World } from "./ports.ts";
@@ -15,11 +16,29 @@ export function nameOfUser(user: string): string {
   return user + USER_SUFFIX;
 }
 
-/** Whose certificate it is. `names` are as its extension has them: "DNS:node.kv, DNS:localhost". */
-export function peerNamed(names = ""): Pick<Peer, "isMember" | "user"> {
-  const all = names.split(", ").flatMap((name) => name.startsWith("DNS:") ? [name.slice(4)] : []);
-  const user = all.find((name) => name.endsWith(USER_SUFFIX))?.slice(0, -USER_SUFFIX.length);
-  return { isMember: all.includes(SERVER_NAME), user };
+/** A certificate as the TLS library hands it over. It is an empty object if the peer sent none. */
+type PeerCertificate = { readonly raw?: Uint8Array } | undefined;
+
+/** The identity that a certificate states. The caller has verified its chain. A malformed one states none. */
+export function identityOf(certificate: PeerCertificate): Pick<Peer, "isMember" | "user"> {
+  const names = dnsNamesOf(certificate);
+  const user = names.find((name) => name.endsWith(USER_SUFFIX))?.slice(0, -USER_SUFFIX.length);
+  return { isMember: names.includes(SERVER_NAME), user };
+}
+
+function dnsNamesOf(certificate: PeerCertificate): readonly string[] {
+  try {
+    return certificate?.raw === undefined ? [] : parseCertificate(certificate.raw).dnsNames;
+  } catch {
+    return [];
+  }
+}
+
+/** The `checkServerIdentity` option of a connection to a kv server. The default one splits the names as text. */
+export function checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
+  if (identityOf(certificate).isMember) return undefined;
+  const error = new Error(`the server's certificate does not have the name ${SERVER_NAME}`);
+  return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 }
 
 /** The ring has this of a token. A token is random, so nobody finds it by trying. */
@@ -73,7 +92,7 @@ export class Certificates {
   /** @throws KvError `invalid` if others would not take this process for a server */
   checkServer(): void {
     const { cert } = this.#used;
-    if (cert !== "" && peerNamed(new X509Certificate(cert).subjectAltName).isMember) return;
+    if (cert !== "" && identityOf(new X509Certificate(cert)).isMember) return;
     const what = `the certificate in ${this.folder} is not that of a server: make one with kv cert node`;
     throw new KvError("invalid", what);
   }

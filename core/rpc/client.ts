@@ -2,7 +2,7 @@ import { type ChannelCredentials, Client, credentials, Metadata, type StatusObje
 import net, { isIP, type Socket } from "node:net";
 import tls from "node:tls";
 import { splitAddress } from "../platform/address.ts";
-import { type Certificates, SERVER_NAME } from "../platform/certificates.ts";
+import { type Certificates, checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, Cancel, Clock, Incoming, Method, Outgoing } from "../platform/ports.ts";
@@ -264,6 +264,7 @@ function socketTo(address: Address, certificates: Certificates | undefined): Soc
     ...own,
     ca,
     servername: SERVER_NAME,
+    checkServerIdentity,
     ALPNProtocols: ["h2"],
     minVersion: "TLSv1.3",
   }).setNoDelay();
@@ -273,8 +274,8 @@ function credentialsOf(certificates: Certificates | undefined): ChannelCredentia
   if (certificates === undefined) return credentials.createInsecure();
   const { ca, cert, key } = certificates.pems;
   return cert === ""
-    ? credentials.createSsl(Buffer.from(ca))
-    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert));
+    ? credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity })
+    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), { checkServerIdentity });
 }
 
 function target(address: Address): string {

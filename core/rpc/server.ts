@@ -31,7 +31,7 @@ import {
   type StreamHandler,
   type UnaryHandler,
 } from "../platform/ports.ts";
-import { peerNamed } from "../platform/certificates.ts";
+import { identityOf } from "../platform/certificates.ts";
 import {
   acceptConnections,
   CHANNEL_OPTIONS,
@@ -172,7 +172,7 @@ export class RpcServer implements Services {
     if (this.options.certificates === undefined) return undefined;
     const [authorization = ""] = call.metadata.get("authorization");
     const token = /^Bearer (.+)$/.exec(authorization.toString())?.[1];
-    return { ...peerNamed(call.getAuthContext().sslPeerCertificate?.subjectaltname), token };
+    return { ...identityOf(call.getAuthContext().sslPeerCertificate), token };
   }
 
   /** @throws KvError `forbidden` */
@@ -257,7 +257,7 @@ export class RpcServer implements Services {
 
 /** A certificate counts only if the cluster's authority has signed it. */
 function peerAt(socket: TLSSocket, token: string | undefined): Peer {
-  return { ...peerNamed(socket.authorized ? socket.getPeerCertificate().subjectaltname : undefined), token };
+  return { ...identityOf(socket.authorized ? socket.getPeerCertificate() : undefined), token };
 }
 
 /** The caller is told of every error. An unexpected one is also written to this server's log, with its stack. */

@@ -1,0 +1,171 @@
+/**
+ * Reads the fields of an X.509 certificate (RFC 5280) that kv needs, from its DER encoding.
+ *
+ * The runtimes offer the subject alternative names only as one string joined by ", ". A name may contain that
+ * separator, and not every runtime quotes it, so the string cannot be split safely.
+ */
+
+import { Buffer } from "node:buffer";
+
+export interface Certificate {
+  /** The whole certificate, without any bytes that followed it. */
+  readonly der: Buffer;
+  /** Distinguished names, as encoded. A certificate's issuer has the same bytes as the subject of its CA. */
+  readonly issuer: Buffer;
+  readonly subject: Buffer;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+  /** The OID of the signature algorithm, in hex. */
+  readonly signatureAlgorithm: string;
+  /** The DNS names among the subject alternative names, in lower case. Names that are not printable ASCII are left out. */
+  readonly dnsNames: readonly string[];
+  readonly isCa: boolean;
+  /** The OIDs of the extended key usages, in hex. Undefined: the certificate does not restrict its usage. */
+  readonly usages: readonly string[] | undefined;
+  readonly subjectKeyId: Buffer | undefined;
+  readonly authorityKeyId: Buffer | undefined;
+}
+
+/** Object identifiers, as the hex of their encoding. */
+export const OID = {
+  subjectKeyId: "551d0e",
+  keyUsage: "551d0f",
+  subjectAltName: "551d11",
+  basicConstraints: "551d13",
+  authorityKeyId: "551d23",
+  extendedKeyUsage: "551d25",
+  serverAuth: "2b06010505070301",
+  clientAuth: "2b06010505070302",
+  rsaPss: "2a864886f70d01010a",
+} as const;
+
+/** DER tags. The last five are context-specific, and named for their use in a certificate. */
+export const Tag = {
+  boolean: 0x01,
+  integer: 0x02,
+  bitString: 0x03,
+  octetString: 0x04,
+  oid: 0x06,
+  utf8String: 0x0c,
+  utcTime: 0x17,
+  generalizedTime: 0x18,
+  sequence: 0x30,
+  set: 0x31,
+  keyId: 0x80,
+  dnsName: 0x82,
+  ipAddress: 0x87,
+  version: 0xa0,
+  extensions: 0xa3,
+} as const;
+
+/** The bytes are not a well-formed certificate. */
+export class MalformedCertificate extends Error {
+  override name = "MalformedCertificate";
+}
+
+/**
+ * Parses a certificate. It does not check the signature.
+ *
+ * @throws MalformedCertificate
+ */
+export function parseCertificate(bytes: Uint8Array): Certificate {
+  const whole = elementAt(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0);
+  const [body, algorithm, signature] = children(whole);
+  contentOf(signature, Tag.bitString);
+  const fields = children(body);
+  const [, , issuer, validity, subject, , ...optional] = fields.slice(fields[0]?.tag === Tag.version ? 1 : 0);
+  const [notBefore, notAfter] = children(validity);
+  const extensions = extensionsIn(optional.find(({ tag }) => tag === Tag.extensions));
+  const extension = (oid: string) => {
+    const value = extensions.get(oid);
+    return value && elementAt(value, 0);
+  };
+  const list = (oid: string) => extensions.has(oid) ? children(extension(oid)) : undefined;
+  const [constraint] = list(OID.basicConstraints) ?? [];
+  return {
+    der: whole.encoded,
+    issuer: expect(issuer, Tag.sequence).encoded,
+    subject: expect(subject, Tag.sequence).encoded,
+    notBeforeMs: timeOf(notBefore),
+    notAfterMs: timeOf(notAfter),
+    signatureAlgorithm: oidOf(children(algorithm)[0]),
+    dnsNames: (list(OID.subjectAltName) ?? []).flatMap(dnsNameOf),
+    isCa: constraint?.tag === Tag.boolean && constraint.content.some((byte) => byte !== 0),
+    usages: list(OID.extendedKeyUsage)?.map(oidOf),
+    subjectKeyId: extension(OID.subjectKeyId)?.content,
+    authorityKeyId: list(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content,
+  };
+}
+
+/** The encoded value of each extension, by OID. */
+function extensionsIn(field: Element | undefined): Map<string, Buffer> {
+  const extensions = new Map<string, Buffer>();
+  for (const extension of field === undefined ? [] : children(elementAt(field.content, 0))) {
+    const parts = children(extension);
+    const oid = oidOf(parts[0]);
+    // With two lists of names, kv and the TLS library could each believe a different one.
+    if (extensions.has(oid)) throw new MalformedCertificate("an extension occurs twice");
+    extensions.set(oid, contentOf(parts.at(-1), Tag.octetString));
+  }
+  return extensions;
+}
+
+function dnsNameOf({ tag, content }: Element): string[] {
+  const isName = tag === Tag.dnsName && content.every((byte) => byte > 0x20 && byte < 0x7f);
+  return isName ? [content.toString("latin1").toLowerCase()] : [];
+}
+
+function oidOf(element: Element | undefined): string {
+  return contentOf(element, Tag.oid).toString("hex");
+}
+
+function timeOf(element: Element | undefined): number {
+  const isShort = element?.tag === Tag.utcTime;
+  const text = contentOf(element, isShort ? Tag.utcTime : Tag.generalizedTime).toString("latin1");
+  const century = !isShort ? "" : text < "50" ? "20" : "19";
+  const parts = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(century + text)?.slice(1);
+  const ms = parts ? Date.parse(`${parts.slice(0, 3).join("-")}T${parts.slice(3).join(":")}Z`) : NaN;
+  if (Number.isNaN(ms)) throw new MalformedCertificate("a date is invalid");
+  return ms;
+}
+
+/** A DER element (X.690): a tag, a length and the content. */
+interface Element {
+  readonly tag: number;
+  readonly content: Buffer;
+  /** Tag, length and content. */
+  readonly encoded: Buffer;
+}
+
+function elementAt(bytes: Buffer, offset: number): Element {
+  const tag = bytes[offset], first = bytes[offset + 1];
+  if (tag === undefined || first === undefined) throw new MalformedCertificate("it is truncated");
+  // Certificates have no tags of several bytes, no indefinite lengths, and no elements of 16 MiB.
+  if ((tag & 0x1f) === 0x1f || first === 0x80 || first > 0x83) {
+    throw new MalformedCertificate("it is not DER");
+  }
+  const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
+  const start = offset + 2 + lengthBytes;
+  if (start > bytes.length) throw new MalformedCertificate("it is truncated");
+  const end = start + (lengthBytes === 0 ? first : bytes.readUIntBE(offset + 2, lengthBytes));
+  if (end > bytes.length) throw new MalformedCertificate("it is truncated");
+  return { tag, content: bytes.subarray(start, end), encoded: bytes.subarray(offset, end) };
+}
+
+function children(sequence: Element | undefined): Element[] {
+  const content = contentOf(sequence, Tag.sequence);
+  const found: Element[] = [];
+  for (let offset = 0; offset < content.length; offset += found.at(-1)!.encoded.length) {
+    found.push(elementAt(content, offset));
+  }
+  return found;
+}
+
+function contentOf(element: Element | undefined, tag: number): Buffer {
+  return expect(element, tag).content;
+}
+
+function expect(element: Element | undefined, tag: number): Element {
+  if (element?.tag !== tag) throw new MalformedCertificate("a field is missing or has the wrong type");
+  return element;
+}
