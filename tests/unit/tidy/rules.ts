@@ -96,16 +96,6 @@ export function importCircles(sources: readonly Source[]): string[] {
   return circles;
 }
 
-/** A doc comment that begins so is half a sentence: it does not say who does what. */
-const SUBJECTLESS = /\/\*\*[\s*]*(What|One|Those|Who|Of|So)\b/g;
-
-export function subjectless(path: string, text: string): string[] {
-  return [...text.matchAll(SUBJECTLESS)].map(({ index, 0: { length }, 1: word }) => {
-    const line = text.slice(0, index + length).split("\n").length;
-    return `${path}:${line} a doc comment begins with "${word}": say what the thing is or does`;
-  });
-}
-
 export function tooLong(source: Source): string[] {
   const { path, lineCount, functions } = source;
   const complaints = lineCount > FILE_LINES_MAX

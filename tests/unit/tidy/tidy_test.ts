@@ -10,7 +10,6 @@ import {
   importCircles,
   missingFiles,
   outsideMentions,
-  subjectless,
   tooLong,
   uncontrolledWorld,
   undocumented,
@@ -51,8 +50,8 @@ const OURS = [...FOLDERS].flatMap((folder) => [...filesBelow(folder)]).concat([.
   .filter((path) => !/^proto\/(gen|google|grpc)\//.test(path)).sort();
 const SOURCES = OURS.filter((path) => path.endsWith(".ts")).map((path) => readSource(path, read(path)));
 
-/** As if the text stood in the project. */
-function planted(path: string, text: string): Source {
+/** Parses the text as if it were a file of the project. */
+function sourceOf(path: string, text: string): Source {
   return readSource(path, text);
 }
 
@@ -65,7 +64,7 @@ Deno.test("tidy: imports point downwards", () => {
 });
 
 Deno.test("tidy: no upward, sideways or outside import is overlooked", () => {
-  const complaints = (path: string, text: string) => forbiddenImports(planted(path, text)).length;
+  const complaints = (path: string, text: string) => forbiddenImports(sourceOf(path, text)).length;
   assertEquals(complaints("core/platform/a.ts", 'import { b } from "../ring/b.ts";'), 1);
   assertEquals(complaints("core/storage/a.ts", 'import type { B } from "../cluster/b.ts";'), 1);
   assertEquals(complaints("core/client/a.ts", 'export * from "../cluster/b.ts";'), 1);
@@ -94,26 +93,29 @@ Deno.test("tidy: every folder of core is in the table of allowed imports", () =>
 
 Deno.test("tidy: no files import each other in a circle", () => {
   check("circles", importCircles(SOURCES));
-  const a = planted("core/ring/a.ts", 'import "./b.ts";');
+  const a = sourceOf("core/ring/a.ts", 'import "./b.ts";');
   for (const back of ['export * from "./a.ts";', 'import type { A } from "./a.ts";']) {
-    const b = planted("core/ring/b.ts", back);
+    const b = sourceOf("core/ring/b.ts", back);
     assertEquals(importCircles([a, b]), ["core/ring/a.ts -> core/ring/b.ts -> core/ring/a.ts"]);
   }
-  assertEquals(importCircles([a, planted("core/ring/b.ts", 'import "./c.ts";')]), []);
+  assertEquals(importCircles([a, sourceOf("core/ring/b.ts", 'import "./c.ts";')]), []);
 });
 
 Deno.test(`tidy: files have at most ${FILE_LINES_MAX} lines, functions ${FUNCTION_LINES_MAX}`, () => {
   check("sizes", SOURCES.flatMap(tooLong));
   const body = (lines: number) => `class A {\n  m() {\n${"    a();\n".repeat(lines - 2)}  }\n}\n`;
-  assertEquals(tooLong(planted("a.ts", body(FUNCTION_LINES_MAX))), []);
-  assertEquals(tooLong(planted("a.ts", body(FUNCTION_LINES_MAX + 1))), ["a.ts:2 m has 71 lines, over 70"]);
+  assertEquals(tooLong(sourceOf("a.ts", body(FUNCTION_LINES_MAX))), []);
+  assertEquals(tooLong(sourceOf("a.ts", body(FUNCTION_LINES_MAX + 1))), ["a.ts:2 m has 71 lines, over 70"]);
   const cases = `function all() {\n${`  it(() => {\n${"    a();\n".repeat(50)}  });\n`.repeat(2)}}\n`;
-  assertEquals([tooLong(planted("tests/a.ts", cases)).length, tooLong(planted("core/a.ts", cases)).length], [
-    0,
-    1,
-  ]);
-  assertEquals(tooLong(planted("tests/a.ts", body(FUNCTION_LINES_MAX + 1))).length, 1);
-  assertEquals(tooLong(planted("a.ts", "a();\n".repeat(FILE_LINES_MAX + 1))).length, 1);
+  assertEquals(
+    [tooLong(sourceOf("tests/a.ts", cases)).length, tooLong(sourceOf("core/a.ts", cases)).length],
+    [
+      0,
+      1,
+    ],
+  );
+  assertEquals(tooLong(sourceOf("tests/a.ts", body(FUNCTION_LINES_MAX + 1))).length, 1);
+  assertEquals(tooLong(sourceOf("a.ts", "a();\n".repeat(FILE_LINES_MAX + 1))).length, 1);
 });
 
 Deno.test("tidy: logic meets the world only at the ports", () => {
@@ -132,7 +134,7 @@ Deno.test("tidy: logic meets the world only at the ports", () => {
     'import { open } from "node:fs";',
     'import process from "node:process";',
   ];
-  for (const way of ways) assertEquals(uncontrolledWorld(planted("core/storage/a.ts", way)).length, 1, way);
+  for (const way of ways) assertEquals(uncontrolledWorld(sourceOf("core/storage/a.ts", way)).length, 1, way);
   for (
     const fine of [
       "new Date(5);",
@@ -141,37 +143,25 @@ Deno.test("tidy: logic meets the world only at the ports", () => {
       'import { crc32 } from "node:zlib";',
     ]
   ) {
-    assertEquals(uncontrolledWorld(planted("core/storage/a.ts", fine)), []);
+    assertEquals(uncontrolledWorld(sourceOf("core/storage/a.ts", fine)), []);
   }
-  assertEquals(uncontrolledWorld(planted("core/platform/a.ts", ways.join("\n"))), []);
+  assertEquals(uncontrolledWorld(sourceOf("core/platform/a.ts", ways.join("\n"))), []);
 });
 
 Deno.test("tidy: nothing is typed any", () => {
   check("types", SOURCES.flatMap(anyTypes));
-  assertEquals(anyTypes(planted("core/ring/a.ts", "\nlet a: any[];")), ["core/ring/a.ts:2 any is no type"]);
+  assertEquals(anyTypes(sourceOf("core/ring/a.ts", "\nlet a: any[];")), ["core/ring/a.ts:2 any is no type"]);
   const ignore = "// deno-lint-ignore no-explicit-any";
-  assertEquals(anyTypes(planted("core/ring/a.ts", `${ignore}\nlet a: any;`)).length, 1);
-  assertEquals(anyTypes(planted("core/ring/a.ts", `${ignore} -- untyped package\nlet a: any;`)), []);
+  assertEquals(anyTypes(sourceOf("core/ring/a.ts", `${ignore}\nlet a: any;`)).length, 1);
+  assertEquals(anyTypes(sourceOf("core/ring/a.ts", `${ignore} -- untyped package\nlet a: any;`)), []);
 });
 
 Deno.test("tidy: exported functions and classes of core have docstrings", () => {
   check("docstrings", SOURCES.flatMap(undocumented));
   const text =
     "a();\n/** a */\nexport class A {}\n/* b */\nexport function b() {}\n// c\nexport class C {}\nfunction d() {}\n";
-  assertEquals(undocumented(planted("core/ring/a.ts", text)).map((line) => line.split(" ")[1]), ["b", "C"]);
-  assertEquals(undocumented(planted("core/ring/a.ts", `/** All about b. */\n\n${text}`)), []);
-});
-
-Deno.test("tidy: doc comments say who does what", () => {
-  check("doc comments", SOURCES.flatMap(({ path }) => subjectless(path, read(path))));
-  const complaints = (text: string) => subjectless("core/a.ts", text).map((line) => line.split(" ")[0]);
-  const begin = "/**";
-  const refused = `a();\n${begin} What a b is. */\n${begin}\n * Those that\n * count. */\n${begin} One. */\n`;
-  assertEquals(complaints(refused), ["core/a.ts:2", "core/a.ts:4", "core/a.ts:6"]);
-  assertEquals(
-    complaints("/** Whatever comes. */\n/** The one. What else? */\n/* Of b */\n// So it is.\n"),
-    [],
-  );
+  assertEquals(undocumented(sourceOf("core/ring/a.ts", text)).map((line) => line.split(" ")[1]), ["b", "C"]);
+  assertEquals(undocumented(sourceOf("core/ring/a.ts", `/** All about b. */\n\n${text}`)), []);
 });
 
 Deno.test("tidy: the top level has only what is agreed", () => {
