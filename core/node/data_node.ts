@@ -457,7 +457,10 @@ export class Copies {
     began: () => void,
   ) {
     const common = { ...config, ...world, self, engine };
-    const memory = { recent: new RecentRecords(16 << 20), recentOfCopied: new RecentRecords(64 << 20) };
+    const memory = {
+      recent: new RecentRecords(engine.limits.recentBytesMax),
+      recentOfCopied: new RecentRecords(engine.limits.recentOfCopiedBytesMax),
+    };
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
     const committed: OwnerParts["committed"] = (...what) => this.watches.committed(...what);

@@ -18,6 +18,10 @@ export interface EngineLimits extends GroupLimits {
   readonly scrubBytesPerSecond: number;
   /** Keys that are listed in one turn of the event loop. */
   readonly listedMax: number;
+  /** Size of the node's buffer of recent records, from which followers and watches catch up. */
+  readonly recentBytesMax: number;
+  /** Size of a second such buffer, for the slots that have a snapshot transfer in progress. */
+  readonly recentOfCopiedBytesMax: number;
 }
 
 export const DEFAULT_LIMITS: EngineLimits = {
@@ -30,6 +34,8 @@ export const DEFAULT_LIMITS: EngineLimits = {
   compactStepBytes: 256 << 10,
   scrubBytesPerSecond: 1 << 20,
   listedMax: 256,
+  recentBytesMax: 16 << 20,
+  recentOfCopiedBytesMax: 64 << 20,
 };
 
 export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {

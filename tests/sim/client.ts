@@ -49,7 +49,8 @@ export interface Workload {
   /** Bits of data files were turned over: only then may keys be reported damaged. */
   rotten: boolean;
   readonly violated: (what: string) => void;
-  readonly trace: (text: string) => void;
+  /** Undefined unless the run is traced, so that no text is built in vain. */
+  readonly trace: ((text: string) => void) | undefined;
 }
 
 /** A program that uses kv: several loops of operations, each recorded from the call to the answer. */
@@ -90,7 +91,7 @@ export class WorkloadClient implements Program {
       answer = await this.#carryOut(key, request, timeoutMs);
     } catch (error) {
       answer = answerOfError(error);
-      trace(`${this.name}: ${request.kind} ${key}: ${messageOf(error)}`);
+      trace?.(`${this.name}: ${request.kind} ${key}: ${messageOf(error)}`);
       if (answer === undefined) this.workload.violated(`${this.name} was told: ${messageOf(error)}`);
       if (error instanceof KvError && error.code === "damaged" && !this.workload.rotten) {
         this.workload.violated(`damage without a cause: ${error.message}`);
@@ -98,7 +99,7 @@ export class WorkloadClient implements Program {
     }
     history.end(key, operation, answer ?? { kind: "unknown" });
     if (answer !== undefined && "version" in answer) versions.set(key, answer.version);
-    trace(
+    trace?.(
       `${this.name}: ${JSON.stringify({ key, ...request, value: undefined })} -> ${JSON.stringify(answer)}`,
     );
     return answer ?? { kind: "unknown" };

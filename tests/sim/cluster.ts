@@ -115,7 +115,7 @@ export class Cluster {
       versions: new Map(),
       rotten: false,
       violated: (what) => this.violated(what),
-      trace: this.trace,
+      trace: onTrace && this.trace,
     };
     this.clients = range(plan.clients).map((i) => this.#client(`client${i}`));
   }
@@ -351,6 +351,7 @@ export class Cluster {
       network,
       ensemble,
       trace,
+      isTraced: this.onTrace !== undefined,
       count,
       violated,
       dying,

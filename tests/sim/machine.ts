@@ -16,6 +16,8 @@ export interface Surroundings {
   readonly network: SimNetwork<Listening>;
   readonly ensemble: SimEnsemble;
   readonly trace: (text: string) => void;
+  /** Unless the run is traced, debug messages are passed on without their fields. */
+  readonly isTraced: boolean;
   readonly count: (what: string) => void;
   readonly violated: (what: string) => void;
   /** A program has written a message for people. */
@@ -190,6 +192,9 @@ export class Machine<P extends Program> {
   }
 
   #log(level: string, message: string, fields: Record<string, unknown> = {}): void {
+    if (level === "debug" && !this.surroundings.isTraced) {
+      return this.surroundings.said(this.name, level, message);
+    }
     // What the program says shows which of its paths the faults have led to.
     if (level !== "debug") this.surroundings.count(`"${message.replaceAll(/\d+/g, "N")}"`);
     const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`).join("");

@@ -1,6 +1,6 @@
 /**
- * `deno task sim --seed N [--trace]` replays one simulated cluster, `deno task sim --seeds 1000` runs many. Exit code 1: one
- * of them broke a promise.
+ * `deno task sim --seed N [--trace]` replays one simulated cluster; `deno task sim --seeds 1000` runs many.
+ * Exit code 1 means that a run violated a guarantee.
  */
 
 import { parseArgs } from "@std/cli";
@@ -11,24 +11,16 @@ import { neverHit } from "./faults.ts";
 import { drawProfile } from "./plan.ts";
 import { type RunReport, runSeed } from "./run.ts";
 import { SeededRandom } from "./world/random.ts";
+import { reportsOf, type Seeds } from "./worker.ts";
 
-const USAGE = `Usage: deno task sim --seed N [--trace] [--operations 2000]
-       deno task sim --seeds COUNT [--first N] [--jobs 2] [--operations 2000] [--profile NAME]
+const USAGE = `Usage: deno task sim --seed N [--trace] [--operations N]
+       deno task sim --seeds COUNT [--first N] [--jobs 2] [--operations N] [--profile NAME]
+Without --operations the seed decides the length: 400 operations, or 2000 for one seed in twenty.
 Example: deno task sim --seeds 1000 --first 1`;
-
-/** The seeds first, first + stride, ... */
-interface Seeds {
-  readonly first: number;
-  readonly seeds: number;
-  readonly stride: number;
-  readonly operations: number;
-  /** Only those of them whose plan is of this kind; empty: all. */
-  readonly profile?: string;
-}
 
 async function main(): Promise<number> {
   const flags = parseArgs(Deno.args, {
-    string: ["seed", "seeds", "first", "stride", "jobs", "operations", "profile"],
+    string: ["seed", "seeds", "first", "stride", "jobs", "operations", "profile", "before"],
     boolean: ["trace", "worker", "help"],
     unknown: (argument) => {
       console.error(`unknown argument ${argument}\n${USAGE}`);
@@ -39,7 +31,7 @@ async function main(): Promise<number> {
     console.log(USAGE);
     return 0;
   }
-  const operations = countOf(flags.operations, "operations", 2000);
+  const operations = countOf(flags.operations, "operations", undefined);
   if (flags.seed !== undefined) {
     return await replay(countOf(flags.seed, "seed", 0), operations, flags.trace === true);
   }
@@ -47,8 +39,9 @@ async function main(): Promise<number> {
     first: countOf(flags.first, "first", 1),
     seeds: countOf(flags.seeds, "seeds", 100),
     stride: countOf(flags.stride, "stride", 1),
+    before: countOf(flags.before, "before", undefined),
     operations,
-    profile: String(flags.profile ?? ""),
+    profile: flags.profile as string | undefined,
   };
   if (flags.worker !== true) {
     return await runMany(seeds, countOf(flags.jobs, "jobs", Math.min(2, availableParallelism())));
@@ -57,17 +50,16 @@ async function main(): Promise<number> {
   return 0;
 }
 
-function countOf(value: unknown, name: string, otherwise: number): number {
+function countOf<T>(value: unknown, name: string, otherwise: T): number | T {
   if (value === undefined) return otherwise;
   const count = Number(value);
   if (Number.isSafeInteger(count) && count >= 0) return count;
-  console.error(`--${name} ${value} is not a whole number\n${USAGE}`);
+  console.error(`--${name} ${value} is not a non-negative integer\n${USAGE}`);
   Deno.exit(2);
 }
 
-async function replay(seed: number, operations: number, trace: boolean): Promise<number> {
-  const onTrace = trace ? (line: string) => console.log(line) : () => {};
-  const report = await runSeed(seed, { operations, onTrace });
+async function replay(seed: number, operations: number | undefined, trace: boolean): Promise<number> {
+  const report = await runSeed(seed, trace ? { operations, onTrace: console.log } : { operations });
   console.log(JSON.stringify(report, undefined, 2));
   const [problem] = [...report.violations, ...report.gaveUp];
   if (problem !== undefined) console.log(`seed ${seed}: ${problem}`);
@@ -76,7 +68,10 @@ async function replay(seed: number, operations: number, trace: boolean): Promise
 
 async function runMany(seeds: Seeds, jobs: number): Promise<number> {
   const last = seeds.first + seeds.seeds - 1;
-  console.log(`seeds ${seeds.first} to ${last}, ${seeds.operations} operations each`);
+  const length = seeds.operations === undefined ? "" : ` --operations ${seeds.operations}`;
+  console.log(
+    `seeds ${seeds.first} to ${last}; replay one with: scripts/deno task sim${length} --seed N --trace`,
+  );
   const summary = new Summary();
   const found = (report: RunReport) => {
     summary.add(report);
@@ -84,27 +79,28 @@ async function runMany(seeds: Seeds, jobs: number): Promise<number> {
     if (problem !== undefined) console.log(`seed ${report.seed}: ${problem}`);
   };
   const startMs = performance.now();
-  await (jobs > 1 ? runInWorkers(seeds, jobs, found) : runHere(seeds, found));
+  await runInWorkers(seeds, Math.max(1, jobs), found);
   console.log(summary.text(performance.now() - startMs));
   return summary.passed ? 0 : 1;
 }
 
 /** Calls `found` with the report of each seed, computed in this process. */
 async function runHere(
-  { first, seeds, stride, operations, profile = "" }: Seeds,
+  { first, seeds, stride, before, operations, profile }: Seeds,
   found: (report: RunReport) => void,
 ): Promise<void> {
   dropStacks();
+  if (before !== undefined) found(await runSeed(before, { operations }));
   for (let seed = first; seed < first + seeds * stride; seed += stride) {
-    if (profile !== "" && drawProfile(new SeededRandom(seed)) !== profile) continue;
+    if (profile !== undefined && drawProfile(new SeededRandom(seed)) !== profile) continue;
     found(await runSeed(seed, { operations }));
   }
 }
 
-/** Errors are everyday things here; their stacks would take a sixth of the time. A replay has them. */
+/** Errors are routine here, and their stack traces would take a sixth of the CPU time. A replay keeps them. */
 function dropStacks(): void {
   Error.stackTraceLimit = 0;
-  // Even so Deno walks the stack in the constructor of Error. The commonest errors pass it by, and are Errors still.
+  // Deno still walks the stack in Error's constructor. The commonest errors bypass it, and remain instances of Error.
   class Stackless {
     readonly stack: string;
     readonly cause: unknown;
@@ -117,62 +113,19 @@ function dropStacks(): void {
 }
 
 /** Runs the seeds in `jobs` processes, each of which takes every `jobs`-th seed. */
-async function runInWorkers(
-  { first, seeds, operations, profile = "" }: Seeds,
-  jobs: number,
-  found: (report: RunReport) => void,
-): Promise<void> {
+async function runInWorkers(all: Seeds, jobs: number, found: (report: RunReport) => void): Promise<void> {
   await Promise.all(Array.from({ length: jobs }, (_, job) => {
-    const some = {
-      first: first + job,
-      seeds: Math.ceil((seeds - job) / jobs),
+    const share = {
+      ...all,
+      first: all.first + job,
+      seeds: Math.ceil((all.seeds - job) / jobs),
       stride: jobs,
-      operations,
-      profile,
     };
-    return reportsOf(import.meta.filename!, some, (report) => {
+    return reportsOf(import.meta.filename!, share, (report) => {
       found(report);
       return true;
     });
   }));
-}
-
-const V8_FLAGS = "--v8-flags=" + [
-  // Much room for young objects, and no threads for them that other workers would miss.
-  "--min-semi-space-size=64,--max-semi-space-size=64,--single-threaded-gc",
-  // All objects of a seed die with it. The next one needs their shapes again, and the code that was compiled for them.
-  "--no-flush-bytecode,--retain-maps-for-n-gc=1000,--max-valid-polymorphic-map-count=10",
-].join();
-
-/**
- * Runs seeds in a process of their own, by the copy of this file at `main`. Gives each report to `take`, until that
- * returns false. Rejects when the process fails.
- */
-export async function reportsOf(
-  main: string,
-  seeds: Seeds,
-  take: (report: RunReport) => boolean,
-): Promise<void> {
-  const args = Object.entries(seeds).map(([name, value]) => `--${name}=${value}`);
-  const worker = new Deno.Command(Deno.execPath(), {
-    args: ["run", V8_FLAGS, "--no-check", "--allow-read", "--allow-env", main, "--worker", ...args],
-    stdout: "piped",
-    stderr: "piped",
-  }).spawn();
-  const errors = new Response(worker.stderr).text();
-  let wanted = true;
-  let rest = "";
-  for await (const text of worker.stdout.pipeThrough(new TextDecoderStream())) {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop()!;
-    for (const line of lines) wanted &&= take(JSON.parse(line));
-    if (wanted) continue;
-    worker.kill("SIGKILL");
-    break;
-  }
-  const { code } = await worker.status;
-  const message = await errors;
-  if (wanted && code !== 0) throw new Error(`the worker ended with code ${code}: ${message.slice(-500)}`);
 }
 
 /** Adds up the reports of many runs. */
@@ -197,7 +150,7 @@ class Summary {
     if (report.violations.length > 0) this.failedSeeds.push(report.seed);
   }
 
-  /** No violation, and no key of which nothing is known. */
+  /** No violation, and the checkers reached a verdict on every key. */
   get passed(): boolean {
     return this.failedSeeds.length === 0 && this.#gaveUp === 0;
   }
@@ -211,8 +164,8 @@ class Summary {
       } per minute`,
       `${this.#operations} operations checked, ${this.#events} events, ` +
       `${(this.#virtualMs / 3_600_000).toFixed(2)} hours of virtual time`,
-      `answers: ${listed(this.#answers)}`,
-      "faults, and what followed from them:",
+      `replies: ${listed(this.#answers)}`,
+      "faults and their effects:",
       ...[...this.#counts].toSorted().map(([kind, count]) => `  ${String(count).padStart(9)}  ${kind}`),
       ...(missing.length > 0
         ? ["NEVER HIT, so nothing is known about:", ...missing.map((each) => `  ${each}`)]

@@ -11,8 +11,10 @@ export type Habit = typeof HABITS[number];
 export interface Plan {
   /** A name from {@link PROFILES} or {@link RARE}. */
   readonly profile: string;
-  /** `syncNowBytesMax`: larger groups are synced while the process does other things. */
-  readonly config: Config & Pick<EngineLimits, "syncNowBytesMax" | "listedMax">;
+  /** The settings, and the storage limits that only tests can change. */
+  readonly config:
+    & Config
+    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "recentOfCopiedBytesMax">;
   readonly masters: number;
   readonly dataNodes: number;
   readonly standbys: number;
@@ -112,7 +114,12 @@ export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): str
 /** After these faults the clock of a slot differs from the wall clock, which a restarted cluster goes by. */
 const SETS_CLOCKS = /clock|suspended|asked by a client/;
 
-/** Draws a plan from the seed. `faults`: all kinds of trouble that there are. */
+/** Most runs are short: for the same CPU time, many short runs reach more states than a few long ones. */
+export function drawOperations(seed: SeededRandom): number {
+  return seed.fork("length").chance(0.05) ? 2000 : 400;
+}
+
+/** Draws a plan from the seed. `faults`: all kinds of fault to choose from. */
 export function drawPlan(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
   const random = seed.fork("plan");
   const profile = drawProfile(seed, random);
@@ -249,6 +256,9 @@ function drawConfig(random: SeededRandom): Plan["config"] {
     // Last, so that the rest of a plan stays what it was.
     compareEveryMs: random.pick([0, 100, 100, 1000]),
     listedMax: random.pick([1, 3, 256]),
+    // The small buffers wrap, so that followers and watches fall behind them.
+    recentBytesMax: random.pick([4, 16, 64, 1024]) << 10,
+    recentOfCopiedBytesMax: random.pick([16, 64, 1024]) << 10,
   };
 }
 
@@ -286,6 +296,8 @@ export function quietPlan(
     levels: 1,
     syncNowBytesMax: 100_000,
     listedMax: 256,
+    recentBytesMax: 1 << 20,
+    recentOfCopiedBytesMax: 1 << 20,
   };
   return { ...QUIET, ...shape, config: { ...small, ...config } };
 }

@@ -4,7 +4,7 @@ import { TIMEOUTS_MS } from "./client.ts";
 import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
-import { drawPlan } from "./plan.ts";
+import { drawOperations, drawPlan } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
 
 /** The result of one run. */
@@ -24,19 +24,20 @@ export interface RunReport {
 }
 
 export interface RunOptions {
-  /** Default 2000. */
-  readonly operations?: number;
+  /** Default: drawn from the seed. */
+  readonly operations?: number | undefined;
   /** Called with each line of a readable trace. */
   readonly onTrace?: (line: string) => void;
 }
 
-const LOAD_MS_MAX = 180_000;
+/** Bounds the load phase: under heavy faults, most operations run into their timeouts. */
+const LOAD_MS_PER_OPERATION = 90;
 const RECOVERY_MS_MAX = 120_000;
 
 /** Runs one seed: load under faults, then calm, then everything must be writable and explainable. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
-  const plan = drawPlan(random, options.operations ?? 2000, FAULTS);
+  const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
   const cluster = new Cluster(plan, random, options.onTrace);
   const rejected = (event: PromiseRejectionEvent) => {
     event.preventDefault();
@@ -65,7 +66,7 @@ class Run {
     const { cluster } = this;
     this.#startAll(this.random.fork("starts"));
     const faults = new FaultInjector(cluster, this.random.fork("faults"));
-    await this.#until(() => cluster.workload.left <= 0, LOAD_MS_MAX);
+    await this.#until(() => cluster.workload.left <= 0, LOAD_MS_PER_OPERATION * cluster.plan.operations);
     cluster.workload.left = 0;
     faults.stop();
     cluster.calmDown();

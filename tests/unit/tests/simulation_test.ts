@@ -13,25 +13,12 @@ import { Copy, type LogView } from "../../sim/invariants/copy.ts";
 import { checkLog } from "../../sim/invariants/logs.ts";
 import { ringProblems } from "../../sim/invariants/ring.ts";
 import { SlotTruth } from "../../sim/invariants/truth.ts";
-import { PLANTED } from "../../sim/planted.ts";
+import { MUTANTS } from "../../sim/mutants/list.ts";
 import { runSeed } from "../../sim/run.ts";
 import { differenceOf } from "../../sim/stories/main.ts";
 import { STORIES } from "../../sim/stories/scripts.ts";
 import { fieldsOf } from "../storage/world.ts";
 import { Stage, tell } from "../../sim/stories/stage.ts";
-
-const SEEDS = 6;
-const OPERATIONS = 400;
-
-Deno.test("simulation: fresh seeds of the whole cluster show no violation", async () => {
-  const first = Math.floor(Math.random() * 1e9);
-  console.log(`first seed ${first}; replay: deno task sim --operations ${OPERATIONS} --seed ${first}`);
-  for (let seed = first; seed < first + SEEDS; seed++) {
-    const { violations, gaveUp, operations } = await runSeed(seed, { operations: OPERATIONS });
-    assertEquals([...violations, ...gaveUp], [], `seed ${seed}, ${OPERATIONS} operations`);
-    assert(operations > 0);
-  }
-});
 
 Deno.test("simulation: the same seed twice is the same run, line by line", async () => {
   for (const seed of [3, 4]) {
@@ -48,8 +35,8 @@ Deno.test("simulation: the same seed twice is the same run, line by line", async
 
 Deno.test("simulation: a bug ends the seed and is its violation", async () => {
   let lines = 0;
-  const planted = () => known(++lines === 100 ? undefined : lines, "line 100");
-  const { violations } = await runSeed(5, { operations: 300, onTrace: planted });
+  const withBug = () => known(++lines === 100 ? undefined : lines, "line 100");
+  const { violations } = await runSeed(5, { operations: 300, onTrace: withBug });
   assertEquals(
     violations.length > 0 && violations[0]!.split("\n")[0],
     "Bug: this must be known, and is not: line 100",
@@ -254,8 +241,8 @@ Deno.test("comparison: of three copies the one that differs goes, be it the owne
 
 const ROOT = new URL("../../../", import.meta.url);
 
-Deno.test("planted faults: the place of each is there, once", () => {
-  const gone = PLANTED.flatMap(({ name, also = [], ...edit }) =>
+Deno.test("mutants: the text that each one replaces occurs exactly once", () => {
+  const gone = MUTANTS.flatMap(({ name, also = [], ...edit }) =>
     [edit, ...also].flatMap(({ file, find }) => {
       const places = Deno.readTextFileSync(new URL(file, ROOT)).split(find).length - 1;
       return places === 1 ? [] : [`${name}: ${places} times in ${file}`];
