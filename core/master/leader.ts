@@ -12,6 +12,7 @@ import { CoordinatorError, type Session } from "../coordination/coordinator.ts";
 import { breakLock, lockHolder } from "../coordination/lock.ts";
 import {
   candidates,
+  commonLevel,
   join,
   listStandbys,
   type Refusal,
@@ -466,7 +467,7 @@ function changedBy(
     case "rebalance":
       return rebalanced(ring, request.undo);
     case "raise":
-      return withHigherVersions(ring, request.above);
+      return withHigherVersions(ring, request.above, commonLevel(ring, judged.registered));
     case "user":
       return withUser(ring, request.request);
     case "accept":

@@ -6,9 +6,9 @@ import { tooLarge } from "../ring/document.ts";
 import { nextLabel, placementOf, withNode } from "../ring/placement.ts";
 import {
   asMember,
+  AUTOMATIC_LEVEL,
   isBlank,
   keyOf,
-  LEVEL,
   membersOf,
   type NodeRef,
   type Ring,
@@ -208,14 +208,18 @@ function renew(
 }
 
 /** Raises the level when all members are registered, and know a higher one. */
-export function withLevel({ ring, registered }: View, own = LEVEL): RingChange | undefined {
-  const newest = newestById(registered);
+export function withLevel({ ring, registered }: View, own = AUTOMATIC_LEVEL): RingChange | undefined {
+  const level = Math.min(own, commonLevel(ring, newestById(registered)));
+  return level > ring.level ? { ...ring, level } : undefined;
+}
+
+/** The highest level that all members know; 0 while one of them is not registered. `newest` is by node id. */
+export function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>): number {
   const levels = membersOf(ring).map(({ ref }) => {
     const found = newest.get(ref.id);
     return found === undefined ? 0 : found.level ?? 1;
   });
-  const level = Math.min(own, ...levels);
-  return level > ring.level ? { ...ring, level } : undefined;
+  return Math.min(...levels);
 }
 
 /** If a slot has one copy left, a silent node that should have another is given up after this time. */

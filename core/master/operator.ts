@@ -8,11 +8,13 @@ import type { Transport, World } from "../platform/ports.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import {
   addressOf,
+  FINE_SKIPPING_LEVEL,
   FORCED_MAX,
   type ForcedOwner,
   isBlank,
   lineageAfter,
   type NodeRef,
+  RAISED_VERSION_MAX,
   type Ring,
   sameRef,
   SKIPPED_LSNS,
@@ -25,8 +27,6 @@ import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 
 const CALL_TIMEOUT_MS = 1000;
 const NEW_OWNER = "the new owner";
-/** Half of all versions stay for what comes after a restore. */
-const RAISED_MAX = 2 ** 52;
 
 /** The way to the nodes. */
 interface Nodes extends Pick<World, "clock" | "transport"> {
@@ -258,14 +258,21 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
     const isrSeq = Math.max(...known.map((other) => other.isrSeq)) + 1;
     return { owner, epoch, isr: [owner], isrSeq, lineage: epoch };
   });
-  return { ...chosen, slots, ...(versionsAbove > 0 && { versionsAbove }) };
+  const level = Math.max(...[chosen, ...rings].map((ring) => ring.level));
+  return { ...chosen, slots, level, ...(versionsAbove > 0 && { versionsAbove }) };
 }
 
-/** Raises versions far above a backup's, because its cluster went on writing. Or says why that is refused. */
-export function withHigherVersions(ring: Ring, above: number): Ring | string {
+/**
+ * Raises versions far above a backup's, because its cluster went on writing; or returns why that is refused.
+ * `commonLevel` is the highest level that all members know.
+ */
+export function withHigherVersions(ring: Ring, above: number, commonLevel = 0): Ring | string {
   const versionsAbove = above + SKIPPED_LSNS;
   if (versionsAbove <= (ring.versionsAbove ?? 0)) return ring;
-  if (!(above <= RAISED_MAX)) return `versions cannot be raised above ${above}: the limit is ${RAISED_MAX}`;
-  if (ring.level >= SKIPPING_LEVEL) return { ...ring, versionsAbove };
+  if (!(above <= RAISED_VERSION_MAX)) {
+    return `versions cannot be raised above ${above}: the limit is ${RAISED_VERSION_MAX}`;
+  }
+  const level = Math.max(ring.level, Math.min(commonLevel, FINE_SKIPPING_LEVEL));
+  if (level >= SKIPPING_LEVEL) return { ...ring, level, versionsAbove };
   return "some servers have an older version of kv, or are away: start all with this version, and try again";
 }

@@ -142,7 +142,7 @@ export class Replicator {
       this.#links.delete(name);
     }
     for (const [slot, owner] of this.#owners) {
-      owner.adopt(ring.slots[slot]!, followersOf(ring, slot, placement), ring.versionsAbove);
+      owner.adopt(ring.slots[slot]!, followersOf(ring, slot, placement), ring);
       const { followers } = owner.inSync;
       for (const follower of followers) {
         const link = this.#linkTo(ring, follower.ref);

@@ -17,7 +17,14 @@ import {
 import { Retries } from "./retries.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
-import { type LoneStart, lsnOfWrite, type NodeRef, type SlotEntry, withLoneStart } from "../ring/ring.ts";
+import {
+  type LoneStart,
+  lsnOfWrite,
+  type NodeRef,
+  type Ring,
+  type SlotEntry,
+  withLoneStart,
+} from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Entry } from "../storage/entries/entries.ts";
@@ -113,6 +120,7 @@ export class SlotOwner implements Owner {
   #loneStart: LoneStart | undefined;
   /** See `Ring.versionsAbove`. */
   #versionsAbove = 0;
+  #level = 0;
   /** Tells what the members must have by now. */
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
@@ -213,8 +221,9 @@ export class SlotOwner implements Owner {
   }
 
   /** Takes over what a newer ring of the same epoch says. */
-  adopt(entry: SlotEntry, followers: readonly NodeRef[], versionsAbove = 0): void {
-    this.#versionsAbove = versionsAbove;
+  adopt(entry: SlotEntry, followers: readonly NodeRef[], ring?: Pick<Ring, "versionsAbove" | "level">): void {
+    this.#versionsAbove = ring?.versionsAbove ?? 0;
+    this.#level = ring?.level ?? 0;
     this.#alone = entry.alone ?? [];
     this.inSync.adopt(entry, followers, this.#parts.clock.monotonicMs());
     this.advance();
@@ -613,7 +622,7 @@ export class SlotOwner implements Owner {
       // A delete at a value's end has no client. Whose write comes right behind it must not be forgotten.
       if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.epoch);
       const value = outcome === Outcome.Added ? known(told, "the sum") : request.value;
-      const lsn = lsnOfWrite(this.lastLsn, this.#versionsAbove);
+      const lsn = lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#level);
       const record = this.#recordOf(request, outcome, version, value, lsn);
       this.#engine.append(record);
       this.#pending.add(record, request, outcome, changes(outcome) ? record.lsn : version, told, waiter);

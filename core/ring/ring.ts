@@ -9,9 +9,13 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
  * Counts the changes of messages, files and the ring that older versions of kv do not understand. A new one gets the next
  * level, and is used only when the ring has that. So old and new servers can run together, while they are replaced one by one.
  */
-export const LEVEL = 2;
+export const LEVEL = 3;
+/** The level that a cluster reaches by itself. It enters a higher one on demand, so until then it can be downgraded. */
+export const AUTOMATIC_LEVEL = 2;
 /** From this level on a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
+/** From this level on a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. A restore enters it. */
+export const FINE_SKIPPING_LEVEL = 3;
 
 export interface Ring {
   /** Rises by one with every write. */
@@ -121,16 +125,25 @@ export interface LoneStart {
  */
 export const SKIPPED_LSNS = 10 ** 9;
 
-/** The LSN of the write that follows `lastLsn`. To get above `versionsAbove` it skips a multiple of SKIPPED_LSNS. */
-export function lsnOfWrite(lastLsn: number, versionsAbove: number): number {
+/** A restore sets versions to the wall clock in microseconds, so this step tells restores apart by the second. */
+export const SKIP_STEP = 10 ** 6;
+/** The highest version that a restore may start from. The other half of the safe integers is left for later writes. */
+export const RAISED_VERSION_MAX = 2 ** 52;
+
+/**
+ * The LSN of the write that follows `lastLsn`. To get above `versionsAbove` it skips at least SKIPPED_LSNS, and a multiple
+ * of a fixed step, so that a replica can still tell a skip from a missing record.
+ */
+export function lsnOfWrite(lastLsn: number, versionsAbove: number, level: number = SKIPPING_LEVEL): number {
   if (lastLsn >= versionsAbove) return lastLsn + 1;
-  return lastLsn + 1 + Math.ceil((versionsAbove - lastLsn) / SKIPPED_LSNS) * SKIPPED_LSNS;
+  const step = level >= FINE_SKIPPING_LEVEL ? SKIP_STEP : SKIPPED_LSNS;
+  return lastLsn + 1 + Math.max(SKIPPED_LSNS, Math.ceil((versionsAbove - lastLsn) / step) * step);
 }
 
-/** How many records a log has behind `afterLsn` through `throughLsn`: skipped LSNs do not count. */
+/** The number of records after `afterLsn` through `throughLsn`. Across a skip it is known only modulo SKIP_STEP. */
 export function recordsBetween(afterLsn: number, throughLsn: number): number {
   const lsns = throughLsn - afterLsn;
-  return lsns < SKIPPED_LSNS ? lsns : lsns % SKIPPED_LSNS;
+  return lsns < SKIPPED_LSNS ? lsns : lsns % SKIP_STEP;
 }
 
 /** The epoch of a lineage that follows `epoch`. Its versions lie above all that were given before, raised ones too. */
@@ -197,7 +210,7 @@ export function createRing(
   const bounds = { copies, promiseMs };
   return {
     version: 1,
-    level: LEVEL,
+    level: AUTOMATIC_LEVEL,
     clusterId,
     settings,
     nodes: [],

@@ -7,7 +7,7 @@ import { Load, openClient } from "./harness/load.ts";
 import { eventually, runKv, TempFolder } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { ExitCode } from "../../commands/framework/command.ts";
-import { LEVEL } from "../../core/ring/ring.ts";
+import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
 
 const PROJECT = `${import.meta.dirname}/../..`;
 const SOURCES = ["main.ts", "deno.json", "deno.lock", "commands", "core", "proto", "scripts"];
@@ -18,7 +18,8 @@ function makeNewerVersion(folder: string): string {
   for (const name of SOURCES) cpSync(`${PROJECT}/${name}`, `${folder}/${name}`, { recursive: true });
   if (existsSync(`${PROJECT}/.tools`)) symlinkSync(`${PROJECT}/.tools`, `${folder}/.tools`);
   const changed = [
-    ["core/ring/ring.ts", `LEVEL = ${LEVEL};`, `LEVEL = ${LEVEL + 1};`],
+    ["core/ring/ring.ts", ` LEVEL = ${LEVEL};`, ` LEVEL = ${LEVEL + 1};`],
+    ["core/ring/ring.ts", `AUTOMATIC_LEVEL = ${AUTOMATIC_LEVEL};`, `AUTOMATIC_LEVEL = ${LEVEL + 1};`],
     ["core/cluster/rings.ts", /VERSION = ".*";/, 'VERSION = "99.0.0";'],
   ] as const;
   for (const [file, before, after] of changed) {
@@ -51,7 +52,7 @@ Deno.test("a rolling upgrade", async (t) => {
       await cluster.restart(master);
     }
     await load.more(SOME);
-    assertEquals((await client.ring()).level, LEVEL);
+    assertEquals((await client.ring()).level, AUTOMATIC_LEVEL);
     await cluster.restartInTurn((node) => {
       node.program = newer;
       return load.more(SOME);

@@ -149,4 +149,9 @@ Deno.test("raise: versions go on far above a backup's, and all slots keep their 
   assert(withHigherVersions(raised, 5e9) === raised, "what lies there already stays");
   assertMatch(String(withHigherVersions(raised, Number.MAX_SAFE_INTEGER)), /the limit is 4503599627370496$/);
   assertMatch(String(withHigherVersions({ ...world.ring, level: 1 }, 1)), /older version of kv/);
+  const levelAfter = (commonLevel: number) => {
+    const ring = withHigherVersions(world.ring, 1, commonLevel);
+    return typeof ring === "string" ? ring : ring.level;
+  };
+  assertEquals([0, 2, 3, 9].map(levelAfter), [2, 2, 3, 3], "small skips need every member to know them");
 });

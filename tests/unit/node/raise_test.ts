@@ -19,13 +19,13 @@ Deno.test("raise: later writes get higher versions, and no slot changes its epoc
   await pass(SETTLED_MS);
   const before = rings.ring!.slots;
   const { client } = cluster.clients[0]!.program!;
-  void client.admin.raiseVersions(5e9);
+  void client.admin.raiseVersions(5e9 + 7e6);
   await pass(1000);
   assert(cluster.workload.left > 0, "the clients wrote all the time");
   const puts = Promise.all(KEYS.map((key) => client.put(`other-${key}`, "new")));
   cluster.workload.left = 0;
   await pass(SETTLED_MS);
-  assertEquals((await puts).filter(({ version }) => version <= 6e9), []);
+  assertEquals((await puts).filter(({ version }) => version <= 6e9 + 7e6 || version > 6e9 + 9e6), []);
   assertEquals(rings.ring!.slots, before);
   assertEquals([...cluster.violations, ...differences(cluster)], []);
 });
