@@ -338,6 +338,8 @@ export class DataNode {
       writer: this.#rings.ring?.writer ?? "",
       followers: replicator.followers(),
       mismatches: replicator.mismatches(),
+      keyBytesMax: this.options.config.keyBytesMax,
+      valueBytesMax: this.options.config.valueBytesMax,
       refusesWrites: this.#slots.engine.shortage,
       aside: this.#slots.engine.rescue.aside(),
       ...{ minInSync, transferBytesPerSecond },

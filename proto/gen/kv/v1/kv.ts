@@ -421,7 +421,12 @@ export interface StatusReply {
   /** The longest time for which the process answered nobody, within the last one to two minutes. */
   longestPauseMs: number;
   /** Of data nodes and standbys. */
-  traffic: Traffic | undefined;
+  traffic:
+    | Traffic
+    | undefined;
+  /** Of data nodes and standbys: the longest key and value that a put may have. Absent: an older server. */
+  keyBytesMax?: number | undefined;
+  valueBytesMax?: number | undefined;
 }
 
 /** What clients were answered in the last minutes, in steps; the newest one comes last. */
@@ -2772,6 +2777,8 @@ function createBaseStatusReply(): StatusReply {
     halted: "",
     longestPauseMs: 0,
     traffic: undefined,
+    keyBytesMax: undefined,
+    valueBytesMax: undefined,
   };
 }
 
@@ -2838,6 +2845,12 @@ export const StatusReply = {
     }
     if (message.traffic !== undefined) {
       Traffic.encode(message.traffic, writer.uint32(178).fork()).ldelim();
+    }
+    if (message.keyBytesMax !== undefined) {
+      writer.uint32(240).uint32(message.keyBytesMax);
+    }
+    if (message.valueBytesMax !== undefined) {
+      writer.uint32(248).uint32(message.valueBytesMax);
     }
     return writer;
   },
@@ -2998,6 +3011,20 @@ export const StatusReply = {
           }
 
           message.traffic = Traffic.decode(reader, reader.uint32());
+          continue;
+        case 30:
+          if (tag !== 240) {
+            break;
+          }
+
+          message.keyBytesMax = reader.uint32();
+          continue;
+        case 31:
+          if (tag !== 248) {
+            break;
+          }
+
+          message.valueBytesMax = reader.uint32();
           continue;
       }
       if ((tag & 7) === 4 || tag === 0) {
