@@ -1,34 +1,44 @@
 /**
- * Writes and reads the parts of messages, for the generated code: the wire format of Protocol Buffers. Messages are the
- * larger part of what an operation costs. So this makes no object for a field, and no memory for a small message.
+ * The Protocol Buffers wire format, for the generated code. Encoding and decoding dominate the CPU cost of an operation,
+ * so this codec allocates no object per field and no buffer per small message.
  */
 
-/** The default of every `bytes` field. One for all: an array without elements cannot be changed. */
+/** The default of every `bytes` field. It can be shared, because an empty array cannot change. */
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
-/** Small messages share pieces of memory of this size. */
+/** Small messages share slabs of this size. */
 const SHARED_BYTES = 64 << 10;
-/** Left for what follows a long field. */
+/** Spare capacity for the fields that follow a long one. */
 const SLACK_BYTES = 1 << 10;
 const VARINT_BYTES_MAX = 10;
+const UINT32_MAX = 0xffff_ffff;
+const INT32_END = 2 ** 31;
 const SHORT_TEXT = 64;
+/** The nesting limit of other protobuf parsers. */
+const GROUP_DEPTH_MAX = 100;
+
+/** The low three bits of a tag. */
+const WireType = { Varint: 0, Fixed64: 1, Delimited: 2, GroupStart: 3, GroupEnd: 4, Fixed32: 5 } as const;
 
 let shared = new Uint8Array(SHARED_BYTES);
 let used = 0;
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
-/** A ring names the same few ids hundreds of times. To compare one costs less than to decode it. */
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+/** A ring names the same few ids hundreds of times. Comparing with a cached string is cheaper than decoding. */
 const recentTexts = new Array<string>(256).fill("");
 
-/** Writes one message, in one go: two writers at the same time would write over each other. */
+/**
+ * Writes one message. Writers share a slab, so finish one before creating the next. Throws a RangeError for an integer
+ * that does not fit its field. Fractions are truncated.
+ */
 export class Writer {
   #bytes = shared;
   #start = used;
   #at = used;
-  /** For each open message within this one: where its length goes, counted from the start, and the bytes left for that. */
+  /** For each open nested message: the offset of its length prefix, and the bytes reserved for that prefix. */
   readonly #forks: number[] = [];
-  /** Bytes that the last such length took: the next message is often as long. */
+  /** Size of the last length prefix. The next nested message often needs the same. */
   #lengthBytes = 1;
 
   static create(): Writer {
@@ -36,25 +46,29 @@ export class Writer {
   }
 
   uint32(value: number): this {
+    if (!(value >= 0 && value <= UINT32_MAX)) throw outOfRange("uint32", value);
     this.#reserve(VARINT_BYTES_MAX);
     this.#at = putVarint(this.#bytes, this.#at, value >>> 0);
     return this;
   }
 
   int32(value: number): this {
+    if (!(value >= -INT32_END && value < INT32_END)) throw outOfRange("int32", value);
     return value >= 0 ? this.uint32(value) : this.int64(value);
   }
 
   uint64(value: number): this {
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) throw outOfRange("uint64", value);
     this.#reserve(VARINT_BYTES_MAX);
     this.#at = putVarint(this.#bytes, this.#at, value);
     return this;
   }
 
   int64(value: number): this {
+    if (!(Math.abs(value) <= Number.MAX_SAFE_INTEGER)) throw outOfRange("int64", value);
     if (value >= 0) return this.uint64(value);
     this.#reserve(VARINT_BYTES_MAX);
-    let rest = BigInt.asUintN(64, BigInt(value));
+    let rest = BigInt.asUintN(64, BigInt(Math.trunc(value)));
     for (; rest > 0x7fn; rest >>= 7n) this.#bytes[this.#at++] = Number(rest & 0x7fn) | 0x80;
     this.#bytes[this.#at++] = Number(rest);
     return this;
@@ -86,7 +100,7 @@ export class Writer {
     return this;
   }
 
-  /** Ids and addresses are short and plain: the encoder would take longer to begin than they take here. */
+  /** Copies short ASCII strings, such as ids and addresses, itself: that is faster than calling TextEncoder. */
   string(value: string): this {
     if (value.length > SHORT_TEXT) return this.bytes(encoder.encode(value));
     this.#reserve(VARINT_BYTES_MAX + value.length);
@@ -100,7 +114,7 @@ export class Writer {
     return this;
   }
 
-  /** Begins a message within this one. */
+  /** Begins a nested message. */
   fork(): this {
     this.#reserve(VARINT_BYTES_MAX);
     this.#forks.push(this.#at - this.#start, this.#lengthBytes);
@@ -108,7 +122,7 @@ export class Writer {
     return this;
   }
 
-  /** Ends it: its length goes before it. */
+  /** Ends a nested message, and writes its length prefix. */
   ldelim(): this {
     this.#reserve(VARINT_BYTES_MAX);
     const left = this.#forks.pop()!;
@@ -124,7 +138,7 @@ export class Writer {
     return this;
   }
 
-  /** The message. Its memory is not written again. */
+  /** Returns the message. Its memory is never reused. */
   finish(): Uint8Array {
     if (this.#bytes === shared) used = this.#at;
     return this.#bytes.subarray(this.#start, this.#at);
@@ -163,7 +177,10 @@ function varintBytes(value: number): number {
   return bytes;
 }
 
-/** Reads a message. Throws a RangeError where it ends too early, and for numbers above 2^53 - 1. */
+/**
+ * Reads one message. Throws a RangeError for malformed input. Unlike most parsers it also throws for an integer that does
+ * not fit its field or a JavaScript number, because truncation would silently turn it into another value.
+ */
 export class Reader {
   pos = 0;
   readonly len: number;
@@ -176,55 +193,56 @@ export class Reader {
     return new Reader(bytes);
   }
 
-  /** The low 32 bits of a varint. */
-  uint32(): number {
-    const { buf } = this;
-    let byte = buf[this.pos++]!;
-    if (byte < 0x80) return byte;
-    let value = byte & 0x7f;
-    for (let shift = 7; shift < 7 * VARINT_BYTES_MAX; shift += 7) {
-      if (this.pos >= this.len) break;
-      byte = buf[this.pos++]!;
-      if (shift < 32) value |= (byte & 0x7f) << shift;
-      if (byte < 0x80) return value >>> 0;
-    }
-    throw cutOff();
+  /** Reads the tag of the next field: its number times 8, plus its wire type. */
+  tag(): number {
+    const tag = this.uint32();
+    if (tag < 8) throw new RangeError("a field has the number 0");
+    return tag;
   }
 
+  /** Checks that the last field of a nested message or a packed list ended exactly at its `end`. */
+  expectEnd(end: number): void {
+    if (this.pos !== end) throw new RangeError("a field runs past the end of its message");
+  }
+
+  uint32(): number {
+    const first = this.buf[this.pos]!;
+    if (first < 0x80) {
+      this.pos++;
+      return first;
+    }
+    const value = this.#varint();
+    if (value > UINT32_MAX) throw outOfRange("uint32", value);
+    return value >>> 0;
+  }
+
+  /** A negative value takes 10 bytes. Some encoders write only its low 32 bits. */
   int32(): number {
-    return this.uint32() | 0;
+    if (this.buf[this.pos]! < 0x80) return this.buf[this.pos++]!;
+    const value = this.int64();
+    if (value < -INT32_END || value > UINT32_MAX) throw outOfRange("int32", value);
+    return value | 0;
   }
 
   uint64(): number {
-    let value = 0;
-    let scale = 1;
-    while (this.pos < this.len) {
-      const byte = this.buf[this.pos++]!;
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) {
-        if (value <= Number.MAX_SAFE_INTEGER) return value;
-        break;
-      }
-      scale *= 0x80;
-    }
-    throw new RangeError(`a number in the message is cut off or above ${Number.MAX_SAFE_INTEGER}`);
+    const value = this.#varint();
+    if (value <= Number.MAX_SAFE_INTEGER) return value;
+    throw new RangeError(`an integer is above ${Number.MAX_SAFE_INTEGER}`);
   }
 
   int64(): number {
-    let value = 0n;
-    for (let shift = 0n; shift < 70n && this.pos < this.len; shift += 7n) {
-      const byte = this.buf[this.pos++]!;
-      value |= BigInt(byte & 0x7f) << shift;
-      if (byte >= 0x80) continue;
-      const number = Number(BigInt.asIntN(64, value));
-      if (Number.isSafeInteger(number)) return number;
-      break;
-    }
-    throw new RangeError(`a number in the message is cut off or beyond ${Number.MAX_SAFE_INTEGER}`);
+    const from = this.pos;
+    const unsigned = this.#varint();
+    if (unsigned <= Number.MAX_SAFE_INTEGER) return unsigned;
+    let bits = 0n;
+    for (let at = this.pos - 1; at >= from; at--) bits = bits << 7n | BigInt(this.buf[at]! & 0x7f);
+    const value = Number(BigInt.asIntN(64, bits));
+    if (Number.isSafeInteger(value)) return value;
+    throw new RangeError(`an integer is beyond ±${Number.MAX_SAFE_INTEGER}`);
   }
 
   bool(): boolean {
-    return this.uint32() !== 0;
+    return this.#varint() !== 0;
   }
 
   fixed32(): number {
@@ -235,7 +253,7 @@ export class Reader {
     return this.#view(8).getFloat64(0, true);
   }
 
-  /** A view of the message's memory. */
+  /** Returns a view into the message, not a copy. */
   bytes(): Uint8Array {
     const length = this.uint32();
     if (length === 0) return EMPTY_BYTES;
@@ -247,25 +265,42 @@ export class Reader {
     const { buf } = this;
     const length = this.uint32();
     const from = this.#take(length);
-    if (length === 0 || length > SHORT_TEXT) return decoder.decode(buf.subarray(from, this.pos));
+    if (length === 0 || length > SHORT_TEXT) return textOf(buf.subarray(from, this.pos));
     const place = (31 * buf[from]! + 7 * buf[from + (length >> 1)]! + buf[this.pos - 1]!) %
       recentTexts.length;
     const recent = recentTexts[place]!;
     if (recent.length === length && isAsciiAt(recent, buf, from)) return recent;
-    return recentTexts[place] = decoder.decode(buf.subarray(from, this.pos));
+    return recentTexts[place] = textOf(buf.subarray(from, this.pos));
   }
 
-  /** Passes over a field that is not known here. */
+  /** Skips an unknown field whose tag has been read. A group is skipped with all that it contains. */
+  skip(tag: number, depth = 0): void {
+    if ((tag & 7) !== WireType.GroupStart) return this.skipType(tag & 7);
+    if (depth === GROUP_DEPTH_MAX) throw new RangeError(`groups are nested more than ${depth} deep`);
+    const endTag = tag - WireType.GroupStart + WireType.GroupEnd;
+    for (let inner = this.tag(); inner !== endTag; inner = this.tag()) this.skip(inner, depth + 1);
+  }
+
+  /** Skips the value of a field that is not a group. */
   skipType(wireType: number): void {
-    if (wireType === 0) this.#skipVarint();
-    else if (wireType === 1) this.#take(8);
-    else if (wireType === 2) this.#take(this.uint32());
-    else if (wireType === 5) this.#take(4);
-    else throw new RangeError(`a field in the message is of type ${wireType}, which is not known`);
+    if (wireType === WireType.Varint) this.#varint();
+    else if (wireType === WireType.Fixed64) this.#take(8);
+    else if (wireType === WireType.Delimited) this.#take(this.uint32());
+    else if (wireType === WireType.Fixed32) this.#take(4);
+    else throw new RangeError(`a field has the unexpected wire type ${wireType}`);
   }
 
-  #skipVarint(): void {
-    while (this.buf[this.#take(1)]! >= 0x80);
+  /** Reads up to 64 bits. The result is exact up to 2^53, and rounded above. */
+  #varint(): number {
+    const { buf } = this;
+    let value = 0;
+    for (let count = 1, scale = 1; this.pos < this.len; count++, scale *= 0x80) {
+      const byte = buf[this.pos++]!;
+      if (count === VARINT_BYTES_MAX && byte > 1) throw new RangeError("an integer has more than 64 bits");
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+    throw cutOff();
   }
 
   #view(bytes: number): DataView {
@@ -273,7 +308,7 @@ export class Reader {
     return new DataView(buffer, byteOffset + this.#take(bytes), bytes);
   }
 
-  /** Goes on behind so many bytes; returns where they begin. */
+  /** Consumes `bytes` bytes, and returns their offset. */
   #take(bytes: number): number {
     const from = this.pos;
     if (from + bytes > this.len) throw cutOff();
@@ -292,4 +327,16 @@ function isAsciiAt(text: string, bytes: Uint8Array, from: number): boolean {
 
 function cutOff(): RangeError {
   return new RangeError("the message is cut off");
+}
+
+function outOfRange(type: string, value: number): RangeError {
+  return new RangeError(`${value} is out of range for a field of type ${type}`);
+}
+
+function textOf(bytes: Uint8Array): string {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    throw new RangeError("a string is not valid UTF-8");
+  }
 }

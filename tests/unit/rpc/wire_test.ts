@@ -1,8 +1,9 @@
-/** Our own writer and reader of messages, against the library that most others use. */
+/** The protobuf codec: its output against that of protobufjs, and its handling of malformed input. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import protobuf from "protobufjs/minimal";
+import protobuf from "protobufjs";
 import { Reader, Writer } from "../../../proto/wire.ts";
+import { ErrorDetail, ListRequest, PutRequest } from "../../../proto/gen/kv/v1/kv.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 type Both = Writer | protobuf.Writer;
@@ -33,7 +34,7 @@ function drawField(random: SeededRandom, depth: number): (writer: Both) => unkno
   ]);
 }
 
-Deno.test("wire: messages are byte for byte those of the library, and stay as they are", () => {
+Deno.test("wire: messages equal those of protobufjs byte for byte, and later writers do not overwrite them", () => {
   const random = new SeededRandom("wire");
   const written: (readonly [Uint8Array, Uint8Array])[] = [];
   for (let i = 0; i < 3000; i++) {
@@ -47,24 +48,24 @@ Deno.test("wire: messages are byte for byte those of the library, and stay as th
   for (const [own, expected] of written) assertEquals(own, expected);
 });
 
-Deno.test("wire: numbers come back", () => {
+Deno.test("wire: numbers survive a round trip", () => {
   for (
     const number of [0, 1, 127, 128, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 48 + 1, Number.MAX_SAFE_INTEGER]
   ) {
     const read = (write: (writer: Writer) => Writer) => Reader.create(write(Writer.create()).finish());
     assertEquals(read((writer) => writer.uint64(number)).uint64(), number);
     assertEquals(read((writer) => writer.int64(-number)).int64() + 0, 0 - number);
-    assertEquals(read((writer) => writer.uint64(number)).uint32(), number % 2 ** 32);
+    assertEquals(read((writer) => writer.uint32(number % 2 ** 32)).uint32(), number % 2 ** 32);
     assertEquals(read((writer) => writer.double(number)).double(), number);
     assertEquals(read((writer) => writer.int32(-(number % 2 ** 31))).int32() + 0, 0 - number % 2 ** 31);
   }
 });
 
-Deno.test("wire: what is cut off, too large or unknown is refused", () => {
+Deno.test("wire: truncated input, oversized integers and unknown wire types are refused", () => {
   const huge = Uint8Array.of(0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10); // 2^53
   assertThrows(() => Reader.create(huge).uint64(), RangeError, "above");
   assertThrows(() => Reader.create(huge).int64(), RangeError, "beyond");
-  assertThrows(() => Reader.create(new Uint8Array(11).fill(0xff)).uint32(), RangeError, "cut off");
+  assertThrows(() => Reader.create(new Uint8Array(11).fill(0xff)).uint32(), RangeError, "64 bits");
   for (const [bytes, type] of [[[], 0], [[0x80], 0], [[5, 1], 2], [[1, 2, 3], 5], [[1, 2, 3], 1]] as const) {
     assertThrows(() => Reader.create(Uint8Array.from(bytes)).skipType(type), RangeError, "cut off");
   }
@@ -72,9 +73,54 @@ Deno.test("wire: what is cut off, too large or unknown is refused", () => {
   assertThrows(() => Reader.create(Uint8Array.of(1)).skipType(3), RangeError, "type 3");
 });
 
-Deno.test("wire: a text is never taken for a similar one that was read before", () => {
-  for (const inner of [[0x61], [0x61], [0x62], [], [0x61], [0xc3, 0xa9], [0xe9]]) {
+Deno.test("wire: the string cache never returns a similar string", () => {
+  for (const inner of [[0x61], [0x61], [0x62], [], [0x61], [0xc3, 0xa9]]) {
     const bytes = Uint8Array.of(0x61, ...inner, ...new Array(8).fill(0x61));
     assertEquals(new Reader(new Writer().bytes(bytes).finish()).string(), new TextDecoder().decode(bytes));
+  }
+});
+
+const hex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(" ", ""), "hex"));
+
+Deno.test("wire: a malformed message is refused, and never ends early without its condition", () => {
+  const cases = [
+    [PutRequest, "0a0161 00 1a020801", "number 0"],
+    [PutRequest, "0a0161 0200 1a020801", "number 0"],
+    [PutRequest, "0a0161 0c 1a020801", "wire type 4"],
+    [PutRequest, "0a0161 7e", "wire type 6"],
+    [PutRequest, "7b 0801", "cut off"],
+    [PutRequest, "7b 8401", "wire type 4"],
+    [PutRequest, "7b".repeat(100_000), "nested"],
+    [PutRequest, "1a01 1005", "past the end"],
+    [PutRequest, "1a05 1005", "cut off"],
+    [PutRequest, "0a 8180808010 61", "out of range"],
+    [PutRequest, "8a80808010 0161", "out of range"],
+    [PutRequest, "28 80808080808080808080 00", "64 bits"],
+    [ListRequest, "0a01 8101", "past the end"],
+    [ListRequest, "20 8580808010", "out of range"],
+    [ErrorDetail, "08 8180808010", "out of range"],
+    [ErrorDetail, "1202 61e9", "UTF-8"],
+    [ErrorDetail, "1203 eda080", "UTF-8"],
+  ] as const;
+  for (const [type, bytes, problem] of cases) {
+    assertThrows(() => type.decode(hex(bytes)), RangeError, problem);
+  }
+});
+
+Deno.test("wire: unusual but valid messages are read as the format specifies", () => {
+  const { writeId } = PutRequest.decode(hex("2203 0a0107 2202 1009"));
+  assertEquals([writeId?.clientId, writeId?.sequence], [Uint8Array.of(7), 9]);
+  const behindGroup = PutRequest.decode(hex("7b 0a0162 7b7c 7c 1a020801"));
+  assertEquals([behindGroup.key.length, behindGroup.condition?.kind?.$case], [0, "absent"]);
+  assertEquals(PutRequest.decode(hex("48 8080808010")).atMostOnce, true);
+  assertEquals(ErrorDetail.decode(hex("1204 efbbbf61")).message, "\ufeffa");
+});
+
+Deno.test("wire: the writer refuses an integer that does not fit, instead of writing another", () => {
+  for (const type of ["uint32", "int32", "uint64", "int64"] as const) {
+    const outside = { uint32: [-1, 2 ** 32], int32: [2 ** 31], uint64: [-1], int64: [-(2 ** 53)] }[type];
+    for (const value of [NaN, Infinity, 2 ** 53, ...outside]) {
+      assertThrows(() => new Writer()[type](value), RangeError, "out of range");
+    }
   }
 });

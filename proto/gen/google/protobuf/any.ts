@@ -91,12 +91,12 @@ export const Any = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Any {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Any): Any {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseAny();
+    const message = into ?? createBaseAny();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -113,11 +113,9 @@ export const Any = {
           message.value = reader.bytes();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };

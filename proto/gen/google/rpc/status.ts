@@ -33,12 +33,12 @@ export const Status = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Status {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Status): Status {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseStatus();
+    const message = into ?? createBaseStatus();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -62,11 +62,9 @@ export const Status = {
           message.details.push(Any.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };

@@ -112,26 +112,24 @@ export const DrainRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): DrainRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DrainRequest): DrainRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseDrainRequest();
+    const message = into ?? createBaseDrainRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -145,19 +143,17 @@ export const DrainReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): DrainReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DrainReply): DrainReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseDrainReply();
+    const message = into ?? createBaseDrainReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -174,12 +170,12 @@ export const RebalanceRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): RebalanceRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RebalanceRequest): RebalanceRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRebalanceRequest();
+    const message = into ?? createBaseRebalanceRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -189,11 +185,9 @@ export const RebalanceRequest = {
           message.undo = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -215,19 +209,19 @@ export const CopiesRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): CopiesRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CopiesRequest): CopiesRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseCopiesRequest();
+    const message = into ?? createBaseCopiesRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 2:
           if (tag === 16) {
@@ -241,17 +235,16 @@ export const CopiesRequest = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -268,12 +261,12 @@ export const CopiesReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): CopiesReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CopiesReply): CopiesReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseCopiesReply();
+    const message = into ?? createBaseCopiesReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -283,11 +276,9 @@ export const CopiesReply = {
           message.copies.push(CopyState.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -325,12 +316,12 @@ export const CopyState = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): CopyState {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CopyState): CopyState {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseCopyState();
+    const message = into ?? createBaseCopyState();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -386,14 +377,12 @@ export const CopyState = {
             break;
           }
 
-          message.salvaged = SalvageReport.decode(reader, reader.uint32());
+          message.salvaged = SalvageReport.decode(reader, reader.uint32(), message.salvaged);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -428,12 +417,12 @@ export const SalvageReport = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SalvageReport {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SalvageReport): SalvageReport {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSalvageReport();
+    const message = into ?? createBaseSalvageReport();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -485,11 +474,9 @@ export const SalvageReport = {
           message.unusable = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -518,12 +505,12 @@ export const ForceOwnerRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ForceOwnerRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ForceOwnerRequest): ForceOwnerRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseForceOwnerRequest();
+    const message = into ?? createBaseForceOwnerRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -537,7 +524,7 @@ export const ForceOwnerRequest = {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 3:
           if (tag !== 26) {
@@ -561,11 +548,9 @@ export const ForceOwnerRequest = {
           message.acceptEmpty = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -588,12 +573,12 @@ export const ForcedSlot = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ForcedSlot {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ForcedSlot): ForcedSlot {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseForcedSlot();
+    const message = into ?? createBaseForcedSlot();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -617,11 +602,9 @@ export const ForcedSlot = {
           message.isrSeq = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -638,12 +621,12 @@ export const RaiseVersionsRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): RaiseVersionsRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RaiseVersionsRequest): RaiseVersionsRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRaiseVersionsRequest();
+    const message = into ?? createBaseRaiseVersionsRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -653,11 +636,9 @@ export const RaiseVersionsRequest = {
           message.above = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -688,12 +669,12 @@ export const ChangeUserRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ChangeUserRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ChangeUserRequest): ChangeUserRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseChangeUserRequest();
+    const message = into ?? createBaseChangeUserRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -728,14 +709,12 @@ export const ChangeUserRequest = {
             break;
           }
 
-          message.change = { $case: "allow", allow: Rule.decode(reader, reader.uint32()) };
+          message.change = { $case: "allow", allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : undefined) };
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -752,26 +731,24 @@ export const AcceptRingRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): AcceptRingRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: AcceptRingRequest): AcceptRingRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseAcceptRingRequest();
+    const message = into ?? createBaseAcceptRingRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.from = NodeRef.decode(reader, reader.uint32());
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };

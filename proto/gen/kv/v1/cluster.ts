@@ -299,12 +299,12 @@ export const OfferRingReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): OfferRingReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: OfferRingReply): OfferRingReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseOfferRingReply();
+    const message = into ?? createBaseOfferRingReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -314,11 +314,9 @@ export const OfferRingReply = {
           message.ringVersion = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -335,26 +333,24 @@ export const InspectRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): InspectRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: InspectRequest): InspectRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseInspectRequest();
+    const message = into ?? createBaseInspectRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -390,12 +386,12 @@ export const InspectReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): InspectReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: InspectReply): InspectReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseInspectReply();
+    const message = into ?? createBaseInspectReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -416,6 +412,7 @@ export const InspectReply = {
             while (reader.pos < end2) {
               message.unusable.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -433,6 +430,7 @@ export const InspectReply = {
             while (reader.pos < end2) {
               message.unconfirmed.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -460,11 +458,9 @@ export const InspectReply = {
           message.clusterId = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -491,19 +487,19 @@ export const GiveUpRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GiveUpRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GiveUpRequest): GiveUpRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGiveUpRequest();
+    const message = into ?? createBaseGiveUpRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 2:
           if (tag === 16) {
@@ -517,6 +513,7 @@ export const GiveUpRequest = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -534,17 +531,16 @@ export const GiveUpRequest = {
             while (reader.pos < end2) {
               message.epochs.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -558,19 +554,17 @@ export const GiveUpReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GiveUpReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GiveUpReply): GiveUpReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGiveUpReply();
+    const message = into ?? createBaseGiveUpReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -602,12 +596,12 @@ export const Proposal = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Proposal {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Proposal): Proposal {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseProposal();
+    const message = into ?? createBaseProposal();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -642,21 +636,19 @@ export const Proposal = {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 6:
           if (tag !== 50) {
             break;
           }
 
-          message.alone = LoneStart.decode(reader, reader.uint32());
+          message.alone = LoneStart.decode(reader, reader.uint32(), message.alone);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -676,19 +668,19 @@ export const ProposeRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ProposeRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ProposeRequest): ProposeRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseProposeRequest();
+    const message = into ?? createBaseProposeRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.owner = NodeRef.decode(reader, reader.uint32());
+          message.owner = NodeRef.decode(reader, reader.uint32(), message.owner);
           continue;
         case 2:
           if (tag !== 18) {
@@ -698,11 +690,9 @@ export const ProposeRequest = {
           message.proposals.push(Proposal.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -722,19 +712,19 @@ export const ProposeReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ProposeReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ProposeReply): ProposeReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseProposeReply();
+    const message = into ?? createBaseProposeReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.ring = Ring.decode(reader, reader.uint32());
+          message.ring = Ring.decode(reader, reader.uint32(), message.ring);
           continue;
         case 2:
           if (tag !== 18) {
@@ -744,11 +734,9 @@ export const ProposeReply = {
           message.refused.push(RefusedProposal.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -768,12 +756,12 @@ export const RefusedProposal = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): RefusedProposal {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RefusedProposal): RefusedProposal {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRefusedProposal();
+    const message = into ?? createBaseRefusedProposal();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -790,11 +778,9 @@ export const RefusedProposal = {
           message.reason = reader.int32() as any;
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -811,26 +797,24 @@ export const SuspectRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SuspectRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SuspectRequest): SuspectRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSuspectRequest();
+    const message = into ?? createBaseSuspectRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.suspect = NodeRef.decode(reader, reader.uint32());
+          message.suspect = NodeRef.decode(reader, reader.uint32(), message.suspect);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -844,19 +828,17 @@ export const SuspectReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SuspectReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SuspectReply): SuspectReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSuspectReply();
+    const message = into ?? createBaseSuspectReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -873,26 +855,24 @@ export const LeaveRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): LeaveRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LeaveRequest): LeaveRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseLeaveRequest();
+    const message = into ?? createBaseLeaveRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -915,26 +895,26 @@ export const MayDeleteRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): MayDeleteRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MayDeleteRequest): MayDeleteRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseMayDeleteRequest();
+    const message = into ?? createBaseMayDeleteRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.from = NodeRef.decode(reader, reader.uint32());
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
         case 2:
           if (tag !== 18) {
             break;
           }
 
-          message.to = NodeRef.decode(reader, reader.uint32());
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
           continue;
         case 3:
           if (tag !== 26) {
@@ -944,11 +924,9 @@ export const MayDeleteRequest = {
           message.copies.push(OldCopy.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -971,19 +949,19 @@ export const OldCopy = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): OldCopy {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: OldCopy): OldCopy {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseOldCopy();
+    const message = into ?? createBaseOldCopy();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.position = SlotPosition.decode(reader, reader.uint32());
+          message.position = SlotPosition.decode(reader, reader.uint32(), message.position);
           continue;
         case 2:
           if (tag !== 16) {
@@ -1000,11 +978,9 @@ export const OldCopy = {
           message.aside = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1023,12 +999,12 @@ export const MayDeleteReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): MayDeleteReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MayDeleteReply): MayDeleteReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseMayDeleteReply();
+    const message = into ?? createBaseMayDeleteReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
@@ -1042,17 +1018,16 @@ export const MayDeleteReply = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1119,26 +1094,26 @@ export const ReplicateBatch = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ReplicateBatch {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReplicateBatch): ReplicateBatch {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseReplicateBatch();
+    const message = into ?? createBaseReplicateBatch();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.from = NodeRef.decode(reader, reader.uint32());
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
         case 2:
           if (tag !== 18) {
             break;
           }
 
-          message.to = NodeRef.decode(reader, reader.uint32());
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
           continue;
         case 3:
           if (tag !== 24) {
@@ -1152,7 +1127,7 @@ export const ReplicateBatch = {
             break;
           }
 
-          message.heartbeat = Heartbeat.decode(reader, reader.uint32());
+          message.heartbeat = Heartbeat.decode(reader, reader.uint32(), message.heartbeat);
           continue;
         case 5:
           if (tag !== 42) {
@@ -1187,6 +1162,7 @@ export const ReplicateBatch = {
             while (reader.pos < end2) {
               message.committedSlots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1204,6 +1180,7 @@ export const ReplicateBatch = {
             while (reader.pos < end2) {
               message.committedLsns.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1214,14 +1191,14 @@ export const ReplicateBatch = {
             break;
           }
 
-          message.mismatch = SlotMismatch.decode(reader, reader.uint32());
+          message.mismatch = SlotMismatch.decode(reader, reader.uint32(), message.mismatch);
           continue;
         case 11:
           if (tag !== 90) {
             break;
           }
 
-          message.part = SnapshotPart.decode(reader, reader.uint32());
+          message.part = SnapshotPart.decode(reader, reader.uint32(), message.part);
           continue;
         case 12:
           if (tag !== 97) {
@@ -1231,11 +1208,9 @@ export const ReplicateBatch = {
           message.openedMs = reader.double();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1286,12 +1261,12 @@ export const Heartbeat = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Heartbeat {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Heartbeat): Heartbeat {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseHeartbeat();
+    const message = into ?? createBaseHeartbeat();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1312,6 +1287,7 @@ export const Heartbeat = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1329,6 +1305,7 @@ export const Heartbeat = {
             while (reader.pos < end2) {
               message.epochs.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1346,6 +1323,7 @@ export const Heartbeat = {
             while (reader.pos < end2) {
               message.committedLsns.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1363,7 +1341,7 @@ export const Heartbeat = {
             break;
           }
 
-          message.transfer = TransferStatus.decode(reader, reader.uint32());
+          message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
           continue;
         case 7:
           if (tag === 57) {
@@ -1377,17 +1355,16 @@ export const Heartbeat = {
             while (reader.pos < end2) {
               message.clocksMs.push(reader.double());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1407,12 +1384,12 @@ export const SlotQuery = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotQuery {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotQuery): SlotQuery {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotQuery();
+    const message = into ?? createBaseSlotQuery();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1429,11 +1406,9 @@ export const SlotQuery = {
           message.epoch = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1459,12 +1434,12 @@ export const SlotBegin = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotBegin {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotBegin): SlotBegin {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotBegin();
+    const message = into ?? createBaseSlotBegin();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1495,11 +1470,9 @@ export const SlotBegin = {
           message.prevLsn = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1528,12 +1501,12 @@ export const SnapshotPart = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SnapshotPart {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SnapshotPart): SnapshotPart {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSnapshotPart();
+    const message = into ?? createBaseSnapshotPart();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1554,7 +1527,7 @@ export const SnapshotPart = {
             break;
           }
 
-          message.begin = SnapshotBegin.decode(reader, reader.uint32());
+          message.begin = SnapshotBegin.decode(reader, reader.uint32(), message.begin);
           continue;
         case 4:
           if (tag !== 34) {
@@ -1568,14 +1541,12 @@ export const SnapshotPart = {
             break;
           }
 
-          message.end = SnapshotEnd.decode(reader, reader.uint32());
+          message.end = SnapshotEnd.decode(reader, reader.uint32(), message.end);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1598,12 +1569,12 @@ export const SnapshotBegin = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SnapshotBegin {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SnapshotBegin): SnapshotBegin {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSnapshotBegin();
+    const message = into ?? createBaseSnapshotBegin();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1627,11 +1598,9 @@ export const SnapshotBegin = {
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1654,12 +1623,12 @@ export const SnapshotEnd = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SnapshotEnd {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SnapshotEnd): SnapshotEnd {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSnapshotEnd();
+    const message = into ?? createBaseSnapshotEnd();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1683,11 +1652,9 @@ export const SnapshotEnd = {
           message.newestLsn = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1713,19 +1680,19 @@ export const ReplicateReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ReplicateReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReplicateReply): ReplicateReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseReplicateReply();
+    const message = into ?? createBaseReplicateReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.heartbeat = HeartbeatReply.decode(reader, reader.uint32());
+          message.heartbeat = HeartbeatReply.decode(reader, reader.uint32(), message.heartbeat);
           continue;
         case 2:
           if (tag !== 18) {
@@ -1749,11 +1716,9 @@ export const ReplicateReply = {
           message.refusals.push(SlotRefusal.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1791,12 +1756,12 @@ export const HeartbeatReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): HeartbeatReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HeartbeatReply): HeartbeatReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseHeartbeatReply();
+    const message = into ?? createBaseHeartbeatReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1817,6 +1782,7 @@ export const HeartbeatReply = {
             while (reader.pos < end2) {
               message.refusedSlots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1834,6 +1800,7 @@ export const HeartbeatReply = {
             while (reader.pos < end2) {
               message.refusedEpochs.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1851,6 +1818,7 @@ export const HeartbeatReply = {
             while (reader.pos < end2) {
               message.releasedSlots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1861,7 +1829,7 @@ export const HeartbeatReply = {
             break;
           }
 
-          message.digest = SlotDigest.decode(reader, reader.uint32());
+          message.digest = SlotDigest.decode(reader, reader.uint32(), message.digest);
           continue;
         case 6:
           if (tag !== 48) {
@@ -1871,11 +1839,9 @@ export const HeartbeatReply = {
           message.stopping = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1904,12 +1870,12 @@ export const SlotDigest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotDigest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotDigest): SlotDigest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotDigest();
+    const message = into ?? createBaseSlotDigest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1947,11 +1913,9 @@ export const SlotDigest = {
           message.results = reader.fixed32();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1974,12 +1938,12 @@ export const SlotMismatch = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotMismatch {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotMismatch): SlotMismatch {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotMismatch();
+    const message = into ?? createBaseSlotMismatch();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2003,11 +1967,9 @@ export const SlotMismatch = {
           message.reason = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2043,12 +2005,12 @@ export const SlotPosition = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotPosition {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotPosition): SlotPosition {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotPosition();
+    const message = into ?? createBaseSlotPosition();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2090,6 +2052,7 @@ export const SlotPosition = {
             while (reader.pos < end2) {
               message.runEpochs.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -2107,17 +2070,16 @@ export const SlotPosition = {
             while (reader.pos < end2) {
               message.runLsns.push(reader.uint64());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2140,12 +2102,12 @@ export const SlotRefusal = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotRefusal {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotRefusal): SlotRefusal {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotRefusal();
+    const message = into ?? createBaseSlotRefusal();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2169,11 +2131,9 @@ export const SlotRefusal = {
           message.reason = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };

@@ -462,12 +462,12 @@ export const ErrorDetail = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ErrorDetail {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ErrorDetail): ErrorDetail {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseErrorDetail();
+    const message = into ?? createBaseErrorDetail();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -505,11 +505,9 @@ export const ErrorDetail = {
           message.clientIdAboveMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -531,12 +529,12 @@ export const Condition = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Condition {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Condition): Condition {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseCondition();
+    const message = into ?? createBaseCondition();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -553,11 +551,9 @@ export const Condition = {
           message.kind = { $case: "version", version: reader.uint64() };
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -583,12 +579,12 @@ export const WriteId = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WriteId {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WriteId): WriteId {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWriteId();
+    const message = into ?? createBaseWriteId();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -619,11 +615,9 @@ export const WriteId = {
           message.retry = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -643,12 +637,12 @@ export const GetRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GetRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GetRequest): GetRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGetRequest();
+    const message = into ?? createBaseGetRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -665,11 +659,9 @@ export const GetRequest = {
           message.passedOn = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -695,12 +687,12 @@ export const GetReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GetReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GetReply): GetReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGetReply();
+    const message = into ?? createBaseGetReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -731,11 +723,9 @@ export const GetReply = {
           message.ttlMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -778,12 +768,12 @@ export const PutRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): PutRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PutRequest): PutRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBasePutRequest();
+    const message = into ?? createBasePutRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -804,14 +794,14 @@ export const PutRequest = {
             break;
           }
 
-          message.condition = Condition.decode(reader, reader.uint32());
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
         case 4:
           if (tag !== 34) {
             break;
           }
 
-          message.writeId = WriteId.decode(reader, reader.uint32());
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
         case 5:
           if (tag !== 40) {
@@ -835,11 +825,9 @@ export const PutRequest = {
           message.passedOn = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -874,12 +862,12 @@ export const DeleteRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): DeleteRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DeleteRequest): DeleteRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseDeleteRequest();
+    const message = into ?? createBaseDeleteRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -893,14 +881,14 @@ export const DeleteRequest = {
             break;
           }
 
-          message.condition = Condition.decode(reader, reader.uint32());
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
         case 3:
           if (tag !== 26) {
             break;
           }
 
-          message.writeId = WriteId.decode(reader, reader.uint32());
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
         case 9:
           if (tag !== 72) {
@@ -917,11 +905,9 @@ export const DeleteRequest = {
           message.passedOn = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -953,12 +939,12 @@ export const AddRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): AddRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: AddRequest): AddRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseAddRequest();
+    const message = into ?? createBaseAddRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -979,7 +965,7 @@ export const AddRequest = {
             break;
           }
 
-          message.writeId = WriteId.decode(reader, reader.uint32());
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
           continue;
         case 4:
           if (tag !== 32) {
@@ -1003,11 +989,9 @@ export const AddRequest = {
           message.passedOn = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1027,12 +1011,12 @@ export const AddReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): AddReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: AddReply): AddReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseAddReply();
+    const message = into ?? createBaseAddReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1049,11 +1033,9 @@ export const AddReply = {
           message.version = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1079,12 +1061,12 @@ export const WriteReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WriteReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WriteReply): WriteReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWriteReply();
+    const message = into ?? createBaseWriteReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1115,11 +1097,9 @@ export const WriteReply = {
           message.value = reader.bytes();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1170,12 +1150,12 @@ export const Operation = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Operation {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Operation): Operation {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseOperation();
+    const message = into ?? createBaseOperation();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1210,7 +1190,7 @@ export const Operation = {
             break;
           }
 
-          message.condition = Condition.decode(reader, reader.uint32());
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
           continue;
         case 6:
           if (tag !== 48) {
@@ -1241,11 +1221,9 @@ export const Operation = {
           message.ttlMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1268,12 +1246,12 @@ export const OperationBatch = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): OperationBatch {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: OperationBatch): OperationBatch {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseOperationBatch();
+    const message = into ?? createBaseOperationBatch();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1297,11 +1275,9 @@ export const OperationBatch = {
           message.lowestUnfinished = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1348,12 +1324,12 @@ export const Reply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Reply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Reply): Reply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseReply();
+    const message = into ?? createBaseReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1402,7 +1378,7 @@ export const Reply = {
             break;
           }
 
-          message.error = ErrorDetail.decode(reader, reader.uint32());
+          message.error = ErrorDetail.decode(reader, reader.uint32(), message.error);
           continue;
         case 8:
           if (tag !== 64) {
@@ -1412,11 +1388,9 @@ export const Reply = {
           message.ttlMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1436,12 +1410,12 @@ export const ReplyBatch = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ReplyBatch {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReplyBatch): ReplyBatch {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseReplyBatch();
+    const message = into ?? createBaseReplyBatch();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1458,11 +1432,9 @@ export const ReplyBatch = {
           message.nodeId = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1493,12 +1465,12 @@ export const ListRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ListRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ListRequest): ListRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseListRequest();
+    const message = into ?? createBaseListRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
@@ -1512,6 +1484,7 @@ export const ListRequest = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -1546,11 +1519,9 @@ export const ListRequest = {
           message.keysOnly = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1576,12 +1547,12 @@ export const ListedEntry = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ListedEntry {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ListedEntry): ListedEntry {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseListedEntry();
+    const message = into ?? createBaseListedEntry();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1612,11 +1583,9 @@ export const ListedEntry = {
           message.ttlMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1639,12 +1608,12 @@ export const ListReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ListReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ListReply): ListReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseListReply();
+    const message = into ?? createBaseListReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1668,11 +1637,9 @@ export const ListReply = {
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1692,12 +1659,12 @@ export const CountReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): CountReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: CountReply): CountReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseCountReply();
+    const message = into ?? createBaseCountReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1714,11 +1681,9 @@ export const CountReply = {
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1747,12 +1712,12 @@ export const WatchRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WatchRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WatchRequest): WatchRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWatchRequest();
+    const message = into ?? createBaseWatchRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1790,11 +1755,9 @@ export const WatchRequest = {
           message.anyOrder = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1820,12 +1783,12 @@ export const WatchPlace = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WatchPlace {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WatchPlace): WatchPlace {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWatchPlace();
+    const message = into ?? createBaseWatchPlace();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1856,11 +1819,9 @@ export const WatchPlace = {
           message.asking = reader.uint32();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1880,12 +1841,12 @@ export const WatchReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WatchReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WatchReply): WatchReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWatchReply();
+    const message = into ?? createBaseWatchReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1902,11 +1863,9 @@ export const WatchReply = {
           message.news.push(SlotNews.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -1932,19 +1891,19 @@ export const SlotNews = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotNews {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotNews): SlotNews {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotNews();
+    const message = into ?? createBaseSlotNews();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.place = WatchPlace.decode(reader, reader.uint32());
+          message.place = WatchPlace.decode(reader, reader.uint32(), message.place);
           continue;
         case 2:
           if (tag !== 18) {
@@ -1958,21 +1917,19 @@ export const SlotNews = {
             break;
           }
 
-          message.stretch = Stretch.decode(reader, reader.uint32());
+          message.stretch = Stretch.decode(reader, reader.uint32(), message.stretch);
           continue;
         case 4:
           if (tag !== 34) {
             break;
           }
 
-          message.refused = ErrorDetail.decode(reader, reader.uint32());
+          message.refused = ErrorDetail.decode(reader, reader.uint32(), message.refused);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2004,12 +1961,12 @@ export const Change = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Change {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Change): Change {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseChange();
+    const message = into ?? createBaseChange();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -2054,11 +2011,9 @@ export const Change = {
           message.ttlMs = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2081,12 +2036,12 @@ export const Stretch = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Stretch {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Stretch): Stretch {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseStretch();
+    const message = into ?? createBaseStretch();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -2110,11 +2065,9 @@ export const Stretch = {
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2128,19 +2081,17 @@ export const GetRingRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GetRingRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GetRingRequest): GetRingRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGetRingRequest();
+    const message = into ?? createBaseGetRingRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2157,12 +2108,12 @@ export const WatchRingRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): WatchRingRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WatchRingRequest): WatchRingRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseWatchRingRequest();
+    const message = into ?? createBaseWatchRingRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2172,11 +2123,9 @@ export const WatchRingRequest = {
           message.aboveVersion = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2193,12 +2142,12 @@ export const GetSlotRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GetSlotRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GetSlotRequest): GetSlotRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGetSlotRequest();
+    const message = into ?? createBaseGetSlotRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -2208,11 +2157,9 @@ export const GetSlotRequest = {
           message.key = reader.bytes();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2241,12 +2188,12 @@ export const GetSlotReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): GetSlotReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: GetSlotReply): GetSlotReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseGetSlotReply();
+    const message = into ?? createBaseGetSlotReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2281,14 +2228,12 @@ export const GetSlotReply = {
             break;
           }
 
-          message.owner = RingNode.decode(reader, reader.uint32());
+          message.owner = RingNode.decode(reader, reader.uint32(), message.owner);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2302,19 +2247,17 @@ export const PingRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): PingRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PingRequest): PingRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBasePingRequest();
+    const message = into ?? createBasePingRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2340,12 +2283,12 @@ export const PingReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): PingReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PingReply): PingReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBasePingReply();
+    const message = into ?? createBasePingReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -2373,14 +2316,12 @@ export const PingReply = {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2394,19 +2335,17 @@ export const StatusRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): StatusRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: StatusRequest): StatusRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseStatusRequest();
+    const message = into ?? createBaseStatusRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2457,12 +2396,12 @@ export const SlotStatus = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotStatus {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotStatus): SlotStatus {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotStatus();
+    const message = into ?? createBaseSlotStatus();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2528,11 +2467,9 @@ export const SlotStatus = {
           message.damaged = reader.bool();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2558,12 +2495,12 @@ export const TransferStatus = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): TransferStatus {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TransferStatus): TransferStatus {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseTransferStatus();
+    const message = into ?? createBaseTransferStatus();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2594,11 +2531,9 @@ export const TransferStatus = {
           message.bytesPerSecond = reader.double();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2630,19 +2565,19 @@ export const FollowerStatus = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): FollowerStatus {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FollowerStatus): FollowerStatus {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseFollowerStatus();
+    const message = into ?? createBaseFollowerStatus();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 2:
           if (tag !== 18) {
@@ -2677,14 +2612,12 @@ export const FollowerStatus = {
             break;
           }
 
-          message.transfer = TransferStatus.decode(reader, reader.uint32());
+          message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2710,12 +2643,12 @@ export const MismatchStatus = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): MismatchStatus {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MismatchStatus): MismatchStatus {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseMismatchStatus();
+    const message = into ?? createBaseMismatchStatus();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -2746,11 +2679,9 @@ export const MismatchStatus = {
           message.agoMs = reader.double();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -2855,12 +2786,12 @@ export const StatusReply = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): StatusReply {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: StatusReply): StatusReply {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseStatusReply();
+    const message = into ?? createBaseStatusReply();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -2881,7 +2812,7 @@ export const StatusReply = {
             break;
           }
 
-          message.node = NodeRef.decode(reader, reader.uint32());
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
           continue;
         case 4:
           if (tag !== 32) {
@@ -2986,6 +2917,7 @@ export const StatusReply = {
             while (reader.pos < end2) {
               message.aside.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -3010,7 +2942,7 @@ export const StatusReply = {
             break;
           }
 
-          message.traffic = Traffic.decode(reader, reader.uint32());
+          message.traffic = Traffic.decode(reader, reader.uint32(), message.traffic);
           continue;
         case 30:
           if (tag !== 240) {
@@ -3027,11 +2959,9 @@ export const StatusReply = {
           message.valueBytesMax = reader.uint32();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -3063,12 +2993,12 @@ export const Traffic = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Traffic {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Traffic): Traffic {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseTraffic();
+    const message = into ?? createBaseTraffic();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 9) {
@@ -3089,6 +3019,7 @@ export const Traffic = {
             while (reader.pos < end2) {
               message.reads.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -3106,6 +3037,7 @@ export const Traffic = {
             while (reader.pos < end2) {
               message.writes.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -3123,17 +3055,16 @@ export const Traffic = {
             while (reader.pos < end2) {
               message.slowMs.push(reader.double());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
 
           break;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };

@@ -211,12 +211,12 @@ export const NodeRef = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): NodeRef {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: NodeRef): NodeRef {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseNodeRef();
+    const message = into ?? createBaseNodeRef();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -233,11 +233,9 @@ export const NodeRef = {
           message.incarnation = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -287,19 +285,19 @@ export const RingNode = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): RingNode {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RingNode): RingNode {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRingNode();
+    const message = into ?? createBaseRingNode();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.ref = NodeRef.decode(reader, reader.uint32());
+          message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
           continue;
         case 2:
           if (tag !== 18) {
@@ -337,11 +335,9 @@ export const RingNode = {
           message.zone = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -401,19 +397,19 @@ export const RingStandby = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): RingStandby {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RingStandby): RingStandby {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRingStandby();
+    const message = into ?? createBaseRingStandby();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
             break;
           }
 
-          message.ref = NodeRef.decode(reader, reader.uint32());
+          message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
           continue;
         case 2:
           if (tag !== 18) {
@@ -437,11 +433,9 @@ export const RingStandby = {
           message.zone = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -505,12 +499,12 @@ export const SlotRun = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): SlotRun {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SlotRun): SlotRun {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseSlotRun();
+    const message = into ?? createBaseSlotRun();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -531,7 +525,7 @@ export const SlotRun = {
             break;
           }
 
-          message.owner = NodeRef.decode(reader, reader.uint32());
+          message.owner = NodeRef.decode(reader, reader.uint32(), message.owner);
           continue;
         case 4:
           if (tag !== 32) {
@@ -569,11 +563,9 @@ export const SlotRun = {
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -638,12 +630,12 @@ export const LoneStart = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): LoneStart {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LoneStart): LoneStart {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseLoneStart();
+    const message = into ?? createBaseLoneStart();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -667,11 +659,9 @@ export const LoneStart = {
           message.lastLsn = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -727,12 +717,12 @@ export const ForcedOwner = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ForcedOwner {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ForcedOwner): ForcedOwner {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseForcedOwner();
+    const message = into ?? createBaseForcedOwner();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
@@ -746,6 +736,7 @@ export const ForcedOwner = {
             while (reader.pos < end2) {
               message.slots.push(reader.uint32());
             }
+            reader.expectEnd(end2);
 
             continue;
           }
@@ -756,14 +747,14 @@ export const ForcedOwner = {
             break;
           }
 
-          message.from = NodeRef.decode(reader, reader.uint32());
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
           continue;
         case 3:
           if (tag !== 26) {
             break;
           }
 
-          message.to = NodeRef.decode(reader, reader.uint32());
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
           continue;
         case 4:
           if (tag !== 34) {
@@ -787,11 +778,9 @@ export const ForcedOwner = {
           message.ringVersion = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -848,12 +837,12 @@ export const AssignedRun = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): AssignedRun {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: AssignedRun): AssignedRun {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseAssignedRun();
+    const message = into ?? createBaseAssignedRun();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -877,11 +866,9 @@ export const AssignedRun = {
           message.label = reader.uint32();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -926,12 +913,12 @@ export const ClusterSettings = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): ClusterSettings {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ClusterSettings): ClusterSettings {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseClusterSettings();
+    const message = into ?? createBaseClusterSettings();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -955,11 +942,9 @@ export const ClusterSettings = {
           message.levels = reader.uint32();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -1001,12 +986,12 @@ export const Rule = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Rule {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Rule): Rule {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRule();
+    const message = into ?? createBaseRule();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1023,11 +1008,9 @@ export const Rule = {
           message.access = reader.int32() as any;
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -1071,12 +1054,12 @@ export const User = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): User {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: User): User {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseUser();
+    const message = into ?? createBaseUser();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -1107,11 +1090,9 @@ export const User = {
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 
@@ -1216,12 +1197,12 @@ export const Ring = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): Ring {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Ring): Ring {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseRing();
+    const message = into ?? createBaseRing();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -1242,7 +1223,7 @@ export const Ring = {
             break;
           }
 
-          message.settings = ClusterSettings.decode(reader, reader.uint32());
+          message.settings = ClusterSettings.decode(reader, reader.uint32(), message.settings);
           continue;
         case 4:
           if (tag !== 34) {
@@ -1336,11 +1317,9 @@ export const Ring = {
           message.versionsAbove = reader.uint64();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 

@@ -34,12 +34,12 @@ export const HealthCheckRequest = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): HealthCheckRequest {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HealthCheckRequest): HealthCheckRequest {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseHealthCheckRequest();
+    const message = into ?? createBaseHealthCheckRequest();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 10) {
@@ -49,11 +49,9 @@ export const HealthCheckRequest = {
           message.service = reader.string();
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
@@ -70,12 +68,12 @@ export const HealthCheckResponse = {
     return writer;
   },
 
-  decode(input: _m0.Reader | Uint8Array, length?: number): HealthCheckResponse {
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HealthCheckResponse): HealthCheckResponse {
     const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
     let end = length === undefined ? reader.len : reader.pos + length;
-    const message = createBaseHealthCheckResponse();
+    const message = into ?? createBaseHealthCheckResponse();
     while (reader.pos < end) {
-      const tag = reader.uint32();
+      const tag = reader.tag();
       switch (tag >>> 3) {
         case 1:
           if (tag !== 8) {
@@ -85,11 +83,9 @@ export const HealthCheckResponse = {
           message.status = reader.int32() as any;
           continue;
       }
-      if ((tag & 7) === 4 || tag === 0) {
-        break;
-      }
-      reader.skipType(tag & 7);
+      reader.skip(tag);
     }
+    reader.expectEnd(end);
     return message;
   },
 };
