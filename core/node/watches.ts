@@ -1,7 +1,10 @@
+/** The server side of `KV.Watch`: an initial listing of a key range, then its committed changes. */
+
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { UNTAKEN_MAX } from "../platform/limits.ts";
-import type { Caller, Clock, Incoming, Replies, Services } from "../platform/ports.ts";
+import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX, UNTAKEN_MAX } from "../platform/limits.ts";
+import type { Caller, Cancel, Clock, Incoming, Replies, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -15,32 +18,33 @@ import type {
   ListedEntry,
   SlotNews,
   Stretch,
+  WatchPlace,
   WatchReply,
   WatchRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
 
-/** After some were told, further changes wait for so long, and go together. */
-const GATHER_MS = 5;
-/** A reply is sent when it has reached this. */
+/** The minimum interval between two replies with changes, so that busy keys share replies. */
+const BATCH_MS = 5;
+/**
+ * A position that moved without a change in the range is reported after this time. A client resumes from its last
+ * reported position, and the next owner's log may not reach back far.
+ */
+const PROGRESS_MS = 500;
+/** A reply is full at this size. It exceeds it by one entry at most, which keeps it below the message limit. */
 const REPLY_BYTES = 64 * 1024;
-/** The same when it has taken so long to make it: values may have to come from the disk. */
+/** A reply is also full after this much work: values may have to come from the disk. */
 const REPLY_MS = 0.8;
-/** A long list leaves the others so many times the time that it takes. */
-const RESTS = 2;
-/** Records of a watched slot that are kept as they are: to read one again costs every watcher. */
-const NEWEST_MAX = 256;
-
-/** Without a change of interest the client gets its new place after so many records: the log must reach back to there. */
-const QUIET_LSNS = 1000;
+/** After a full reply, a stream yields for this multiple of the time that the reply took. */
+const THROTTLE_FACTOR = 2;
 
 const EMPTY = new Uint8Array(0);
-/** The `until` of a stretch in any order that is not the last one. */
+/** The `until` of an unordered stretch that is not the last one. */
 const MORE = Uint8Array.of(0);
 
-/** All watches of clients on slots of this node. */
+/** All watches on this node's slots. Nothing is buffered for a watcher: it reads from the owner's recent records. */
 export class Watches {
-  readonly #slots = new Map<number, WatchedSlot>();
-  readonly #everWatched = new Set<number>();
+  /** By slot. A slot keeps its set once it has been watched. */
+  readonly #slots = new Map<number, Set<SlotWatch>>();
 
   constructor(
     readonly engine: Engine,
@@ -48,89 +52,65 @@ export class Watches {
     readonly clock: Clock,
     readonly msn: number,
   ) {
-    ownership.onEnd((slot) => this.#slots.get(slot)?.wake());
+    ownership.onEnd((slot) => this.#slots.get(slot)?.forEach((watch) => watch.stream.wake(watch)));
   }
 
   bind(services: Services): void {
     services.stream(kv.watch, (replies, caller) => new WatchStream(this, replies, caller));
   }
 
-  /** Returns whether the slot has ever been watched: whoever did may be back soon. */
+  /** Returns whether the slot has ever been watched. If so, its records are worth keeping: a watcher may reconnect. */
   committed(slot: number, records: readonly EncodedRecord[]): boolean {
-    this.#slots.get(slot)?.add(records);
-    return this.#everWatched.has(slot);
+    const watches = this.#slots.get(slot);
+    if (watches === undefined) return false;
+    for (const watch of watches) watch.stream.committed(watch, records);
+    return true;
   }
 
-  watched(slot: number): WatchedSlot {
-    let watched = this.#slots.get(slot);
-    if (watched === undefined) this.#slots.set(slot, watched = new WatchedSlot());
-    this.#everWatched.add(slot);
-    return watched;
+  add(watch: SlotWatch): void {
+    this.#slots.set(watch.slot, (this.#slots.get(watch.slot) ?? new Set<SlotWatch>()).add(watch));
   }
 
-  leave(slot: number, watch: SlotWatch): void {
-    const watched = this.#slots.get(slot);
-    watched?.watches.delete(watch);
-    if (watched?.watches.size === 0) this.#slots.delete(slot);
+  remove(watch: SlotWatch): void {
+    this.#slots.get(watch.slot)?.delete(watch);
   }
 }
 
-/** A slot that somebody watches. */
-class WatchedSlot {
-  readonly watches = new Set<SlotWatch>();
-  /** The last records that were committed, without gaps. */
-  #newest: EncodedRecord[] = [];
-
-  add(records: readonly EncodedRecord[]): void {
-    // Another node may have owned the slot for a moment, and committed what lies between.
-    if (records[0]?.lsn !== (this.#newest.at(-1)?.lsn ?? 0) + 1) this.#newest = [];
-    this.#newest.push(...records);
-    if (this.#newest.length > 2 * NEWEST_MAX) this.#newest = this.#newest.slice(-NEWEST_MAX);
-    for (const watch of this.watches) watch.stream.committed(watch, records);
-  }
-
-  wake(): void {
-    for (const watch of this.watches) watch.stream.wake(watch);
-  }
-
-  at(lsn: number): EncodedRecord | undefined {
-    return this.#newest[lsn - (this.#newest[0]?.lsn ?? Infinity)];
-  }
-}
-
-/** A stream's watch of one slot, and how much of that it has told; see `WatchPlace`. */
+/** One stream's position in one slot; see `WatchPlace`. */
 interface SlotWatch {
   readonly stream: WatchStream;
   readonly slot: number;
-  /** See `WatchPlace`. */
   readonly asking: number;
+  /** All changes through this LSN have been sent. */
   lsn: number;
-  /** The place that the client knows. */
-  toldLsn: number;
-  /** Undefined: all keys. */
+  /** The LSN that the client knows. */
+  reportedLsn: number;
+  /** The initial listing continues at this key; undefined: it is complete. from <= below */
   below: string | undefined;
-  /** In any order: the keys that are yet to be told, from the first stretch on. */
-  untold: Iterator<string> | undefined;
+  /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
+  unlisted: Iterator<string> | undefined;
 }
 
 /**
- * The watches of one client on some keys. For each slot it tells in one turn the changes of the keys that were told
- * before, and then further keys as they are. So nothing is missed, and nothing older follows something newer.
+ * One client's watch of a key range. For each slot it sends, in one turn, the changes of the keys listed so far, and then
+ * further keys in their current state. So no change is missed, and no older state follows a newer one.
  */
 class WatchStream implements Incoming<WatchRequest> {
+  /** The range that the caller's rights were checked for. No key outside it is ever sent. */
   #from = "";
   #until = "";
   #anyOrder = false;
   readonly #slots = new Map<number, SlotWatch>();
-  /** They may have news. */
+  /** Watches that may have something to send. */
   #awake = new Set<SlotWatch>();
+  /** The number of the last reply, and of the last one that the client has consumed. */
   #number = 0;
   #taken = 0;
   #blocked = false;
-  #waiting = false;
-  #resting = false;
-  /** When changes were last told. */
-  #toldMs = -Infinity;
+  #flushScheduled = false;
+  #throttled = false;
+  #flushedMs = -Infinity;
+  #cancelProgress: Cancel | undefined;
   #closed = false;
 
   constructor(
@@ -143,22 +123,32 @@ class WatchStream implements Incoming<WatchRequest> {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
-      this.#from = readBinary(from);
-      this.#until = readBinary(until);
+      this.#from = boundOf(from);
+      this.#until = boundOf(until);
       this.#anyOrder = anyOrder;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
-    for (const { slot, lsn, below, asking } of places) {
-      const before = this.#slots.get(slot);
-      if (before !== undefined) this.watches.leave(slot, before);
-      const told = below.length === 0 ? undefined : readBinary(below);
-      const watch = { stream: this, slot, asking, lsn, toldLsn: lsn, below: told, untold: undefined };
-      this.#slots.set(slot, watch);
-      this.watches.watched(slot).watches.add(watch);
-      this.#awake.add(watch);
-    }
+    for (const place of places) this.#resumeAt(place);
     this.#flush();
+  }
+
+  #resumeAt({ slot, lsn, below: bound, asking }: WatchPlace): void {
+    // The client chooses `below`, and the listing starts there: it must not lead out of the range.
+    const claimed = boundOf(bound);
+    const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
+    const before = this.#slots.get(slot);
+    if (before !== undefined) this.#remove(before);
+    const watch = { stream: this, slot, asking, lsn, reportedLsn: lsn, below, unlisted: undefined };
+    this.#slots.set(slot, watch);
+    this.watches.add(watch);
+    this.#awake.add(watch);
+  }
+
+  #remove(watch: SlotWatch): void {
+    this.#slots.delete(watch.slot);
+    this.#awake.delete(watch);
+    this.watches.remove(watch);
   }
 
   drained(): void {
@@ -173,26 +163,37 @@ class WatchStream implements Incoming<WatchRequest> {
 
   closed(): void {
     this.#closed = true;
-    for (const watch of this.#slots.values()) this.watches.leave(watch.slot, watch);
-    this.#awake.clear();
+    this.#cancelProgress?.();
+    for (const watch of this.#slots.values()) this.#remove(watch);
   }
 
-  /** Most records are of no interest to who watches a few keys. */
+  /** A watch that is up to date steps over records outside its range at once, so that it never needs them later. */
   committed(watch: SlotWatch, records: readonly EncodedRecord[]): void {
-    const isQuiet = watch.toldLsn + QUIET_LSNS > (records.at(-1)?.lsn ?? 0);
-    if (!isQuiet || records.some((record) => this.#isTold(watch, record))) this.wake(watch);
+    const isNext = watch.lsn > 0 && records[0]?.lsn === watch.lsn + 1;
+    const isContiguous = records.at(-1)?.lsn === watch.lsn + records.length;
+    if (!isNext || !isContiguous || records.some((record) => this.#isVisible(watch, record))) {
+      return this.wake(watch);
+    }
+    watch.lsn += records.length;
+    this.#cancelProgress ??= this.watches.clock.after(PROGRESS_MS, () => this.#reportProgress());
   }
 
-  /** The slot may have news. */
+  #reportProgress(): void {
+    this.#cancelProgress = undefined;
+    for (const watch of this.#slots.values()) if (watch.lsn > watch.reportedLsn) this.#awake.add(watch);
+    this.#flush();
+  }
+
+  /** The slot may have something to send. */
   wake(watch: SlotWatch): void {
+    if (this.#slots.get(watch.slot) !== watch) return;
     this.#awake.add(watch);
-    if (this.#waiting) return;
-    this.#waiting = true;
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
     const { clock } = this.watches;
-    const restMs = this.#toldMs + GATHER_MS - clock.monotonicMs();
-    clock.after(Math.max(0, restMs), () => {
-      this.#waiting = false;
-      this.#toldMs = clock.monotonicMs();
+    clock.after(Math.max(0, this.#flushedMs + BATCH_MS - clock.monotonicMs()), () => {
+      this.#flushScheduled = false;
+      this.#flushedMs = clock.monotonicMs();
       this.#flush();
     });
   }
@@ -201,36 +202,36 @@ class WatchStream implements Incoming<WatchRequest> {
     const { clock } = this.watches;
     while (this.#maySend && this.#awake.size > 0) {
       const news: SlotNews[] = [];
-      const reply = new ReplyRoom(clock, this.watches.engine.limits.listedMax);
-      // A copy, because to empty an old Set leaves garbage that stays long: see `NumberMap`.
+      const budget = new ReplyBudget(clock, this.watches.engine.limits.listedMax);
+      // A copy, because emptying an old Set leaves long-lived garbage: see `NumberMap`.
       this.#awake = new Set(this.#awake);
       for (const watch of this.#awake) {
-        if (reply.isFull) break;
+        if (budget.isSpent) break;
         this.#awake.delete(watch);
-        const told = this.#newsOf(watch, reply);
-        if (told !== undefined) news.push(told);
+        const update = this.#updateOf(watch, budget);
+        if (update !== undefined) news.push(update);
       }
       if (news.length === 0) continue;
       this.#blocked = !this.outgoing.send({ number: ++this.#number, news });
-      if (reply.isFull) return this.#rest(clock.monotonicMs() - reply.startMs);
+      if (budget.isSpent) return this.#throttle(clock.monotonicMs() - budget.startMs);
     }
   }
 
   get #maySend(): boolean {
-    return !this.#closed && !this.#blocked && !this.#resting && this.#number - this.#taken < UNTAKEN_MAX;
+    return !this.#closed && !this.#blocked && !this.#throttled && this.#number - this.#taken < UNTAKEN_MAX;
   }
 
-  /** Somebody who is told all keys must not hold up the others. */
-  #rest(tookMs: number): void {
-    this.#resting = true;
-    this.watches.clock.after(RESTS * tookMs, () => {
-      this.#resting = false;
+  /** A long listing must not hold up other clients. */
+  #throttle(tookMs: number): void {
+    this.#throttled = true;
+    this.watches.clock.after(THROTTLE_FACTOR * tookMs, () => {
+      this.#throttled = false;
       this.#flush();
     });
   }
 
-  /** Undefined: there are none. */
-  #newsOf(watch: SlotWatch, reply: ReplyRoom): SlotNews | undefined {
+  /** The slot's part of the next reply; undefined if there is nothing to say. */
+  #updateOf(watch: SlotWatch, budget: ReplyBudget): SlotNews | undefined {
     const { slot, asking } = watch;
     const { engine, ownership } = this.watches;
     try {
@@ -239,98 +240,105 @@ class WatchStream implements Incoming<WatchRequest> {
         void engine.order(slot).then(() => this.wake(watch));
         return undefined;
       }
-      const changes = this.#changes(watch, owner, reply);
-      // Further keys are as they are now, so all changes up to now must have been told before.
-      const isUpToDate = watch.lsn === engine.slot(slot).committedLsn;
-      const stretch = !isUpToDate || watch.below === undefined
+      const changes = this.#changes(watch, owner, budget);
+      // A stretch shows the current state, so all changes must precede it. And it brings at least one entry, for which
+      // a reply full of changes has no space.
+      const isUpToDate = watch.lsn === owner.committedLsn;
+      const mayList = isUpToDate && !(budget.isSpent && changes.length > 0);
+      const stretch = !mayList || watch.below === undefined
         ? undefined
         : this.#anyOrder
-        ? this.#listAny(watch, owner, reply)
-        : this.#list(watch, watch.below, owner, reply);
+        ? this.#listUnordered(watch, owner, budget)
+        : this.#list(watch, watch.below, owner, budget);
       if (!isUpToDate || watch.below !== undefined) this.#awake.add(watch);
-      const isQuiet = changes.length === 0 && stretch === undefined;
-      if (isQuiet && watch.lsn - watch.toldLsn < QUIET_LSNS) return undefined;
-      watch.toldLsn = watch.lsn;
+      if (stretch === undefined && watch.lsn === watch.reportedLsn) return undefined;
+      watch.reportedLsn = watch.lsn;
       const place = { slot, lsn: watch.lsn, below: bytesFromBinary(watch.below ?? ""), asking };
       return { place, changes, stretch, refused: undefined };
     } catch (error) {
-      this.#slots.delete(slot);
-      this.watches.leave(slot, watch);
+      this.#remove(watch);
       const place = { slot, lsn: 0, below: EMPTY, asking };
       return { place, changes: [], stretch: undefined, refused: errorToDetail(asKvError(error)) };
     }
   }
 
-  /** The changes since the last news. Where the log does not reach back so far, all is told anew. */
-  #changes(watch: SlotWatch, owner: SlotOwner, reply: ReplyRoom): Change[] {
-    const watched = this.watches.watched(watch.slot);
+  /** The changes after the watch's position. If the log does not reach back that far, the listing starts over. */
+  #changes(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Change[] {
     const { committedLsn } = owner;
     const changes: Change[] = [];
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
-    while (isKnown && watch.lsn < committedLsn && !reply.isFull) {
-      const record = watched.at(watch.lsn + 1) ?? owner.recordAt(watch.lsn + 1);
+    while (isKnown && watch.lsn < committedLsn && !budget.isSpent) {
+      const record = owner.recordAt(watch.lsn + 1);
       isKnown = record !== undefined;
       if (record === undefined) break;
       watch.lsn++;
-      if (!this.#isTold(watch, record)) continue;
+      if (!this.#isVisible(watch, record)) continue;
       changes.push(changeOf(record, owner.ttlToTell(record.dueMs)));
-      reply.bytesLeft -= record.byteLength;
+      budget.bytesLeft -= record.byteLength;
     }
     if (isKnown) return changes;
     watch.lsn = committedLsn;
     watch.below = this.#from;
-    watch.untold = undefined;
+    watch.unlisted = undefined;
     return [];
   }
 
-  /** Whether the record changes a key that is watched, and that may have been told before. */
-  #isTold({ below }: SlotWatch, { kind, key }: EncodedRecord): boolean {
-    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isWatched(key) &&
+  /** Whether the record changes a key in the range that the listing may already have passed. */
+  #isVisible({ below }: SlotWatch, { kind, key }: EncodedRecord): boolean {
+    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isInRange(key) &&
       (this.#anyOrder || below === undefined || key < below);
   }
 
-  #isWatched(key: string): boolean {
+  #isInRange(key: string): boolean {
     return key >= this.#from && (this.#until === "" || key < this.#until);
   }
 
   /** Lists the next keys with their values. */
-  #list(watch: SlotWatch, from: string, owner: SlotOwner, reply: ReplyRoom): Stretch {
+  #list(watch: SlotWatch, from: string, owner: SlotOwner, budget: ReplyBudget): Stretch {
     const { engine } = this.watches;
     const entries: ListedEntry[] = [];
     let next: string | undefined;
     for (const key of engine.keysFrom(watch.slot, from, this.#until)) {
-      if (reply.isFull && entries.length > 0) {
+      if (budget.isSpent && entries.length > 0) {
         next = key;
         break;
       }
       const entry = known(engine.readAside(watch.slot, key), "the entry of a listed key");
       entries.push(listed(key, entry, owner));
-      reply.listed(key.length + entry.value.length);
+      budget.spend(key.length + entry.value.length);
     }
     owner.checkAnswer();
     watch.below = next;
     return { from: bytesFromBinary(from), until: bytesFromBinary(next ?? ""), entries };
   }
 
-  /** Lists further keys of those that were there at the first stretch. Changes tell of all others. */
-  #listAny(watch: SlotWatch, owner: SlotOwner, reply: ReplyRoom): Stretch {
+  /** Lists more of the keys that existed at the first stretch. Keys created since arrive as changes. */
+  #listUnordered(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Stretch {
     const { engine } = this.watches;
-    const from = watch.untold === undefined ? bytesFromBinary(this.#from) : EMPTY;
-    const untold = watch.untold ??= engine.anyKeys(watch.slot);
+    const from = watch.unlisted === undefined ? bytesFromBinary(this.#from) : EMPTY;
+    const unlisted = watch.unlisted ??= engine.anyKeys(watch.slot);
     const entries: ListedEntry[] = [];
-    while (!reply.isFull) {
-      const { done, value: key } = untold.next();
+    while (!budget.isSpent) {
+      const { done, value: key } = unlisted.next();
       if (done) {
         owner.checkAnswer();
         watch.below = undefined;
         return { from, until: EMPTY, entries };
       }
-      const entry = this.#isWatched(key) ? engine.readAside(watch.slot, key) : undefined;
+      const entry = this.#isInRange(key) ? engine.readAside(watch.slot, key) : undefined;
       if (entry !== undefined) entries.push(listed(key, entry, owner));
-      reply.listed(key.length + (entry?.value.length ?? 0));
+      budget.spend(key.length + (entry?.value.length ?? 0));
     }
     return { from, until: MORE, entries };
   }
+}
+
+/** A range bound as a binary string. It is kept and echoed for every slot, so its length is limited. */
+function boundOf(bytes: Uint8Array): string {
+  // The range of a single key ends at that key plus one byte.
+  if (bytes.length <= KEY_BYTES_MAX + 1) return readBinary(bytes);
+  const message = `a bound of the watch has ${bytes.length} bytes; keys have at most ${KEY_BYTES_MAX}`;
+  throw new KvError("too-large", message);
 }
 
 function listed(key: string, { value, version, dueMs }: Entry, owner: SlotOwner): ListedEntry {
@@ -339,18 +347,12 @@ function listed(key: string, { value, version, dueMs }: Entry, owner: SlotOwner)
 
 function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: number): Change {
   const deleted = kind === RecordKind.Delete;
-  return {
-    key: bytesFromBinary(key),
-    value,
-    version: lsn,
-    deleted,
-    expired: outcome === Outcome.Expired,
-    ttlMs,
-  };
+  const expired = outcome === Outcome.Expired;
+  return { key: bytesFromBinary(key), value, version: lsn, deleted, expired, ttlMs };
 }
 
-/** Tells when a reply is full. Changes count by their bytes alone: they come from memory. */
-class ReplyRoom {
+/** What one reply may still take. Changes count by their bytes alone, because they come from memory. */
+class ReplyBudget {
   readonly startMs: number;
   bytesLeft = REPLY_BYTES;
 
@@ -358,11 +360,12 @@ class ReplyRoom {
     this.startMs = clock.monotonicMs();
   }
 
-  get isFull(): boolean {
+  get isSpent(): boolean {
     return this.bytesLeft <= 0 || this.entriesLeft <= 0;
   }
 
-  listed(bytes: number): void {
+  /** Accounts for a listed entry. */
+  spend(bytes: number): void {
     this.bytesLeft -= bytes;
     this.entriesLeft--;
     if (this.clock.monotonicMs() - this.startMs >= REPLY_MS) this.entriesLeft = 0;

@@ -1,8 +1,7 @@
 /** Deadlines, watches and locks on whole simulated clusters whose nodes fail. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import type { Change, Client } from "../../../core/client/api.ts";
-import { Stage } from "../../sim/stories/stage.ts";
+import type { Change } from "../../../core/client/api.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom, uuidV7 } from "../../../core/platform/system.ts";
@@ -16,28 +15,7 @@ import type { Machine } from "../../sim/machine.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
-
-/** A cluster with three copies of each slot, and its client. */
-async function cluster(): Promise<
-  { stage: Stage; client: Client; run: <T>(work: Promise<T>) => Promise<T> }
-> {
-  const script = () => Promise.resolve();
-  const stage = new Stage({ name: "programs", about: "", masters: 1, dataNodes: 2, standbys: 1, script });
-  stage.start(...stage.cluster.names);
-  const { rings } = stage.cluster;
-  await stage.until(
-    "each slot has three copies",
-    () => rings.ring?.slots.every(({ isr }) => isr.length === 3)!,
-  );
-  const run = async <T>(work: Promise<T>) => {
-    let [isDone, failure] = [false, undefined as unknown];
-    work.then(() => isDone = true, (error) => [isDone, failure] = [true, error]);
-    await stage.until("the call is answered", () => isDone);
-    if (failure !== undefined) throw failure;
-    return await work;
-  };
-  return { stage, client: stage.cluster.clients[0]!.program!.client, run };
-}
+import { cluster } from "./cluster.ts";
 
 Deno.test("programs: a value goes when its time is over, whoever owns it then, and a sum keeps the first time", async () => {
   const { stage, client, run } = await cluster();
