@@ -71,6 +71,11 @@ class PassedOn {
     request: Q,
     own?: (request: Q) => Promise<A>,
   ): Promise<A> {
+    // An empty ID deduplicates nothing, so the write must not be retried as if it had one.
+    const { writeId } = request;
+    if (writeId?.clientId.length === 0 && writeId.sequence === 0) {
+      request = { ...request, writeId: undefined };
+    }
     if (request.writeId === undefined && request.atMostOnce !== false) {
       const way = "give one, or say at_most_once: false if it does no harm to repeat the write";
       throw new KvError(

@@ -4,7 +4,7 @@ import { assert, known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
 import {
   type Caller,
   type Clock,
@@ -154,7 +154,8 @@ export class Operations {
   write(write: IncomingWrite, waiter: Waiter & Limited, mayWait = true): void {
     // Keys from before the limit was lowered can still be read and deleted.
     const keyBytesMax = write.kind === "delete" ? KEY_BYTES_MAX : this.limits.keyBytesMax;
-    const fault = keyFault(write.key, keyBytesMax) ?? this.#valueFault(write.value) ?? this.#idFault(write);
+    const fault = keyFault(write.key, keyBytesMax) ?? this.#valueFault(write.value) ??
+      ttlFault(write.ttlMs) ?? this.#idFault(write);
     if (fault !== undefined) return waiter.failed(fault);
     const hash = fnv1a32(write.key);
     const lock = this.engine.lockOf(hash);
@@ -295,6 +296,11 @@ function keyFault(key: Uint8Array, bytesMax: number): KvError | undefined {
   return new KvError("too-large", `the key has ${key.length} bytes, over the limit of ${bytesMax}`);
 }
 
+function ttlFault(ttlMs: number): KvError | undefined {
+  if (ttlMs <= TTL_MS_MAX) return undefined;
+  return new KvError("invalid", `the TTL is ${ttlMs} ms, over the limit of ${TTL_MS_MAX} ms (100 years)`);
+}
+
 function clientIdFault(id: Uint8Array, wallMs: number): string | undefined {
   if (id.length !== 16) return `the client id has ${id.length} bytes; a UUID has 16`;
   if (id[6]! >> 4 !== 7 || id[8]! >> 6 !== 2) {
@@ -311,7 +317,12 @@ function conditionFrom(condition: WireCondition | undefined): Condition {
   if (condition === undefined) return undefined;
   const { kind } = condition;
   if (kind === undefined) throw new KvError("invalid", "the write has a condition that is not known here");
-  return kind.$case === "absent" ? { absent: true } : { version: kind.version };
+  if (kind.$case === "version") return { version: kind.version };
+  if (kind.absent) return { absent: true };
+  throw new KvError(
+    "invalid",
+    "the condition is absent: false; send absent: true, a version, or no condition",
+  );
 }
 
 function idFrom(

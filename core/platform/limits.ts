@@ -15,6 +15,8 @@ export const LEVELS_MAX = 4;
 export const KEY_BYTES_MAX = 2 ** 12;
 /** Bytes of the longest value that a cluster can be set to take. */
 export const VALUE_BYTES_MAX = 2 ** 21;
+/** The longest TTL: 100 years. */
+export const TTL_MS_MAX = 100 * 366 * 24 * 3_600_000;
 /** A shorter promise would end between two heartbeats of a busy node. */
 export const PROMISE_MS_MIN = 100;
 /**
