@@ -32,6 +32,8 @@ export class Expiry {
     const startMs = this.clock.monotonicMs();
     // The slots' clocks may be apart: each owner looks at its own.
     const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
+    // Once the clocks have been read, a step is known, and TTLs depend on its offset. Followers save it here too.
+    clocks.save();
     do {
       const { keys, next } = this.engine.dueKeys(this.#row, STEP_ROWS, latestMs);
       this.#row = next;

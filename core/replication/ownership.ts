@@ -58,7 +58,7 @@ export class Ownership implements GivenPromises {
     this.#notBeforeMs = new Float64Array(msn).fill(Infinity);
     this.#entitled = new Float64Array(msn);
     this.#startMs = clock.monotonicMs();
-    this.clocks = new SlotClocks(msn, clock);
+    this.clocks = new SlotClocks({ ...engine.options, clock, log, msn });
     this.salvages = new Salvages(engine, clock, log, (slots) => this.#salvaged(slots));
     engine.onDurable((slots) => {
       this.advance([...slots].map((slot) => this.#owners.get(slot)).filter((owner) => owner !== undefined));

@@ -1,53 +1,123 @@
-import type { Clock } from "../platform/ports.ts";
+/** The clocks by which values expire: one per slot, carried across failovers, clock steps and restarts. */
 
-/** The clock of a slot nears the wall clock by this share of the time that passes. */
-const NEARING = 1 / 100;
-/** By so much a late message, or a suspended machine, can put the clock of a slot behind the wall clock. */
-const BEHIND_MS_MAX = 5000;
+import { messageOf } from "../platform/errors.ts";
+import type { World } from "../platform/ports.ts";
+import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+
+/** A slot clock slews towards its reference by this share of the elapsed time. */
+const SLEW_RATE = 1 / 100;
+/** A larger difference from the reference is taken for a step of the wall clock. It is not slewed, but becomes an offset. */
+const STEP_MS = 1000;
+/** After the disk has refused the offsets, the next attempt waits this long. */
+const SAVE_RETRY_MS = 1000;
+const OFFSETS_FILE = "clocks.json";
+
+interface SlotClocksParts extends Pick<World, "clock" | "disk" | "log"> {
+  /** The data directory. */
+  readonly folder: string;
+  readonly msn: number;
+}
 
 /**
- * By a slot's clock its values expire. It goes on where it stood when the owner changes: the wall clock of the new owner
- * may be a minute ahead, and would end all locks a minute early. Owners tell it to the copies with each heartbeat.
+ * A slot clock advances with the monotonic clock, and heartbeats carry it to the followers. So a new owner continues it:
+ * by its own wall clock, which may be a minute ahead, it would expire every lock a minute early.
+ *
+ * A process that has heard no heartbeat starts the clock at its *reference*: the wall clock plus an offset that is kept in
+ * the data directory. The offset absorbs steps of the wall clock and skew between nodes, so a restart measures only the
+ * downtime by the wall clock.
  */
 export class SlotClocks {
-  /** By slot: what the clock showed, and when that was by the monotonic clock. 0: nobody has told. */
-  readonly #shownMs: Float64Array;
+  /** By slot: the last reading, and its monotonic time. 0: the clock has not started. */
+  readonly #readingMs: Float64Array;
   readonly #atMs: Float64Array;
+  /** By slot. |reading - (wall clock + offset)| <= STEP_MS */
+  readonly #offsetMs: Float64Array;
+  /** The offsets differ from the file; undefined: they do not. Otherwise the earliest time to write it. */
+  #saveAtMs: number | undefined;
 
-  constructor(msn: number, private readonly clock: Clock) {
-    this.#shownMs = new Float64Array(msn);
-    this.#atMs = new Float64Array(msn);
+  constructor(private readonly parts: SlotClocksParts) {
+    this.#readingMs = new Float64Array(parts.msn);
+    this.#atMs = new Float64Array(parts.msn);
+    this.#offsetMs = loadOffsets(parts);
   }
 
-  /** Never falls as long as the owner stays the same. */
-  now(slot: number, atMs = this.clock.monotonicMs(), wallMs = this.clock.wallMs()): number {
-    const before = this.#shownMs[slot]!;
-    if (before === 0) return this.#set(slot, wallMs, atMs);
-    const passedMs = atMs - this.#atMs[slot]!;
-    const most = passedMs * NEARING;
-    const apartMs = wallMs - (before + passedMs);
-    return this.#set(slot, before + passedMs + Math.max(-most, Math.min(most, apartMs)), atMs);
+  /** Never decreases under one owner. */
+  now(slot: number, atMs = this.parts.clock.monotonicMs(), wallMs = this.parts.clock.wallMs()): number {
+    const referenceMs = wallMs + this.#offsetMs[slot]!;
+    const before = this.#readingMs[slot]!;
+    if (before === 0) return this.#set(slot, referenceMs, atMs, wallMs);
+    const elapsedMs = atMs - this.#atMs[slot]!;
+    const lagMs = referenceMs - (before + elapsedMs);
+    const slewMs = Math.abs(lagMs) > STEP_MS ? 0 : Math.min(Math.abs(lagMs), elapsedMs * SLEW_RATE);
+    return this.#set(slot, before + elapsedMs + Math.sign(lagMs) * slewMs, atMs, wallMs);
   }
 
   /**
-   * When a new value's time is over. The clocks of other copies may be ahead, and a restarted cluster goes by the wall
-   * clock. So that one counts if it is a little ahead: the value rather stays a little longer than goes early.
+   * The expiry time of a value that is written now. A restart resumes at the reference, so that counts if it is ahead: a
+   * value may expire a little late, never early.
    */
   dueMs(slot: number, ttlMs: number): number {
-    const nowMs = this.now(slot);
-    return Math.max(nowMs, Math.min(this.clock.wallMs(), nowMs + BEHIND_MS_MAX)) + ttlMs;
+    const wallMs = this.parts.clock.wallMs();
+    const nowMs = this.now(slot, undefined, wallMs);
+    this.save();
+    return Math.max(nowMs, wallMs + this.#offsetMs[slot]!) + ttlMs;
   }
 
-  /**
-   * The owner has told it. If this process gets the slot, its clock is not ahead of that one, so no value expires early.
-   * It may be behind, by as long as the message took.
-   */
-  heard(slot: number, toldMs: number, atMs: number): void {
-    this.#set(slot, toldMs, atMs);
+  /** Converts a time of the slot's clock to this machine's wall clock. */
+  toWallMs(slot: number, slotMs: number): number {
+    const wallMs = this.parts.clock.wallMs();
+    return slotMs - this.now(slot, undefined, wallMs) + wallMs;
   }
 
-  #set(slot: number, shownMs: number, atMs: number): number {
+  /** Adopts the owner's reading. It lags by the heartbeat's latency, so no value expires early after a failover. */
+  heard(slot: number, ownerMs: number, atMs: number, wallMs = this.parts.clock.wallMs()): void {
+    this.#set(slot, ownerMs, atMs, wallMs);
+  }
+
+  /** Makes changed offsets durable. It blocks, but only once after each step of a clock. */
+  save(): void {
+    const { clock, disk, folder, log } = this.parts;
+    if (this.#saveAtMs === undefined || clock.monotonicMs() < this.#saveAtMs) return;
+    // A step affects every slot, also those that nobody has read since: one write covers them all.
+    for (const [slot, reading] of this.#readingMs.entries()) if (reading !== 0) this.now(slot);
+    const text = JSON.stringify({ offsetsMs: [...this.#offsetMs] });
+    try {
+      replaceFileNow(disk, folder, OFFSETS_FILE, new TextEncoder().encode(`${text}\n`));
+      this.#saveAtMs = undefined;
+    } catch (error) {
+      this.#saveAtMs = clock.monotonicMs() + SAVE_RETRY_MS;
+      log("warn", "cannot save the clock offsets; TTLs may be off after a restart", {
+        error: messageOf(error),
+      });
+    }
+  }
+
+  #set(slot: number, readingMs: number, atMs: number, wallMs: number): number {
+    if (Math.abs(readingMs - wallMs - this.#offsetMs[slot]!) > STEP_MS) {
+      this.#offsetMs[slot] = Math.floor(readingMs - wallMs);
+      this.#saveAtMs ??= 0;
+    }
     this.#atMs[slot] = atMs;
-    return this.#shownMs[slot] = shownMs;
+    return this.#readingMs[slot] = readingMs;
+  }
+}
+
+/** The saved offsets. A directory that has never seen a clock step has no such file. */
+function loadOffsets({ disk, folder, log, msn }: SlotClocksParts): Float64Array {
+  const path = `${folder}/${OFFSETS_FILE}`;
+  try {
+    const content = readWhole(disk, path);
+    if (content === undefined) return new Float64Array(msn);
+    const { offsetsMs } = JSON.parse(new TextDecoder().decode(content)) as { offsetsMs?: unknown };
+    if (Array.isArray(offsetsMs) && offsetsMs.length === msn && offsetsMs.every(Number.isSafeInteger)) {
+      return Float64Array.from(offsetsMs);
+    }
+    throw new Error(`it does not hold ${msn} integers`);
+  } catch (error) {
+    log("warn", "cannot read the clock offsets; TTLs go by the wall clock", {
+      path,
+      error: messageOf(error),
+    });
+    return new Float64Array(msn);
   }
 }

@@ -4,6 +4,8 @@ import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { SlotClocks } from "../../../core/replication/slot_clocks.ts";
 import type { GivenPromises, OwnerParts } from "../../../core/replication/slot_owner.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
+import { seeded } from "../storage/world.ts";
 
 /** This process has promised nothing to anybody. */
 export const NO_PROMISES: GivenPromises = {
@@ -15,9 +17,15 @@ export const NO_PROMISES: GivenPromises = {
   release: () => {},
 };
 
+/** Slot clocks that keep their offsets on this disk. */
+export function clocksOn(clock: Clock, disk = new SimDisk(clock, seeded(1)), log = () => {}): SlotClocks {
+  disk.makeFolder("/data");
+  return new SlotClocks({ clock, disk, log, folder: "/data", msn: 13 });
+}
+
 /** Nobody is told what an owner does. */
 export function unheard(clock: Clock): Pick<OwnerParts, "began" | "committed" | "clocks"> {
-  return { began: () => {}, committed: () => false, clocks: new SlotClocks(13, clock) };
+  return { began: () => {}, committed: () => false, clocks: clocksOn(clock) };
 }
 
 /** A put of the key "k", with what the caller changes. */
