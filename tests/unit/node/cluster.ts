@@ -16,8 +16,6 @@ export async function cluster(config: Partial<Config> = {}) {
     "each slot has three replicas",
     () => rings.ring?.slots.every(({ isr }) => isr.length === 3)!,
   );
-  // The owners settle on their final slots.
-  await stage.pass(2000);
   /** Advances the simulation until the promise settles. */
   const run = async <T>(work: Promise<T>) => {
     let isDone = false;

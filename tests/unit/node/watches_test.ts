@@ -9,6 +9,13 @@ import { type SlotNews, WatchReply, type WatchRequest } from "../../../proto/gen
 import { bytesOf, textOf } from "../storage/world.ts";
 import { cluster } from "./cluster.ts";
 
+/** A raw watch does not follow its slot to another owner, so the initial rebalancing must be over. */
+async function settled(config?: Parameters<typeof cluster>[0]) {
+  const world = await cluster(config);
+  await world.stage.pass(2000);
+  return world;
+}
+
 /** Watches the prefix in the slot of `key`. */
 function rawWatch({ stage, transport, ownerAddress }: Awaited<ReturnType<typeof cluster>>, key: string) {
   const watch = { news: [] as SlotNews[], sizes: [] as number[], error: undefined as Error | undefined };
@@ -32,7 +39,7 @@ function rawWatch({ stage, transport, ownerAddress }: Awaited<ReturnType<typeof 
 }
 
 Deno.test("watches: a position below the range lists nothing outside it", async () => {
-  const world = await cluster();
+  const world = await settled();
   const [secret, team] = [world.keysBeside("k", "secret/", 3), world.keysBeside("k", "team/", 3)];
   const results = await world.run(world.client.putMany([...secret, ...team].map((key) => [key, "1"])));
   const watch = rawWatch(world, "k");
@@ -42,7 +49,7 @@ Deno.test("watches: a position below the range lists nothing outside it", async 
 });
 
 Deno.test("watches: a bound longer than any key is refused", async () => {
-  const world = await cluster();
+  const world = await settled();
   const long = "k".repeat(5000);
   for (const [prefix, below] of [[long, ""], ["k", long]] as const) {
     const watch = rawWatch(world, "k");
@@ -53,7 +60,7 @@ Deno.test("watches: a bound longer than any key is refused", async () => {
 });
 
 Deno.test("watches: a reply never holds two of the largest values", async () => {
-  const world = await cluster({ valueBytesMax: VALUE_BYTES_MAX });
+  const world = await settled({ valueBytesMax: VALUE_BYTES_MAX });
   const { client, run, stage } = world;
   const keys = world.keysBeside("k", "k", 2).sort();
   const large = new Uint8Array(VALUE_BYTES_MAX);
@@ -67,7 +74,7 @@ Deno.test("watches: a reply never holds two of the largest values", async () => 
 });
 
 Deno.test("watches: an idle watch keeps up with more writes to other keys than the owner remembers", async () => {
-  const world = await cluster({ valueBytesMax: 1 << 20 });
+  const world = await settled({ valueBytesMax: 1 << 20 });
   const { client, run, stage } = world;
   const watch = rawWatch(world, "other");
   watch.send("settings:", { lsn: 0, below: "" });
@@ -80,7 +87,7 @@ Deno.test("watches: an idle watch keeps up with more writes to other keys than t
 });
 
 Deno.test("watches: an orderly restart of an owner causes no gap", async () => {
-  const { stage, client, run } = await cluster();
+  const { stage, client, run } = await settled();
   const seen: string[] = [];
   void (async () => {
     for await (const { type } of client.watch({ prefix: "settings:" })) seen.push(type);
