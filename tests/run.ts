@@ -1,181 +1,156 @@
 /**
- * Runs all tests, stage by stage, and prints one closing line for all of them: `N passed, N failed`. scripts/test
- * starts this when everything it needs is installed.
- *
- *   scripts/test [--only STAGE]...    STAGE: a name of `STAGES` below
+ * The test runner, which scripts/test starts once the prerequisites are installed. It runs the jobs of all stages from
+ * one pool, longest first, and ends with the line `N passed, N failed`.
  */
 
-import { createHash } from "node:crypto";
-import { readdirSync } from "node:fs";
 import { parseArgs } from "@std/cli";
-import { Ensemble } from "../scripts/zk_ensemble.ts";
+import { availableParallelism } from "node:os";
+import { relative, resolve } from "node:path";
 import { removeAbandonedNetworks, whyNoNetwork } from "./e2e/harness/network.ts";
+import { execute, type Result } from "./runner/execute.ts";
+import { BUILD, type Job, PROJECT, type Stage, stages } from "./runner/jobs.ts";
+import { runPool } from "./runner/pool.ts";
 
-interface Count {
-  readonly passed: number;
-  readonly failed: number;
+const USAGE = `Usage: scripts/test [--long | --long-only] [--only STAGE]... [FILE | DIRECTORY]...
+  --long         both tiers
+  --long-only    only what the long tier adds
+  --only STAGE   only this stage, of either tier
+  --cores N      size the pool for N cores (default: all, at most 8)
+  --list         list the jobs in the order of their start, and run nothing
+  --verbose      also print the output of jobs that pass
+  --record       save the durations, which order the jobs, in tests/runner/seconds.json`;
+
+const STAGES = stages();
+const SECONDS = `${PROJECT}/tests/runner/seconds.json`;
+/** A job is killed after this time. It only guards against hangs. */
+const TIMEOUT_MINUTES = { default: 15, long: 60 };
+/** The assumed duration of a job that seconds.json does not list. */
+const USUAL_SECONDS = { cpu: 2, servers: 30 };
+
+function usage(problem?: string): never {
+  const rows = STAGES.map(({ name, tier, about }) => `  ${name.padEnd(17)}${tier.padEnd(9)}${about}`);
+  if (problem === undefined) console.log([USAGE, "Stages:", ...rows].join("\n"));
+  else console.error(`test: ${problem}; see scripts/test --help`);
+  Deno.exit(problem === undefined ? 0 : 2);
 }
 
-interface Stage {
-  readonly name: string;
-  /** A program with its arguments that counts as one test, or test files whose tests are counted one by one. */
-  readonly run: { readonly command: readonly string[] } | { readonly tests: readonly string[] };
-  readonly env?: Readonly<Record<string, string>>;
-  /** The stage is ended and counted as failed after this time. On two idle cores each takes about an eighth of it. */
-  readonly minutesMax: number;
-}
-
-const project = `${import.meta.dirname}/../`;
-const deno = `${project}scripts/deno`;
-const binary = `${project}bin/kv`;
-
-/** Three minutes of faults are enough once. */
-const NO_CHAOS = "--ignore=tests/e2e/chaos_test.ts";
-
-const STAGES: readonly Stage[] = [
-  { name: "format", run: { command: [deno, "fmt", "--check"] }, minutesMax: 4 },
-  { name: "lint", run: { command: [deno, "lint", "--quiet"] }, minutesMax: 4 },
-  { name: "types", run: { command: [deno, "check", "--quiet", "--frozen"] }, minutesMax: 8 },
-  { name: "unit", run: { tests: ["--parallel", "--trace-leaks", "tests/unit"] }, minutesMax: 60 },
-  { name: "simulation", run: { command: simulation() }, minutesMax: 48 },
-  { name: "zookeeper", run: { tests: ["tests/zookeeper"] }, minutesMax: 20 },
-  { name: "e2e", run: { tests: ["tests/e2e"] }, minutesMax: 100 },
-  { name: "build", run: { command: [`${project}scripts/build`, "packed"] }, minutesMax: 12 },
-  { name: "e2e-built", run: { tests: [NO_CHAOS, "tests/e2e"] }, env: { KV_BIN: binary }, minutesMax: 80 },
-];
-
-/**
- * The seeds follow from the text of `core`. So the same program has the same result each time, and each change of it gets
- * seeds that nobody has run before.
- */
-function simulation(): string[] {
-  const hash = createHash("sha256");
-  const core = `${project}core/`;
-  const files = readdirSync(core, { recursive: true, encoding: "utf8" }).filter((name) =>
-    name.endsWith(".ts")
-  );
-  for (const file of files.sort()) hash.update(Deno.readFileSync(core + file));
-  const first = hash.digest().readUInt32BE();
-  return [deno, "task", "--quiet", "sim", "--first", String(first), "--seeds", "200"];
-}
-
-/** Runs the stage with its output passed through, and counts. Crashes, time-outs and empty stages are failures. */
-async function runStage(stage: Stage): Promise<Count> {
-  // All that the tests write lies in here, so that nothing is left, however they end.
-  const folder = await Deno.makeTempDir({ prefix: "kv-test-" });
-  const report = `${folder}/report.xml`;
-  try {
-    const [program, ...args] = "command" in stage.run ? stage.run.command : denoTest(stage.run.tests, report);
-    const success = await runProgram(program!, args, stage, folder);
-    if ("command" in stage.run) return success ? { passed: 1, failed: 0 } : { passed: 0, failed: 1 };
-    const count = countOf(await Deno.readTextFile(report).catch(() => ""));
-    const sound = success ? count.passed > 0 : count.failed > 0;
-    return sound ? count : { ...count, failed: count.failed + 1 };
-  } finally {
-    if (whyNoNetwork() === undefined) removeAbandonedNetworks();
-    await stopEnsembles(folder);
-    await Deno.remove(folder, { recursive: true });
+function select(tiers: readonly Stage["tier"][], only: readonly string[], paths: readonly string[]): Job[] {
+  for (const name of only) {
+    if (!STAGES.some((stage) => stage.name === name)) usage(`there is no stage "${name}"`);
   }
-}
-
-/** ZooKeeper's servers are in no process group of ours; a test run that was cut off leaves them. */
-async function stopEnsembles(folder: string): Promise<void> {
-  for await (const { name, isDirectory } of Deno.readDir(folder)) {
-    if (!isDirectory) continue;
-    const path = `${folder}/${name}`;
-    await Ensemble.find(path)?.stop();
-    if (name !== "data") await stopEnsembles(path);
-  }
-}
-
-function denoTest(files: readonly string[], report: string): string[] {
-  const permissions = ["read", "write", "net", "env", "run", "sys"].map((name) => `--allow-${name}`);
-  return [deno, "test", "--quiet", "--no-prompt", ...permissions, `--junit-path=${report}`, ...files];
-}
-
-/** The tests of a JUnit report (steps count too, ignored ones do not); none when the run ended before it was written. */
-function countOf(report: string): Count {
-  const total = report.match(/<testsuites [^>]*tests="(\d+)" failures="(\d+)" errors="(\d+)"/);
-  if (total === null) return { passed: 0, failed: 0 };
-  const [tests, failures, errors] = total.slice(1).map(Number);
-  const ignored = [...report.matchAll(/<testsuite [^>]*disabled="(\d+)"/g)]
-    .reduce((sum, match) => sum + Number(match[1]), 0);
-  const failed = failures! + errors!;
-  return { passed: tests! - failed - ignored, failed };
-}
-
-/** In a process group of its own, so that whatever the program has started can be ended with it, and nothing else. */
-async function runProgram(
-  program: string,
-  args: readonly string[],
-  stage: Stage,
-  folder: string,
-): Promise<boolean> {
-  const child = new Deno.Command(program, {
-    args: [...args],
-    cwd: project,
-    env: { ...stage.env, TMPDIR: folder, ...(Deno.stdout.isTerminal() ? {} : { NO_COLOR: "1" }) },
-    stdin: "null",
-    detached: true,
-  }).spawn();
-  const endGroup = (signal: Deno.Signal) => {
-    try {
-      Deno.kill(-child.pid, signal);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  };
-  const onSignal = () => {
-    interrupted = true;
-    endGroup("SIGKILL");
-  };
-  const alarm = setTimeout(() => {
-    console.error(`${stage.name}: ended after ${stage.minutesMax} minutes`);
-    endGroup("SIGKILL");
-  }, stage.minutesMax * 60_000);
-  const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-  signals.forEach((signal) => Deno.addSignalListener(signal, onSignal));
-  try {
-    return (await child.status).success;
-  } finally {
-    clearTimeout(alarm);
-    signals.forEach((signal) => Deno.removeSignalListener(signal, onSignal));
-    endGroup("SIGKILL");
-  }
-}
-
-function stagesWanted(): readonly Stage[] {
-  const unknown: string[] = [];
-  const { only, help } = parseArgs(Deno.args, {
-    string: ["only"],
-    boolean: ["help"],
-    collect: ["only"],
-    unknown: (argument) => unknown.push(argument) < 0,
+  const jobs = STAGES.filter(({ name, tier }) => only.length > 0 ? only.includes(name) : tiers.includes(tier))
+    .flatMap(({ jobs }) => jobs);
+  const named = paths.flatMap((path) => {
+    const prefix = `${relative(PROJECT, resolve(path))}/`;
+    const found = jobs.filter(({ run }) => "file" in run && `${run.file}/`.startsWith(prefix));
+    return found.length > 0 ? found : usage(`the selected stages have no test file at ${path}`);
   });
-  const names = only as string[];
-  unknown.push(...names.filter((name) => !STAGES.some((stage) => stage.name === name)));
-  if (help || unknown.length > 0) {
-    if (!help) console.error(`${unknown.join(", ")}: not known`);
-    console.log(`Usage: scripts/test [--only STAGE]...\nStages: ${STAGES.map(({ name }) => name).join(" ")}`);
-    Deno.exit(help ? 0 : 2);
+  return paths.length === 0 ? jobs : [...new Set(named)];
+}
+
+function labelOf({ stage, name }: Job): string {
+  return `${stage}: ${name}`;
+}
+
+function recordedSeconds(): Record<string, number | undefined> {
+  return JSON.parse(Deno.readTextFileSync(SECONDS));
+}
+
+/** Longest first, so that no long job runs alone at the end. The build precedes all, if any job needs it. */
+function ordered(jobs: readonly Job[]): Job[] {
+  const recorded = recordedSeconds();
+  const secondsOf = (job: Job) => recorded[labelOf(job)] ?? USUAL_SECONDS[job.load];
+  const others = jobs.filter(({ stage }) => stage !== BUILD.stage).sort((a, b) =>
+    secondsOf(b) - secondsOf(a)
+  );
+  return others.length < jobs.length || jobs.some(({ needsBuild }) => needsBuild)
+    ? [BUILD, ...others]
+    : others;
+}
+
+function record(results: readonly Result[]): void {
+  const all = recordedSeconds();
+  for (const { job, seconds, failed } of results) {
+    if (failed === 0) all[labelOf(job)] = job.load === "cpu" && seconds < 5 ? undefined : Math.ceil(seconds);
   }
-  return names.length === 0 ? STAGES : STAGES.filter((stage) => names.includes(stage.name));
+  const labels = STAGES.flatMap(({ jobs }) => jobs.map(labelOf));
+  Deno.writeTextFileSync(SECONDS, JSON.stringify(all, labels.sort(), 2) + "\n");
 }
 
-/** By a signal: the stage under way is ended and tidied up, and no other begins. */
-let interrupted = false;
-
-const counts: Count[] = [];
-for (const stage of stagesWanted()) {
-  console.log(`== ${stage.name}`);
-  const startedMs = performance.now();
-  const count = await runStage(stage);
-  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
-  console.log(`== ${stage.name}: ${count.passed} passed, ${count.failed} failed (${seconds} s)\n`);
-  counts.push(count);
-  if (interrupted) break;
+function lineOf({ job, passed, failed, skipped, seconds }: Result): string {
+  const counts = [`${passed} ok`, failed > 0 && `${failed} FAILED`, skipped > 0 && `${skipped} skipped`];
+  const time = seconds.toFixed(1).padStart(6);
+  return `${failed > 0 ? "FAIL" : "ok  "} ${time} s  ${labelOf(job)} (${counts.filter(Boolean).join(", ")})`;
 }
-const passed = counts.reduce((sum, count) => sum + count.passed, 0);
-const failed = counts.reduce((sum, count) => sum + count.failed, 0);
-console.log(`${passed} passed, ${failed} failed`);
-Deno.exit(failed > 0 || passed === 0 ? 1 : 0);
+
+async function runAll(jobs: readonly Job[], cores: number, isVerbose: boolean): Promise<Result[]> {
+  const interrupt = new AbortController();
+  const { signal } = interrupt;
+  for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
+    Deno.addSignalListener(name, () => interrupt.abort());
+  }
+  const hasNetworks = whyNoNetwork() === undefined;
+  if (hasNetworks) removeAbandonedNetworks();
+  const shared = await Deno.makeTempDir({ prefix: "kv-test-" });
+  const results: Result[] = [];
+  try {
+    const left = await runPool(jobs, cores, signal, async (job) => {
+      const { tier } = STAGES.find(({ name }) => name === job.stage)!;
+      const result = await execute(job, { shared, signal, timeoutMs: TIMEOUT_MINUTES[tier] * 60_000 });
+      results.push(result);
+      console.log(`[${String(results.length).padStart(3)}/${jobs.length}] ${lineOf(result)}`);
+      if (isVerbose && result.failed === 0) console.log(result.output);
+      return result.failed === 0;
+    });
+    if (left.length > 0) console.log(`${left.length} jobs did not start`);
+    return results;
+  } finally {
+    if (hasNetworks) removeAbandonedNetworks();
+    await Deno.remove(shared, { recursive: true });
+  }
+}
+
+/** The failures come last, where a reader of a long log looks first. */
+function report(results: readonly Result[]): void {
+  console.log("\nSlowest:");
+  for (const result of results.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10)) {
+    console.log(lineOf(result));
+  }
+  const failures = results.filter(({ failed }) => failed > 0);
+  for (const { job, output } of failures) {
+    console.log(`\n======== FAILED ${labelOf(job)} ========\n${output}`);
+  }
+  if (failures.length > 0) console.log("\nFailed (output above). To repeat:");
+  for (const { job: { stage, run } } of failures) {
+    const command = "file" in run ? ["scripts/test", "--only", stage, run.file] : run.command;
+    console.log(`  ${command.join(" ").replace(`${PROJECT}/`, "")}`);
+  }
+}
+
+const flags = parseArgs(Deno.args, {
+  string: ["only", "cores"],
+  boolean: ["long", "long-only", "list", "verbose", "record", "help"],
+  collect: ["only"],
+  unknown: (argument) => !argument.startsWith("-") || usage(`there is no flag ${argument}`),
+});
+if (flags.help) usage();
+const cores = Number(flags.cores ?? Math.min(8, availableParallelism()));
+if (!Number.isInteger(cores) || cores < 1) usage(`--cores ${flags.cores} is not a positive integer`);
+const tiers: Stage["tier"][] = flags["long-only"] ? ["long"] : flags.long ? ["default", "long"] : ["default"];
+const jobs = ordered(select(tiers, flags.only as string[], flags._.map(String)));
+if (flags.list) {
+  console.log(jobs.map(labelOf).join("\n"));
+  Deno.exit(0);
+}
+
+const results = await runAll(jobs, cores, flags.verbose === true);
+if (flags.record) record(results);
+report(results);
+const total = (kind: "passed" | "failed" | "skipped") => results.reduce((sum, each) => sum + each[kind], 0);
+// A job that never started has not passed.
+const failed = total("failed") + jobs.length - results.length;
+console.log(
+  `\n${(performance.now() / 1000).toFixed()} s on ${cores} cores, ${total("skipped")} tests skipped`,
+);
+console.log(`${total("passed")} passed, ${failed} failed`);
+Deno.exit(failed > 0 || total("passed") === 0 ? 1 : 0);

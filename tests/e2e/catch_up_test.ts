@@ -41,7 +41,7 @@ async function bytesFetched(server: Server): Promise<number> {
 
 Deno.test("a standby tells how it catches up, goes on where it was, and fetches what it lacks", async (t) => {
   await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
+  await using ensemble = await Ensemble.start(folder.path, 1);
   const nodeFlags = ["--transfer-bytes-per-second", String(TRANSFER_BYTES_PER_SECOND)];
   const options = { zk: ensemble.addresses, folder: folder.path, masters: 1, data: 1, nodeFlags };
   await using cluster = await Cluster.start(options);

@@ -1,9 +1,10 @@
-/** Three minutes of faults on real processes; `deno task chaos` runs them for longer. */
+/** Random faults on real processes, for KV_CHAOS_SECONDS (default 30). `deno task chaos` has more options. */
 
 import { assertEquals } from "@std/assert";
 import { chaos, DEFAULTS } from "./chaos.ts";
 import { networkTest } from "./harness/network.ts";
 
-networkTest("no promise is broken under faults", import.meta.url, async (network) => {
-  assertEquals(await chaos(network, { ...DEFAULTS, seed: crypto.randomUUID().slice(0, 8) }), 0);
+networkTest("the guarantees hold under random faults", import.meta.url, async (network) => {
+  const minutes = Number(Deno.env.get("KV_CHAOS_SECONDS") ?? 30) / 60;
+  assertEquals(await chaos(network, { ...DEFAULTS, minutes, seed: crypto.randomUUID().slice(0, 8) }), 0);
 });

@@ -20,7 +20,7 @@ function ownerLabel(slot: number): number {
 
 Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
   await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
+  await using ensemble = await Ensemble.start(folder.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path });
   using client = openClient(cluster.masterAddresses);
   const keys = new NumberedKeys(client);

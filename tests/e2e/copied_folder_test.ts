@@ -11,7 +11,7 @@ const KEYS = 1000;
 
 Deno.test("a copy of a data node's folder is refused while the original runs, and nothing is lost", async () => {
   await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
+  await using ensemble = await Ensemble.start(folder.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
     folder: folder.path,

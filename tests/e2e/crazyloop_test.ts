@@ -48,7 +48,7 @@ function wrongGets(operations: readonly Operation[]): string[] {
 
 Deno.test("crazyloop over two masters, three data nodes and two standbys", async (t) => {
   await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
+  await using ensemble = await Ensemble.start(folder.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
     folder: folder.path,

@@ -44,7 +44,7 @@ async function output(
 
 Deno.test("programs", async (t) => {
   await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
+  await using ensemble = await Ensemble.start(folder.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, standbys: 1 });
   using observer = openObserver(cluster.masterAddresses);
   const app = `${folder.path}/app`;

@@ -15,7 +15,7 @@ const LOG_BYTES_LEFT = 100_000;
 async function startPair(nodeFlags: readonly string[] = []) {
   await using started = new AsyncDisposableStack();
   const folder = started.use(await TempFolder.make());
-  const ensemble = started.use(await Ensemble.start(folder.path));
+  const ensemble = started.use(await Ensemble.start(folder.path, 1));
   const options = {
     zk: ensemble.addresses,
     folder: folder.path,

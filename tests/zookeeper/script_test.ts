@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { isFree } from "../../scripts/zk_ensemble.ts";
+import { freePort } from "../e2e/harness/ports.ts";
 import { identify } from "../../scripts/zk_server.ts";
 
 const script = fileURLToPath(new URL("../../scripts/zk", import.meta.url));
@@ -15,13 +15,6 @@ async function zk(...args: string[]): Promise<Outcome> {
   const { code, stdout, stderr } = await new Deno.Command(script, { args }).output();
   const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
   return { code, out: text(stdout), err: text(stderr) };
-}
-
-function freePort(): number {
-  for (;;) {
-    const port = 31_000 + Math.floor(Math.random() * 1000);
-    if ([port, port + 1, port + 2].every(isFree)) return port;
-  }
 }
 
 Deno.test("zk: starts, tells what runs, restarts and stops one server, each again at no cost", async () => {

@@ -198,8 +198,12 @@ export function networkTest(
     name,
     ignore: reason !== undefined,
     fn: async () => {
-      const args = ["test", "--quiet", "--no-prompt", ...PERMISSIONS, "--filter", name, fileURLToPath(url)];
-      assertEquals(await runInside(args), 0, "exit code of the tests inside the network");
+      const args = ["test", "--quiet", "--no-check", "--no-prompt", ...PERMISSIONS, "--filter", name];
+      assertEquals(
+        await runInside([...args, fileURLToPath(url)]),
+        0,
+        "exit code of the tests inside the network",
+      );
     },
   });
 }

@@ -1,10 +1,13 @@
-import type { Host } from "./network.ts";
+/** Real kv processes: the executable that KV_BIN names, or else scripts/kv. */
 
-/** Real kv processes: from the sources, or the executable that the environment variable KV_BIN names. */
+import type { Host } from "./network.ts";
+import { freePort } from "./ports.ts";
 
 const PROJECT = `${import.meta.dirname}/../../../`;
 const BINARY = Deno.env.get("KV_BIN");
-const TEMP = Deno.env.get("TMPDIR");
+const CACHE = Deno.env.get("KV_BIN_CACHE");
+/** The packed executable unpacks itself once per test run, and not into the user's cache. */
+const BINARY_ENV: Record<string, string> = CACHE === undefined ? {} : { XDG_CACHE_HOME: CACHE };
 
 export const kvProgram = BINARY ?? `${PROJECT}scripts/kv`;
 
@@ -56,8 +59,7 @@ export class KvProcess implements AsyncDisposable {
     const [program, ...rest] = [...via, ...merging, kv, ...args];
     this.#child = new Deno.Command(program!, {
       args: rest,
-      // What a built kv unpacks goes with the other files of the tests.
-      env: BINARY !== undefined && TEMP !== undefined ? { XDG_CACHE_HOME: TEMP } : {},
+      env: kv === BINARY ? BINARY_ENV : {},
       ...(cwd === undefined ? {} : { cwd }),
       stdin: "piped",
       stdout: "piped",
@@ -226,7 +228,8 @@ export class Server {
     public folder: string | undefined,
     private readonly common: readonly string[],
   ) {
-    this.listen = `${host?.address ?? "127.0.0.1"}:`;
+    // A master restarts at its address. Another test could take an ephemeral port in the meantime.
+    this.listen = host ? `${host.address}:` : `127.0.0.1:${kind === "master" ? freePort() : ""}`;
     this.process = this.#spawn();
   }
 
@@ -288,7 +291,7 @@ export async function shellAtTerminal(
   const child = new Deno.Command("script", {
     args: ["-qec", '"$KV" shell --addr "$ADDR"', "/dev/null"],
     // A dumb terminal, as those who run tests may have, has no arrow keys.
-    env: { KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateFolder, TERM: "xterm" },
+    env: { ...BINARY_ENV, KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateFolder, TERM: "xterm" },
     stdin: "piped",
     stdout: "piped",
     stderr: "inherit",

@@ -1,7 +1,8 @@
 import { eventually } from "./process.ts";
-import { Ensemble as Servers, isFree } from "../../../scripts/zk_ensemble.ts";
+import { Ensemble as Servers } from "../../../scripts/zk_ensemble.ts";
 import { javaCommand, ZooKeeperServer } from "../../../scripts/zk_server.ts";
 import type { Host, Network } from "./network.ts";
+import { freePort } from "./ports.ts";
 
 const CLIENT_PORT = 2181;
 
@@ -69,7 +70,7 @@ export class Ensemble implements AsyncDisposable {
 
   /** Its data go into `folder`, which the caller removes. */
   static async start(folder: string, nodes = 3, tls?: string): Promise<Ensemble> {
-    const servers = Servers.findOrMake(`${folder}/zk`, { nodes, basePort: freeBasePort(nodes), tls });
+    const servers = Servers.findOrMake(`${folder}/zk`, { nodes, basePort: freePort(), tls });
     const ensemble = new Ensemble(servers);
     try {
       await servers.start();
@@ -119,15 +120,5 @@ export class Ensemble implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.servers.stop();
-  }
-}
-
-/** A random one, well away from ZooKeeper's usual ports, so that runs side by side do not meet. */
-function freeBasePort(nodes: number): number {
-  while (true) {
-    const base = 20_000 + 10 * Math.floor(Math.random() * 1000);
-    const ports = Array.from({ length: nodes }, (_, i) => [0, 1, 2].map((offset) => base + 100 * i + offset))
-      .flat();
-    if (ports.every(isFree)) return base;
   }
 }

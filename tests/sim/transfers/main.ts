@@ -1,25 +1,27 @@
-/** `deno task sim:transfers`: strikes every participant at every step of every kind of transfer, and prints the tables. */
+/**
+ * `deno task sim:transfers [TABLE]...`: kills, stops or cuts off each participant at each step of a transfer, in a
+ * simulated cluster under load. Afterwards every node must have its role, the replicas must be equal, and the history
+ * must be linearizable. TABLE is a part of a table's name, such as "join" or "killed-300"; the default is all tables.
+ */
 
+import { TABLES } from "./tables.ts";
 import { type Blow, type Kind, type Participant, type Step, stepsOf, Transfer } from "./transfer.ts";
 
-async function main(): Promise<number> {
+async function main(parts: readonly string[]): Promise<number> {
   Error.stackTraceLimit = 0;
+  const tables = TABLES.filter(({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)));
+  if (tables.length === 0) {
+    console.error(`no table matches; the tables are ${TABLES.map(({ name }) => name).join(", ")}`);
+    return 2;
+  }
   let failed = false;
-  for (const kind of Object.keys(PARTICIPANTS) as Kind[]) {
-    for (const blow of BLOWS) {
-      for (const backAfterMs of RETURNS_MS) {
-        const cells = await playAll(kind, blow, backAfterMs);
-        console.log(
-          `${blow}, back after ${backAfterMs} ms; the longest operation of a client in ms\n${
-            tableText(kind, cells)
-          }\n`,
-        );
-        for (const { step, participant, outcome } of cells) {
-          if (!("error" in outcome)) continue;
-          failed = true;
-          console.log(`${kind}, ${step.name}, ${participant} ${blow}: ${outcome.error}`);
-        }
-      }
+  for (const { name, kind, blow, backAfterMs } of tables) {
+    const cells = await playAll(kind, blow, backAfterMs);
+    console.log(`${name}: maximum client latency in ms of virtual time\n${tableText(kind, cells)}\n`);
+    for (const { step, participant, outcome } of cells) {
+      if (!("error" in outcome)) continue;
+      failed = true;
+      console.log(`${kind}, ${step.name}, ${participant} ${blow}: ${outcome.error}`);
     }
   }
   return failed ? 1 : 0;
@@ -35,11 +37,6 @@ const PARTICIPANTS: Readonly<Record<Kind, Readonly<Record<Participant, string>>>
 function columns(source: string, target: string): Readonly<Record<Participant, string>> {
   return { source, target, standby: "standby", "active master": "active master", ZooKeeper: "ZooKeeper" };
 }
-
-const BLOWS: readonly Blow[] = ["killed", "stopped", "cut off"];
-
-/** A participant comes back while the others still deal with its loss, or long after its session has ended. */
-export const RETURNS_MS = [300, 6000] as const;
 
 interface Cell {
   readonly kind: Kind;
@@ -77,7 +74,7 @@ async function play(
 }
 
 /** All cells of one kind of transfer. */
-export async function playAll(kind: Kind, blow: Blow, backAfterMs: number): Promise<Cell[]> {
+async function playAll(kind: Kind, blow: Blow, backAfterMs: number): Promise<Cell[]> {
   const cells: Cell[] = [];
   for (const step of stepsOf(kind)) {
     for (const participant of Object.keys(PARTICIPANTS[kind]) as Participant[]) {
@@ -89,7 +86,7 @@ export async function playAll(kind: Kind, blow: Blow, backAfterMs: number): Prom
 }
 
 /** A row for each step, a column for each participant; the longest operation in milliseconds, or FAILED. */
-export function tableText(kind: Kind, cells: readonly Cell[]): string {
+function tableText(kind: Kind, cells: readonly Cell[]): string {
   const names = Object.values(PARTICIPANTS[kind]);
   const rows = stepsOf(kind).map(({ name }) => {
     const outcomes = cells.filter(({ step }) => step.name === name).map(({ outcome }) =>
@@ -102,4 +99,4 @@ export function tableText(kind: Kind, cells: readonly Cell[]): string {
   ).join("\n");
 }
 
-if (import.meta.main) Deno.exit(await main());
+Deno.exit(await main(Deno.args));

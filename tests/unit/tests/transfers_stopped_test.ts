@@ -1,3 +1,0 @@
-import { testTransfersStruck } from "./transfers_struck.ts";
-
-testTransfersStruck("stopped");
