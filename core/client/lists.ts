@@ -1,9 +1,9 @@
-/** Keys in the order of their bytes, from all nodes that own some of them. */
+/** Lists and counts keys: asks each slot's owner, and merges the pages in byte order. */
 
 import type { Listed } from "./api.ts";
 import type { RingSource } from "./ring_source.ts";
 import { known } from "../platform/assert.ts";
-import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Method, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import type { Range } from "../ring/keys.ts";
@@ -14,61 +14,76 @@ import type { ErrorDetail, ListRequest } from "../../proto/gen/kv/v1/kv.ts";
 
 export interface ListContext extends Pick<World, "clock" | "random" | "transport"> {
   readonly source: RingSource;
-  /** The call fails when nothing has come for so long. */
+  /** The timeout of a count, or of one page of a list. Time that the caller spends between entries does not count. */
   readonly timeoutMs: number;
   /** Aborted when the client is closed. */
   readonly signal: AbortSignal;
 }
 
-/** Slots that one node listed together, and how far. */
+/** While an owner has not replied, the client checks this often whether the ring has replaced it. */
+const OWNER_CHECK_MS = 500;
+/** A retry cannot help after these errors. */
+const PERMANENT: readonly ErrorCode[] = ["forbidden", "invalid", "too-large"];
+const UINT32_MAX = 2 ** 32 - 1;
+
+/** The position in a set of slots that one node listed together. */
 interface Cursor {
   readonly slots: readonly number[];
-  /** Listed, and not given to the caller yet. */
+  /** Received, but not yet yielded to the caller. */
   readonly entries: readonly Listed[];
-  /** Their keys from here on are not known yet; undefined: all are. */
+  /** The first key of the next page; undefined after the last page. */
   readonly next: Uint8Array | undefined;
 }
 
-interface ListWish {
+interface ListSettings {
   readonly limit: number;
   readonly keysOnly: boolean;
-  /** Go on without the slots that cannot be read, and throw at the end. */
+  /** Continue without the slots that cannot be read, and throw at the end. */
   readonly partial: boolean;
 }
 
-/** See `Client.list`. Whoever has given all that was told must tell more before the next key of all can be known. */
-export async function* list(context: ListContext, range: Range, wish: ListWish): AsyncGenerator<Listed> {
+/** The fields of a request that are the same for all owners and attempts. */
+type Query = Omit<ListRequest, "slots">;
+
+/** See `Client.list`. A key is yielded once it is below the next page of every cursor. */
+export async function* list(
+  context: ListContext,
+  range: Range,
+  settings: ListSettings,
+): AsyncGenerator<Listed> {
+  let deadlineMs = deadlineOf(context);
   const ring = await context.source.wait(context.timeoutMs);
   let cursors: Cursor[] = [{ slots: [...ring.slots.keys()], entries: [], next: range.from }];
   let failure: KvError | undefined;
-  for (let left = wish.limit; left > 0;) {
-    const known = cursors.filter(({ entries, next }) => entries.length > 0 || next === undefined);
-    const unknown = cursors.filter((each) => !known.includes(each));
-    const share = left === Infinity ? 0 : Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
-    const request = { until: range.until, limit: share, keysOnly: wish.keysOnly };
-    const pages = await Promise.all(unknown.map((cursor) => nextPages(context, cursor, request)));
+  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
+    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === undefined);
+    const drained = cursors.filter((each) => !filled.includes(each));
+    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
+    const query = { until: range.until, limit: share > UINT32_MAX ? 0 : share, keysOnly: settings.keysOnly };
+    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;
-    if (failure !== undefined && !wish.partial) throw failure;
-    cursors = [...known, ...pages.flatMap((page) => page.cursors)];
+    if (failure !== undefined && !settings.partial) throw failure;
+    cursors = [...filled, ...pages.flatMap((page) => page.cursors)];
     const [end] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isDue = ({ key }: Listed) => end === undefined || Buffer.compare(key, end) < 0;
-    const due = cursors.flatMap(({ entries }) => entries.filter(isDue));
-    cursors = cursors.map((each) => ({ ...each, entries: each.entries.filter((entry) => !isDue(entry)) }));
-    yield* due.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
-    left -= due.length;
+    const isReady = ({ key }: Listed) => end === undefined || Buffer.compare(key, end) < 0;
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady));
+    cursors = cursors.map((each) => ({ ...each, entries: each.entries.filter((entry) => !isReady(entry)) }));
+    yield* ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
+    left -= ready.length;
     if (end === undefined) break;
   }
   if (failure !== undefined) throw failure;
 }
 
-/** A cursor for each node that goes on with some of its slots. */
+/** Fetches a cursor's next page. If its slots now have several owners, it returns one cursor for each. */
 async function nextPages(
   context: ListContext,
   { slots, next }: Cursor,
-  request: Omit<ListRequest, "slots" | "from">,
+  query: Omit<Query, "from">,
+  deadlineMs: number,
 ): Promise<{ readonly cursors: Cursor[]; readonly failure: KvError | undefined }> {
   const from = known(next, "where the next page begins");
-  const { parts, failure } = await askOwners(context, kv.list, { ...request, from }, slots);
+  const { parts, failure } = await askOwners(context, kv.list, { ...query, from }, slots, deadlineMs);
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {
     const listed = entries.map(({ key, value, version, ttlMs }) =>
       ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs }
@@ -80,76 +95,131 @@ async function nextPages(
 
 /** See `Client.count`. */
 export async function count(context: ListContext, range: Range): Promise<number> {
+  const deadlineMs = deadlineOf(context);
   const ring = await context.source.wait(context.timeoutMs);
-  const request = { ...range, limit: 0, keysOnly: true };
-  const { parts, failure } = await askOwners(context, kv.count, request, [...ring.slots.keys()]);
+  const query = { ...range, limit: 0, keysOnly: true };
+  const { parts, failure } = await askOwners(context, kv.count, query, [...ring.slots.keys()], deadlineMs);
   if (failure !== undefined) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
 }
 
-/** The answer of a node for these slots. */
+function deadlineOf({ clock, timeoutMs }: ListContext): number {
+  return clock.monotonicMs() + timeoutMs;
+}
+
+/** A node's reply, and the slots that it covers. */
 interface Part<R> {
   readonly slots: readonly number[];
   readonly reply: R;
 }
 
 /**
- * Asks the owners of the slots, until each slot was told of once. Who refuses one may have handed it over: the newest ring
- * says who is asked next. `failure`: there was no progress for too long, and the others are missing.
+ * Asks the owners until one reply covers each slot. A refused slot may have moved, so each retry follows the newest ring.
+ * If the deadline passes first, `failure` names the missing slots.
  */
 async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>(
   context: ListContext,
   method: Method<ListRequest, R>,
-  request: Omit<ListRequest, "slots">,
+  query: Query,
   slots: readonly number[],
+  deadlineMs: number,
 ): Promise<{ readonly parts: readonly Part<R>[]; readonly failure: KvError | undefined }> {
-  const { clock, random, source, timeoutMs, signal } = context;
+  const { clock, random, source, signal } = context;
+  const remainingMs = () => deadlineMs - clock.monotonicMs();
   const parts: Part<R>[] = [];
   const missing = new Set(slots);
-  let progressMs = clock.monotonicMs();
-  for (let round = 1;; round++) {
-    let failure: KvError | undefined;
-    const ring = await source.wait(timeoutMs);
-    await Promise.all([...byOwner(ring, missing)].map(async ([address, slots]) => {
-      try {
-        const reply = await context.transport.call(address, method, { ...request, slots }, timeoutMs);
-        const refused = new Map(reply.refused.map((detail) => [detail.slot, detail]));
-        const told = slots.filter((slot) => !refused.has(slot));
-        for (const detail of refused.values()) failure ??= errorFromDetail(detail);
-        for (const slot of told) missing.delete(slot);
-        if (told.length === 0) return;
-        parts.push({ slots: told, reply });
-        progressMs = clock.monotonicMs();
-      } catch (error) {
-        failure ??= error instanceof KvError
-          ? error
-          : new UnreachableError(`${address} does not answer (${messageOf(error)})`, { cause: error });
-      }
-    }));
-    if (missing.size === 0) return { parts, failure: undefined };
-    if (signal.aborted) throw new KvError("unavailable", "the client was closed");
-    if (clock.monotonicMs() - progressMs >= timeoutMs) {
-      const what = `slots ${slotRuns([...missing])} could not be read`;
-      const why = failure?.message ?? "they have no owner yet, see kv status";
-      return { parts, failure: new KvError(failure?.code ?? "unavailable", `${what}: ${why}`) };
+  /** The latest reason for each slot that is missing. */
+  const reasons = new Map<number | undefined, KvError>();
+  const ask = async (address: string, slots: number[]) => {
+    try {
+      const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
+      const reply = await callOwner(context, address, method, { ...query, slots }, timeoutMs);
+      const refused = new Set(reply.refused.map(({ slot }) => slot));
+      const covered = slots.filter((slot) => !refused.has(slot));
+      for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
+      for (const slot of covered) missing.delete(slot);
+      if (covered.length > 0) parts.push({ slots: covered, reply });
+    } catch (cause) {
+      if (cause instanceof KvError && PERMANENT.includes(cause.code)) throw cause;
+      const error = cause instanceof KvError
+        ? cause
+        : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, { cause });
+      // An attempt that the deadline cut short says less than an earlier refusal.
+      for (const slot of slots) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
     }
-    await Promise.all([source.ask(), pause(context, backoffMs(round, random))]);
+  };
+  for (let failures = 1; !signal.aborted; failures++) {
+    const before = missing.size;
+    await Promise.all([...byOwner(ringOf(context), missing)].map((each) => ask(...each)));
+    if (missing.size === 0) return { parts, failure: undefined };
+    if (missing.size < before) failures = 1;
+    void source.ask();
+    if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
+    if (remainingMs() <= 0 && !signal.aborted) return { parts, failure: timeoutError([...missing], reasons) };
+  }
+  throw signal.reason instanceof KvError
+    ? signal.reason
+    : new KvError("unavailable", "the client was closed");
+}
+
+function timeoutError(missing: number[], reasons: ReadonlyMap<number | undefined, KvError>): KvError {
+  const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== undefined);
+  const why = reason?.message ?? "they have no owner yet, see kv status";
+  return new KvError(reason?.code ?? "unavailable", `slots ${slotRuns(missing)} could not be read: ${why}`);
+}
+
+/**
+ * Calls one owner. It stops waiting when the client is closed, or when the ring gives one of the slots to another node:
+ * otherwise a frozen owner would use up the whole timeout, although its successor could reply.
+ */
+async function callOwner<R>(
+  context: ListContext,
+  address: string,
+  method: Method<ListRequest, R>,
+  request: ListRequest,
+  timeoutMs: number,
+): Promise<R> {
+  const { clock, signal, source, transport } = context;
+  const abandoned = Promise.withResolvers<never>();
+  const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
+  const check = () => {
+    const owned = byOwner(ringOf(context), request.slots).get(address) ?? [];
+    if (owned.length < request.slots.length) return abandon();
+    void source.ask();
+    cancel = clock.after(OWNER_CHECK_MS, check);
+  };
+  let cancel = clock.after(OWNER_CHECK_MS, check);
+  signal.addEventListener("abort", abandon);
+  try {
+    return await Promise.race([
+      transport.call(address, method, request, timeoutMs),
+      abandoned.promise,
+    ]);
+  } finally {
+    cancel();
+    signal.removeEventListener("abort", abandon);
   }
 }
 
-/** By address: the slots that the ring gives to the process there. Without an owner a slot waits: the ring may be old. */
-function byOwner(ring: Ring, slots: ReadonlySet<number>): Map<string, number[]> {
+function ringOf({ source }: ListContext): Ring {
+  return known(source.current, "the ring that the call has waited for");
+}
+
+/** Groups slots by their owner's address. A slot without an owner is left for a retry: the ring may be stale. */
+function byOwner(ring: Ring, slots: Iterable<number>): Map<string, number[]> {
   const addresses = new Map(membersOf(ring).map(({ ref, address }) => [keyOf(ref), address]));
   const found = new Map<string, number[]>();
   for (const slot of slots) {
-    const { owner } = ring.slots[slot]!;
+    const owner = ring.slots[slot]?.owner;
     const address = owner && addresses.get(keyOf(owner));
-    if (address !== undefined) found.set(address, [...found.get(address) ?? [], slot]);
+    if (address === undefined) continue;
+    if (!found.has(address)) found.set(address, []);
+    found.get(address)!.push(slot);
   }
   return found;
 }
 
-/** Ends early when the client is closed. */
+/** Sleeps, but ends early when the client is closed. */
 export function pause({ clock, signal }: ListContext, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

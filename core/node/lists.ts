@@ -1,6 +1,8 @@
+/** The List and Count calls of a data node. */
+
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -16,25 +18,28 @@ import type {
   ListRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
 
-/** To tell a key without its value costs so many times less. */
+/** A page without values may have this many times more entries. */
 const KEYS_PER_ENTRY = 8;
-/** It ends behind the entry that makes it so long. */
+/** A page ends after the entry that reaches this size. With the largest value it still fits into a message. */
 const PAGE_BYTES = 256 * 1024;
-/** It also ends after this time: values may have to come from the disk, and all others wait meanwhile. */
+/** A page also ends after this time: reading values from the disk blocks the event loop. */
 const PAGE_MS = 8;
 
-/** The first list among millions of keys takes longer than a client waits. After this time it gets the slots that are ready. */
-const ORDERING_MS = 1000;
-const NOT_ORDERED = new KvError("unavailable", "the node is still putting its keys in order; try again");
+/** A request waits at most this long for slots to be sorted. The reply then refuses the unsorted ones. */
+const SORT_WAIT_MS = 1000;
+/** It also waits at most this share of the caller's remaining time. The remainder is for the reply. */
+const SORT_WAIT_SHARE = 0.75;
 
+type Call = { timeLeftMs(): number };
+const NO_DEADLINE: Call = { timeLeftMs: () => Infinity };
 const EMPTY = new Uint8Array(0);
 
-/** The slots of the node, as far as lists need them. */
+/** The part of `Ownership` that lists need. */
 type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
   readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm" | "ttlToTell">>;
 };
 
-/** Lists and counts the keys of the slots that this node owns. A value whose time is over is there until it is deleted. */
+/** Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits. */
 export class Lists {
   constructor(
     private readonly engine: Engine,
@@ -43,52 +48,65 @@ export class Lists {
   ) {}
 
   bind(services: Services): void {
-    const check = ({ slots, from, until }: ListRequest, caller: Caller) => {
-      checkSlots(slots, this.msn);
-      const refusal = caller.refusalOfAll(from, until);
-      if (refusal !== undefined) throw refusal;
-    };
-    services.unary(kv.list, (request, caller) => {
-      check(request, caller);
-      return this.list(request);
-    });
-    services.unary(kv.count, (request, caller) => {
-      check(request, caller);
-      return this.count(request);
-    });
+    services.unary(kv.list, (request, caller) => this.list(request, caller, NO_DEADLINE));
+    services.unary(kv.count, (request, caller) => this.count(request, caller, NO_DEADLINE));
   }
 
-  async list(request: ListRequest): Promise<ListReply> {
-    const asked = await this.#open(request);
-    const { entries, next } = this.#page(request, asked);
-    const refused = this.#close(asked);
+  async list(request: ListRequest, caller: Caller, call: Call): Promise<ListReply> {
+    const { asked, from, until } = this.#admit(request, caller);
+    await this.#sort(asked, call);
+    await this.#confirm(asked);
+    const { entries, next } = this.#page(request, asked, from, until);
+    const refused = this.#checkLeases(asked);
     const given = entries.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
     return { entries: given, next, refused: [...refused.values()] };
   }
 
-  async count(request: ListRequest): Promise<CountReply> {
-    const [from, until] = [readBinary(request.from), readBinary(request.until)];
-    const asked = await this.#open(request);
+  async count(request: ListRequest, caller: Caller, call: Call): Promise<CountReply> {
+    const { asked, from, until } = this.#admit(request, caller);
+    await this.#sort(asked, call);
+    await this.#confirm(asked);
     const counts = new Map<number, number>();
     for (const slot of asked.slots) {
       asked.attempt(slot, () => counts.set(slot, this.engine.countKeys(slot, from, until)));
     }
-    const refused = this.#close(asked);
+    const refused = this.#checkLeases(asked);
     let keys = 0;
     for (const [slot, count] of counts) if (!refused.has(slot)) keys += count;
     return { keys, refused: [...refused.values()] };
   }
 
-  /** Waits until keys are in order, and answers of the slots' owners confirmed. What counts is the turn after that. */
-  async #open({ slots }: ListRequest): Promise<AskedSlots> {
-    const asked = new AskedSlots(slots.length > 0 ? slots : this.slots.owned);
-    const { clock } = this.engine.options;
-    const untilMs = clock.monotonicMs() + ORDERING_MS;
-    for (const slot of asked.slots) {
-      if (this.engine.isOrdered(slot)) continue;
-      if (clock.monotonicMs() < untilMs) await this.engine.order(slot);
-      else asked.refuse(slot, NOT_ORDERED);
-    }
+  /** Validates the request and checks the caller's rights. Throws KvError `invalid` or `forbidden`. */
+  #admit(request: ListRequest, caller: Caller): { asked: AskedSlots; from: string; until: string } {
+    checkSlots(request.slots, this.msn);
+    const [from, until] = [shortened(request.from), shortened(request.until)];
+    const refusal = caller.refusalOfAll(from, until);
+    if (refusal !== undefined) throw refusal;
+    const asked = new AskedSlots(request.slots.length > 0 ? request.slots : [...this.slots.owned]);
+    for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot));
+    return { asked, from: readBinary(from), until: readBinary(until) };
+  }
+
+  /** Waits a limited time for the slots to be sorted. After that, or once the caller has gone, no further slot is begun. */
+  async #sort({ slots, refused }: AskedSlots, call: Call): Promise<void> {
+    const { engine } = this;
+    const unsorted = slots.filter((slot) => !refused.has(slot) && !engine.isOrdered(slot));
+    if (unsorted.length === 0) return;
+    const waitMs = Math.min(SORT_WAIT_MS, SORT_WAIT_SHARE * call.timeLeftMs());
+    const late = Promise.withResolvers<void>();
+    const cancel = engine.options.clock.after(waitMs, late.resolve);
+    let isWaiting = true;
+    const isWanted = () => isWaiting && call.timeLeftMs() > 0;
+    await Promise.race([
+      late.promise,
+      Promise.all(unsorted.map((slot) => engine.order(slot, isWanted))),
+    ]);
+    isWaiting = false;
+    cancel();
+  }
+
+  /** Waits until each slot's owner may serve reads. The keys are read in the turn after that. */
+  async #confirm(asked: AskedSlots): Promise<void> {
     const confirm = (slot: number) =>
       new Promise<void>((resolve) => {
         const failed = (error: unknown) => resolve(asked.refuse(slot, error));
@@ -96,11 +114,10 @@ export class Lists {
         if (asked.refused.has(slot)) resolve();
       });
     await Promise.all(asked.slots.map(confirm));
-    return asked;
   }
 
-  /** By slot why nothing may be told of it: promises are looked at after the keys were taken, as for a get. */
-  #close(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
+  /** Returns all refused slots. As for a get, the leases are checked after the read. */
+  #checkLeases(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
     for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot).checkAnswer());
     return asked.refused;
   }
@@ -109,16 +126,21 @@ export class Lists {
     return this.slots.owners.get(slot) ?? this.slots.refuse(slot);
   }
 
-  #page(request: ListRequest, asked: AskedSlots): { readonly entries: Listed[]; readonly next: Uint8Array } {
+  #page(request: ListRequest, asked: AskedSlots, from: string, until: string): Page {
     const { listedMax } = this.engine.limits;
-    const most = request.keysOnly ? KEYS_PER_ENTRY * listedMax : listedMax;
-    const limit = Math.min(request.limit || Infinity, most);
-    const { found, next } = this.#find(request, asked, limit);
+    const limit = Math.min(
+      request.limit || Infinity,
+      request.keysOnly ? KEYS_PER_ENTRY * listedMax : listedMax,
+    );
+    const merge = new KeyMerge();
+    for (const slot of asked.slots) {
+      asked.attempt(slot, () => merge.add(slot, this.engine.keysFrom(slot, from, until)));
+    }
     const entries: Listed[] = [];
     let bytes = 0;
     const { clock } = this.engine.options;
     const untilMs = clock.monotonicMs() + PAGE_MS;
-    for (const { key, slot } of found) {
+    for (const { key, slot } of merge) {
       const isLate = entries.length > 0 && clock.monotonicMs() >= untilMs;
       if (entries.length === limit || bytes >= PAGE_BYTES || isLate) {
         return { entries, next: bytesFromBinary(key) };
@@ -131,37 +153,68 @@ export class Lists {
         entries.push({ slot, entry: { key: bytesFromBinary(key), value, version, ttlMs } });
         bytes += key.length + value.length;
       });
+      if (asked.refused.has(slot)) merge.dropCurrent();
     }
-    return { entries, next };
-  }
-
-  /**
-   * The first keys of all slots together, in order, and where the next ones begin. Keys are spread evenly. So it takes
-   * from each slot more than its share, and ends where the first slot may have more.
-   */
-  #find(request: ListRequest, asked: AskedSlots, limit: number): { found: Found[]; next: Uint8Array } {
-    const [from, until] = [readBinary(request.from), readBinary(request.until)];
-    const share = Math.min(limit, Math.ceil(2.5 * limit / asked.slots.length)) + 1;
-    const found: Found[] = [];
-    let next: string | undefined;
-    for (const slot of asked.slots) {
-      asked.attempt(slot, () => {
-        const keys = this.engine.keysFrom(slot, from, until).take(share).toArray();
-        for (const key of keys) found.push({ key, slot });
-        const last = keys[share - 1];
-        if (last !== undefined && (next === undefined || last < next)) next = last;
-      });
-    }
-    found.sort((a, b) => a.key < b.key ? -1 : 1);
-    if (next === undefined) return { found, next: EMPTY };
-    const end = next;
-    return { found: found.filter(({ key }) => key < end), next: bytesFromBinary(end) };
+    return { entries, next: EMPTY };
   }
 }
 
-interface Found {
-  readonly key: string;
+/** Bytes beyond the longest key and one more cannot change how a bound compares with any key. */
+function shortened(bound: Uint8Array): Uint8Array {
+  return bound.subarray(0, KEY_BYTES_MAX + 1);
+}
+
+/** The next key of a slot, and its remaining keys. */
+interface Head {
   readonly slot: number;
+  key: string;
+  keys: Iterator<string>;
+}
+
+/** Merges the sorted keys of several slots. It reads one key ahead in each. */
+class KeyMerge {
+  /** A binary heap with the lowest key first, once the iteration has begun. */
+  readonly #heads: Head[] = [];
+
+  add(slot: number, keys: Iterator<string>): void {
+    const first = keys.next();
+    if (!first.done) this.#heads.push({ slot, key: first.value, keys });
+  }
+
+  *[Symbol.iterator](): Generator<Readonly<Head>> {
+    const heads = this.#heads;
+    for (let at = (heads.length >> 1) - 1; at >= 0; at--) this.#siftDown(at);
+    for (let head = heads[0]; head !== undefined; head = heads[0]) {
+      yield head;
+      const next = head.keys.next();
+      if (!next.done) head.key = next.value;
+      else if (heads.length > 1) heads[0] = heads.pop()!;
+      else return;
+      this.#siftDown(0);
+    }
+  }
+
+  /** Skips the remaining keys of the slot whose key was yielded last. */
+  dropCurrent(): void {
+    this.#heads[0]!.keys = [].values();
+  }
+
+  #siftDown(at: number): void {
+    const heads = this.#heads;
+    const head = heads[at]!;
+    for (let child = 2 * at + 1; child < heads.length; at = child, child = 2 * at + 1) {
+      if (child + 1 < heads.length && heads[child + 1]!.key < heads[child]!.key) child++;
+      if (head.key < heads[child]!.key) break;
+      heads[at] = heads[child]!;
+    }
+    heads[at] = head;
+  }
+}
+
+interface Page {
+  readonly entries: readonly Listed[];
+  /** The first key of the next page; empty after the last page. */
+  readonly next: Uint8Array;
 }
 
 interface Listed {

@@ -53,7 +53,7 @@ export function rangeOf(prefix: Uint8Array): Range {
  * @throws KvError `invalid`
  */
 export function checkSlots(slots: readonly number[], msn: number): void {
-  const isGood = slots.length <= msn && slots.every((slot) => slot < msn) &&
+  const isGood = slots.length <= msn && slots.every((slot) => slot >= 0 && slot < msn) &&
     new Set(slots).size === slots.length;
   if (isGood) return;
   throw new KvError(

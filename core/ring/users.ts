@@ -79,7 +79,8 @@ export class UserRights implements Caller {
   /** The keys of two prefixes have none in common, or one has all of the other. */
   refusalOfAll(first: Uint8Array, end: Uint8Array): KvError | undefined {
     if (this.isAdmin) return undefined;
-    const { from, until } = binary({ from: first, until: end });
+    // No key is empty, so an empty lower bound means the same as the lowest key.
+    const [from, until] = [readBinary(first) || "\0", readBinary(end)];
     const isAbove = (key: string) => until !== "" && key >= until;
     const hasAll = (rule: RuleRange) => rule.from <= from && (rule.until === "" || isAbove(rule.until));
     const hasSome = (rule: RuleRange) => !isAbove(rule.from) && (rule.until === "" || from < rule.until);

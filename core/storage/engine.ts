@@ -12,6 +12,7 @@ import type { FileLock } from "./entries/data_files.ts";
 import { aside, type Entry, type SlotDigest, type SlotState, type SlotView } from "./entries/entries.ts";
 import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
+import { Sorter } from "./entries/sorter.ts";
 import { checkIdentity, type Identity, lockFolder, nextIncarnation, writeIdentity } from "./identity.ts";
 import { IncomingSnapshot, OutgoingSnapshot, type ReplacingParts } from "./snapshot.ts";
 import { GroupCommit } from "./log/group_commit.ts";
@@ -54,9 +55,7 @@ export class Engine {
   readonly #copies: ReplacingParts;
   /** Counts the copies that were begun to be received. */
   #incoming = 0;
-  /** The last step that puts keys in order, and at most how many that were since the last rest. */
-  #ordering = Promise.resolve();
-  #orderedKeys = 0;
+  readonly #sorter: Sorter;
   #failure: Error | undefined;
   #closed = false;
 
@@ -91,6 +90,7 @@ export class Engine {
     const failed = (error: unknown) => this.#groups.fail(error);
     this.#compaction = new Compaction({ ...shared, checkpoint, failed });
     this.#scrub = new Scrub(shared);
+    this.#sorter = new Sorter(clock);
     this.#copies = {
       ...{ clock, disk, entries, failed },
       admit: (bytes) => this.#space.admit(bytes, false),
@@ -335,28 +335,26 @@ export class Engine {
     this.recovered.entries.damaged(this.#slot(slot), { file: this.options.folder, offset: 0, reason });
   }
 
-  /** Whether the slot's keys are in order, which lists need. It takes a while after the first time that they are asked for. */
+  /** Whether the slot has its sorted index, which {@link keysFrom} needs. It loses it when its replica is replaced. */
   isOrdered(slot: number): boolean {
     return this.#slot(slot).order.isComplete;
   }
 
-  /** Resolves when they are. Slots take turns: a watch asks for all of them at once. */
-  async order(slot: number): Promise<void> {
-    const state = this.#slot(slot);
-    const step = async () => {
-      if (state.order.isComplete) return;
-      state.order.grow(() => state.index.anyRows(), ORDERED_AT_ONCE);
-      this.#orderedKeys += state.keys;
-      if (this.#orderedKeys < ORDERED_AT_ONCE) return;
-      this.#orderedKeys = 0;
-      await this.options.clock.sleep(0);
-    };
-    while (!state.order.isComplete) await (this.#ordering = this.#ordering.then(step));
+  /**
+   * Builds the slot's sorted index in the background. Slots are sorted one after the other. If `isWanted` returns false when
+   * it is this slot's turn, the promise resolves and the slot stays unsorted.
+   */
+  order(slot: number, isWanted: () => boolean = () => true): Promise<void> {
+    return this.#sorter.sort(this.#slot(slot), isWanted);
   }
 
-  /** The keys that are not below `from`, and below `until`, in the order of their bytes; "": no bound. Within one turn. */
+  /**
+   * The keys in [from, until) in byte order; "" means no bound. The iterator is valid for this turn only.
+   *
+   * @throws KvError `unavailable` if the slot has no sorted index
+   */
   keysFrom(slot: number, from: string, until: string): Generator<string> {
-    return this.#intact(slot).order.keysFrom(from, until);
+    return this.#ordered(slot).order.keysFrom(from, until);
   }
 
   /**
@@ -366,7 +364,7 @@ export class Engine {
    */
   *anyKeys(slot: number): Generator<string> {
     const { index } = this.#intact(slot);
-    for (const row of index.walk()) {
+    for (const row of index.walk(WALKED_CELLS).flatMap((rows) => rows)) {
       if (this.#slot(slot).index !== index) {
         throw new KvError("unavailable", "the copy was replaced", { slot });
       }
@@ -374,9 +372,9 @@ export class Engine {
     }
   }
 
-  /** How many keys are not below `from`, and below `until`; "": no bound. */
+  /** Counts the keys in [from, until). Throws like {@link keysFrom}. */
   countKeys(slot: number, from: string, until: string): number {
-    const { order } = this.#intact(slot);
+    const { order } = this.#ordered(slot);
     return Math.max(0, order.countFrom(from) - (until === "" ? 0 : order.countFrom(until)));
   }
 
@@ -447,6 +445,12 @@ export class Engine {
     return state;
   }
 
+  #ordered(slot: number): SlotState {
+    const state = this.#intact(slot);
+    if (state.order.isComplete) return state;
+    throw new KvError("unavailable", "the node is still sorting its keys; try again", { slot });
+  }
+
   #onGroup(touched: ReadonlySet<number>): void {
     this.#durable.tell(touched);
     this.#checkpoints.maybe();
@@ -485,8 +489,8 @@ function parentOf(path: string): string {
   return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
 }
 
-/** To put as many keys in order takes about a millisecond. */
-const ORDERED_AT_ONCE = 400;
+/** Cells of a hash table that `anyKeys` scans at a time. */
+const WALKED_CELLS = 64;
 
 /** The folder for copies that other nodes send. */
 const INCOMING = "incoming";

@@ -1,6 +1,7 @@
 /**
  * A whole data node (with a master, in one process) and a million keys of 16 bytes with values of 100: its memory, and
- * how long it takes to be ready again, stopped in good order and killed.
+ * how long it takes to be ready again, after a clean stop and after a kill. Then how long the first list, count and
+ * watch of a prefix take after a restart, compared with the restart.
  *
  *     deno task bench:node [--keys 1000000]
  */
@@ -11,6 +12,7 @@ import { createClient } from "../../core/client/client.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
 import { type BenchCluster, startCluster } from "./cluster.ts";
+import { usedUs } from "./processor_time.ts";
 
 const ARGS = ["up", "--masters", "1", "--data", "1", "--standbys", "0"];
 const IN_FLIGHT = 256;
@@ -56,6 +58,34 @@ function show(when: string, cluster: BenchCluster): void {
   console.log(`${when.padEnd(24)}${memory}   ready after ${(cluster.startMs / 1000).toFixed(2)} s`);
 }
 
+/** The prefix of 100 keys. */
+const PREFIX = "key-0000000001";
+const FIRST_CALLS: Record<string, (client: Client) => Promise<unknown>> = {
+  list: (client) => Array.fromAsync(client.list(PREFIX, { timeoutMs: TIMEOUT_MS })),
+  count: (client) => client.count(PREFIX, { timeoutMs: TIMEOUT_MS }),
+  watch: async (client) => {
+    for await (const { type } of client.watch({ prefix: PREFIX })) if (type === "ready") return;
+  },
+};
+
+/** Restarts the node, and times one call as soon as it serves gets. */
+async function firstCall(name: string, directory: string): Promise<void> {
+  const cluster = await startCluster(ARGS, directory);
+  const startCpuMs = usedUs([cluster])[0]! / 1000;
+  await load(cluster, 1, async (client) => {
+    await get(client, 0);
+    const [beganMs, beforeUs] = [performance.now(), usedUs([cluster])[0]!];
+    await FIRST_CALLS[name]!(client);
+    const [wallMs, cpuMs] = [performance.now() - beganMs, (usedUs([cluster])[0]! - beforeUs) / 1000];
+    const ratio = (ms: number, ofMs: number) =>
+      `${ms.toFixed(0)} of ${ofMs.toFixed(0)} ms (${(ms / ofMs).toFixed(2)})`;
+    console.log(
+      `first ${name} / restart: ${ratio(wallMs, cluster.startMs)}, CPU time ${ratio(cpuMs, startCpuMs)}`,
+    );
+  });
+  await cluster.end();
+}
+
 await using first = await startCluster(ARGS);
 show("empty", first);
 await load(first, keyCount, fill);
@@ -73,3 +103,4 @@ await second.end("SIGKILL");
 const third = await startCluster(ARGS, first.folder);
 show("killed and started", third);
 await third.end();
+for (const name of Object.keys(FIRST_CALLS)) await firstCall(name, first.folder);

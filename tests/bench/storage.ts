@@ -1,10 +1,12 @@
 /**
  * The storage engine alone, on this machine's disk: durable puts (append, sync, commit) of 16-byte keys and 100-byte
- * values at 1 and at 256 in flight, reads, memory per million keys, and the time to open a folder of a million keys.
+ * values at 1 and at 256 in flight, reads, memory per million keys, the time to open a directory of a million keys, and the
+ * time to sort them for the first list. `--key-bytes` lengthens the prefix that all keys share.
  *
- *   deno task bench:storage [--seconds 5] [--keys 1000000] [--dir FOLDER] [--json]
+ *   deno task bench:storage [--seconds 5] [--keys 1000000] [--key-bytes 16] [--dir DIRECTORY] [--json]
  */
 
+import { cpuUsage } from "node:process";
 import { parseArgs } from "@std/cli";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
@@ -15,13 +17,17 @@ const MSN = 137;
 /** Another one for each process, as with clients: sequences begin at 1. */
 const CLIENT = String(Deno.pid).padStart(16, "c");
 
-const flags = parseArgs(Deno.args, { string: ["seconds", "keys", "dir", "part"], boolean: ["json"] });
+const flags = parseArgs(Deno.args, {
+  string: ["seconds", "keys", "key-bytes", "dir", "part"],
+  boolean: ["json"],
+});
 const seconds = Number(flags.seconds ?? 5);
 const keyCount = Number(flags.keys ?? 1_000_000);
+const keyBytes = Number(flags["key-bytes"] ?? 16);
 /** Beside the program, as a temporary folder may be in memory. */
 const folder = String(flags.dir ?? Deno.makeTempDirSync({ dir: ".", prefix: "bench-storage-" }));
 
-const keyOf = (i: number) => String(i).padStart(16, "k");
+const keyOf = (i: number) => String(i).padStart(keyBytes, "k");
 const value = new Uint8Array(100).fill(120);
 
 function openEngine(): Promise<Engine> {
@@ -148,9 +154,44 @@ async function measure(): Promise<void> {
   await engine.close();
 }
 
+/** Returns the result of `work`, and how much wall-clock and CPU time it took. */
+async function timed<T>(work: () => Promise<T>): Promise<{ result: T; wallMs: number; cpuMs: number }> {
+  const [startMs, before] = [performance.now(), cpuUsage()];
+  const result = await work();
+  const { user, system } = cpuUsage(before);
+  return { result, wallMs: performance.now() - startMs, cpuMs: (user + system) / 1000 };
+}
+
+/** Compares the first list after a restart with the restart itself. */
+async function firstList(): Promise<void> {
+  const start = await timed(openEngine);
+  const engine = start.result;
+  let [tickMs, longestMs] = [performance.now(), 0];
+  const ticker = setInterval(() => {
+    longestMs = Math.max(longestMs, performance.now() - tickMs);
+    tickMs = performance.now();
+  }, 1);
+  const slots = Array.from({ length: MSN }, (_, slot) => slot);
+  const list = await timed(async () => {
+    await Promise.all(slots.map((slot) => engine.order(slot)));
+    return slots.reduce((sum, slot) => sum + engine.countKeys(slot, "", ""), 0);
+  });
+  clearInterval(ticker);
+  if (list.result !== keyCount) throw new Error(`${list.result} of ${keyCount} keys were counted`);
+  report("restart", start.wallMs, "ms");
+  report("restart, CPU time", start.cpuMs, "ms");
+  report("first list", list.wallMs, "ms");
+  report("first list, CPU time", list.cpuMs, "ms");
+  report("first list / restart", list.wallMs / start.wallMs, "");
+  report("first list / restart, CPU time", list.cpuMs / start.cpuMs, "");
+  report("first list, longest turn of the event loop", longestMs, "ms");
+  await engine.close();
+}
+
 /** Runs a part in a process of its own, so that what it measures is not what was before. */
 async function inProcess(part: string): Promise<void> {
   const own = ["--part", part, "--dir", folder, "--keys", String(keyCount), "--seconds", String(seconds)];
+  own.push("--key-bytes", String(keyBytes));
   const json = flags.json ? ["--json"] : [];
   const args = ["run", "-A", "--config", "deno.json", import.meta.filename!, ...own, ...json];
   const { success } = await new Deno.Command(Deno.execPath(), { args, stdout: "inherit", stderr: "inherit" })
@@ -160,9 +201,11 @@ async function inProcess(part: string): Promise<void> {
 
 if (flags.part === "fill") await fill();
 else if (flags.part === "measure") await measure();
+else if (flags.part === "list") await firstList();
 else {
   try {
     await inProcess("fill");
+    await inProcess("list");
     await inProcess("measure");
   } finally {
     if (flags.dir === undefined) Deno.removeSync(folder, { recursive: true });

@@ -107,7 +107,7 @@ export class Entries {
       this.places.release(row);
     }
     slot.index = new KeyIndex(this.places);
-    slot.order = new KeyOrder(this.places);
+    slot.order = new KeyOrder(slot.index);
   }
 
   /** Committed version of the key; 0 when it has none. */
@@ -293,7 +293,7 @@ export class SlotState extends SlotLog implements SlotView {
   constructor(slot: number, places: Places) {
     super(slot);
     this.index = new KeyIndex(places);
-    this.order = new KeyOrder(places);
+    this.order = new KeyOrder(this.index);
   }
 
   get keys(): number {

@@ -50,25 +50,23 @@ export class KeyIndex {
 
   /** All rows as they are now, in the order in which they lie in memory: to read them so is several times as fast. */
   rows(): Uint32Array<ArrayBuffer> {
-    return this.anyRows().sort();
-  }
-
-  /** The same in any order: to sort very many takes long. */
-  anyRows(): Uint32Array<ArrayBuffer> {
     const rows = new Uint32Array(this.#size);
     for (let cell = 0, i = 0; cell < this.#cells.length; cell += 2) {
       if (this.#cells[cell + 1]! > 0) rows[i++] = this.#cells[cell + 1]! - 1;
     }
-    return rows;
+    return rows.sort();
   }
 
   /**
-   * The same over many turns, without a copy: a key keeps its cell, and a former table stays as it was. Keys that come or go
-   * meanwhile may be left out, and their rows may be those of others by then.
+   * Yields the rows in batches of at most `max`, over many turns and without a copy of the table: a key keeps its cell, and
+   * a table that was replaced no longer changes. Keys that are added or deleted meanwhile may be missing, and their rows may
+   * belong to other keys by then.
    */
-  *walk(): Generator<number> {
+  *walk(max: number): Generator<number[]> {
     const cells = this.#cells;
-    for (let cell = 0; cell < cells.length; cell += 2) if (cells[cell + 1]! > 0) yield cells[cell + 1]! - 1;
+    for (let cell = 0; cell < cells.length; cell += 2 * max) {
+      yield rowsIn(cells, cell, Math.min(cell + 2 * max, cells.length));
+    }
   }
 
   #find(key: string, hash: number): number {
@@ -103,6 +101,12 @@ export class KeyIndex {
     this.#taken = this.#size;
     assert(4 * (this.#taken + 1) <= 3 * cells, "at most 3/4 not EMPTY, with one more key");
   }
+}
+
+function rowsIn(cells: Int32Array, from: number, until: number): number[] {
+  const rows: number[] = [];
+  for (let cell = from; cell < until; cell += 2) if (cells[cell + 1]! > 0) rows.push(cells[cell + 1]! - 1);
+  return rows;
 }
 
 const CHUNK_BITS = 13;
@@ -209,6 +213,16 @@ export class Places {
     return this.#keys.compare(this.#f64(row, KEY_AT), this.keyBytes(row), key);
   }
 
+  /** Where the row's key is stored, for {@link copyKeys}. The address stays readable after the row is released. */
+  keyAddress(row: number): number {
+    return this.#f64(row, KEY_AT);
+  }
+
+  /** Copies the key at `addresses[i]` to the bytes of `into` from `starts[i]` to `starts[i + 1]`. */
+  copyKeys(addresses: Float64Array, into: Uint8Array, starts: Uint32Array | Float64Array): void {
+    this.#keys.copy(addresses, into, starts);
+  }
+
   version(row: number): number {
     return this.#f64(row, VERSION);
   }
@@ -269,6 +283,8 @@ class Chunk {
 
 const PAGE_BITS = 16;
 const PAGE_BYTES = 1 << PAGE_BITS;
+/** Up to this length a loop is faster than creating a view. */
+const COPIED_BYTEWISE_MAX = 64;
 
 /**
  * The bytes of all keys, in pages. Outside of the JavaScript heap: a million strings would take twice the memory and be
@@ -302,6 +318,26 @@ class KeyArena {
       if (difference !== 0) return difference;
     }
     return length - key.length;
+  }
+
+  copy(addresses: Float64Array, into: Uint8Array, starts: Uint32Array | Float64Array): void {
+    // The first and last bytes get a loop of their own. It is so short that the CPU overlaps its cache misses.
+    for (let i = 0; i < addresses.length; i++) {
+      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
+      const from = addresses[i]! & PAGE_BYTES - 1;
+      const last = starts[i + 1]! - starts[i]! - 1;
+      if (last < 0) continue;
+      into[starts[i]!] = page[from]!;
+      into[starts[i]! + last] = page[from + last]!;
+    }
+    for (let i = 0; i < addresses.length; i++) {
+      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
+      const from = addresses[i]! & PAGE_BYTES - 1;
+      const to = starts[i]!;
+      const length = starts[i + 1]! - to;
+      if (length > COPIED_BYTEWISE_MAX) into.set(page.subarray(from, from + length), to);
+      else for (let j = 1; j < length - 1; j++) into[to + j] = page[from + j]!;
+    }
   }
 
   get(at: number, length: number): string {

@@ -1,62 +1,103 @@
+/** The sorted index of a slot's keys, for lists, counts and watches. */
+
 import { assert } from "../../platform/assert.ts";
-import type { Places } from "./key_index.ts";
+import type { KeyIndex, Places } from "./key_index.ts";
+import { inSteps, sortRows, STEP_ROWS, type Steps } from "./key_sort.ts";
 
-/** A new key moves so many rows aside, at most; fewer would take more blocks. */
+/** An insert shifts at most this many rows. Smaller blocks would mean more of them. */
 const BLOCK_ROWS = 128;
+/** The build leaves space in each block, or the first inserts would split them all. */
+const BUILT_BLOCK_ROWS = 112;
+/** The cost of one insert, in the units of {@link Steps}. */
+const INSERT_COST = 200;
 
-/** Some neighbouring keys, in order. */
+/** A run of adjacent keys, in order. */
 interface Block {
-  /** No key of the block is below, and all keys of the blocks before are. */
+  /** No key of this block is below `from`, and all keys of earlier blocks are. */
   from: string;
   readonly rows: Uint32Array;
   /** size <= BLOCK_ROWS */
   size: number;
 }
 
+/** The writes that arrive while the index is being built. */
+interface Backlog {
+  /** Rows that were added or deleted. The build skips them, because their keys may have changed under the sort. */
+  readonly changed: Set<number>;
+  /** The changed rows that hold a key of the slot and are in no block yet. */
+  readonly added: Set<number>;
+}
+
 /**
- * The keys of a slot in the order of their bytes, as rows of {@link Places}. So a list costs what it returns, and a walk
- * over all keys can rest wherever it likes.
+ * The keys of a slot in byte order, as rows of {@link Places}. The cost of a page is proportional to its length.
  *
- * It is made when the slot is listed for the first time, in steps; until then it costs nothing.
+ * The index is built when the slot is first listed. Until then it costs neither memory nor time.
  */
 export class KeyOrder {
-  /** There is always one. */
+  /** Never empty. */
   readonly #blocks: Block[] = [newBlock("")];
-  #state: "none" | "growing" | "complete" = "none";
-  /** While it grows: the rows at the beginning, and those that have come or gone since. */
-  #rows = new Uint32Array(0);
-  #next = 0;
-  readonly #changed = new Set<number>();
+  /** Defined during the build only. */
+  #backlog: Backlog | undefined;
+  /** The sorted rows are in the blocks, so keys can be inserted. */
+  #isFilled = false;
+  private readonly places: Places;
 
-  constructor(private readonly places: Places) {}
+  constructor(private readonly index: KeyIndex) {
+    this.places = index.places;
+  }
 
   get isComplete(): boolean {
-    return this.#state === "complete";
+    return this.#isFilled && this.#backlog === undefined;
   }
 
-  /** Takes in `max` more of the slot's keys; `rows` tells all, once. True: it is complete. */
-  grow(rows: () => Uint32Array<ArrayBuffer>, max: number): boolean {
-    if (this.#state === "none") {
-      this.#state = "growing";
-      this.#rows = rows();
+  /** Builds the index. Keys may be added and deleted between the steps. */
+  *build(): Steps {
+    assert(!this.#isFilled && this.#backlog === undefined, "the sorted index is built once");
+    const { changed, added } = this.#backlog = { changed: new Set<number>(), added: new Set<number>() };
+    const rows = yield* this.#collect(changed);
+    const order = yield* sortRows(this.places, rows);
+    yield* inSteps(0, rows.length, (start, end) => {
+      this.#append(rows, order.subarray(start, end), changed);
+      return end - start;
+    });
+    // From here on, add() inserts directly. So the backlog only shrinks, however fast clients write.
+    this.#isFilled = true;
+    for (const row of added) {
+      added.delete(row);
+      this.#put(this.places.key(row), row);
+      yield INSERT_COST;
     }
-    const end = Math.min(this.#next + max, this.#rows.length);
-    for (; this.#next < end; this.#next++) {
-      const row = this.#rows[this.#next]!;
-      if (!this.#changed.has(row)) this.#put(this.places.key(row), row);
-    }
-    if (this.#next < this.#rows.length) return false;
-    this.#state = "complete";
-    this.#rows = new Uint32Array(0);
-    this.#changed.clear();
-    return true;
+    this.#backlog = undefined;
   }
 
-  /** The slot has a new key; its row already holds it. */
+  /** Returns the rows that have not changed since the build began. */
+  *#collect(changed: ReadonlySet<number>): Steps<Uint32Array> {
+    const rows = new Uint32Array(this.index.size);
+    let count = 0;
+    for (const batch of this.index.walk(STEP_ROWS)) {
+      for (const row of batch) if (changed.size === 0 || !changed.has(row)) rows[count++] = row;
+      yield batch.length + 1;
+    }
+    assert(count <= rows.length, "unchanged rows were there when the build began");
+    return rows.subarray(0, count);
+  }
+
+  /** Appends the rows at these indexes behind all others. */
+  #append(rows: Uint32Array, indexes: Uint32Array, changed: ReadonlySet<number>): void {
+    let block = this.#blocks.at(-1)!;
+    for (let at = 0; at < indexes.length; at++) {
+      const row = rows[indexes[at]!]!;
+      if (changed.size > 0 && changed.has(row)) continue;
+      if (block.size === BUILT_BLOCK_ROWS) this.#blocks.push(block = newBlock(this.places.key(row)));
+      block.rows[block.size++] = row;
+    }
+  }
+
+  /** Adds a new key of the slot. Its row must already hold it. */
   add(key: string, row: number): void {
-    if (this.#state === "none") return;
-    if (this.#state === "growing") this.#changed.add(row);
-    this.#put(key, row);
+    if (this.#isFilled) return this.#put(key, row);
+    this.#backlog?.changed.add(row);
+    this.#backlog?.added.add(row);
   }
 
   #put(key: string, row: number): void {
@@ -71,23 +112,24 @@ export class KeyOrder {
     block.rows[place] = row;
   }
 
-  /** The slot has the key no more. */
+  /** Removes a key of the slot. */
   delete(key: string, row: number): void {
-    if (this.#state === "none") return;
-    if (this.#state === "growing") this.#changed.add(row);
+    if (!this.#isFilled && this.#backlog === undefined) return;
+    this.#backlog?.changed.add(row);
+    if (this.#backlog?.added.delete(row)) return;
     const at = this.#blockOf(key);
     const block = this.#blocks[at]!;
     const place = block.rows.subarray(0, block.size).indexOf(row);
-    if (place < 0) return assert(this.#state === "growing", "a complete order has all keys");
+    if (place < 0) return assert(!this.#isFilled, "the sorted index has every key");
     block.rows.copyWithin(place, place + 1, block.size);
     if (--block.size > 0 || this.#blocks.length === 1) return;
     this.#blocks.splice(at, 1);
     this.#blocks[0]!.from = "";
   }
 
-  /** The keys that are not below `from`, and below `until`; "": no bound. To be taken before any key changes. */
+  /** The keys in [from, until); "" means no bound. The iterator is valid until a key is added or deleted. */
   *keysFrom(from: string, until: string): Generator<string> {
-    assert(this.isComplete, "only a complete order is listed");
+    assert(this.isComplete, "only a complete index is listed");
     let at = this.#blockOf(from);
     for (let place = this.#placeIn(at, from); at < this.#blocks.length; place = 0) {
       for (const { rows, size } = this.#blocks[at++]!; place < size; place++) {
@@ -97,7 +139,7 @@ export class KeyOrder {
     }
   }
 
-  /** How many keys are not below `from`. */
+  /** Counts the keys at or above `from`. */
   countFrom(from: string): number {
     const first = this.#blockOf(from);
     let count = -this.#placeIn(first, from);
@@ -110,13 +152,13 @@ export class KeyOrder {
     return firstWhere(this.#blocks.length, (at) => this.#blocks[at]!.from > key) - 1;
   }
 
-  /** How many keys of the block are below. */
+  /** Counts the keys of the block that are below `key`. */
   #placeIn(at: number, key: string): number {
     const { rows, size } = this.#blocks[at]!;
     return firstWhere(size, (place) => this.places.compare(rows[place]!, key) >= 0);
   }
 
-  /** Makes two of a full block, for a key at this place. If keys come in order, full blocks stay behind them. */
+  /** Splits a full block for an insert at `place`. Ascending inserts leave full blocks behind, not half-empty ones. */
   #split(at: number, place: number): void {
     const isLast = at === this.#blocks.length - 1 && place === BLOCK_ROWS;
     const { rows } = this.#blocks[at]!;
@@ -133,7 +175,7 @@ function newBlock(from: string): Block {
   return { from, rows: new Uint32Array(BLOCK_ROWS), size: 0 };
 }
 
-/** The first number below `count` for which it is true, as for all behind it; `count` when there is none. */
+/** Binary search: the first index below `count` for which the monotonic `isTrue` holds, or else `count`. */
 function firstWhere(count: number, isTrue: (at: number) => boolean): number {
   let [low, high] = [0, count];
   while (low < high) {

@@ -580,10 +580,10 @@ export const MUTANTS: readonly Mutant[] = [
     profile: "programs",
   },
   {
-    name: "the next page starts after the last slot's keys",
+    name: "the next page starts one key too late",
     file: "core/node/lists.ts",
-    find: "(next === undefined || last < next)",
-    replace: "(next === undefined || last > next)",
+    find: "next: bytesFromBinary(key) }",
+    replace: "next: bytesFromBinary(`${key}\\0`) }",
     why: "a list omits keys",
     profile: "programs",
   },

@@ -48,6 +48,8 @@ Deno.test("rights: a list needs the right to each key that could be in it", () =
   ]);
   const { from, until } = rangeOf(bytes(""));
   assertEquals(rightsOf(["", READ]).refusalOfAll(from, until), undefined);
+  assertEquals(rightsOf(["", READ]).refusalOfAll(bytes(""), until), undefined);
+  assertEquals(rightsOf(["a", READ]).refusalOfAll(bytes(""), bytes("b"))?.code, "forbidden");
   assertEquals(rightsOf(["", READ], ["x", NONE]).refusalOfAll(from, until)?.code, "forbidden");
   assertEquals(rightsOf(["\xff", READ]).refusalOfAll(from, until)?.code, "forbidden");
 });

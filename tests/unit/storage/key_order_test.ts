@@ -1,40 +1,100 @@
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
+import type { Random } from "../../../core/platform/ports.ts";
+import { fnv1a32Binary } from "../../../core/ring/keys.ts";
+import { KeyIndex, Places } from "../../../core/storage/entries/key_index.ts";
 import { KeyOrder } from "../../../core/storage/entries/key_order.ts";
-import { Places } from "../../../core/storage/entries/key_index.ts";
-import { seeded } from "./world.ts";
+import { fuzz } from "../fuzz.ts";
 
-Deno.test("key order: keys come in the order of their bytes, whatever is added and deleted", () => {
-  for (const inOrder of [false, true]) {
-    const places = new Places();
-    const order = new KeyOrder(places);
-    const random = seeded(inOrder ? 1 : 2);
-    const keys = new Map<string, number>();
-    const rows = () => Uint32Array.from(keys.values());
-    const text = (i: number) => `${String.fromCharCode(random.below(3) * 100)}${i}`;
-    const keysFrom = (from: string, max: number) => order.keysFrom(from, "").take(max).toArray();
-    for (let i = 0; i < 6000; i++) {
-      const key = inOrder ? String(i).padStart(5, "0") : text(random.below(3000));
-      const row = keys.get(key);
-      if (row === undefined) {
-        const added = places.add(key, 0);
-        keys.set(key, added);
-        order.add(key, added);
-      } else {
-        order.delete(key, row);
-        places.release(row);
-        keys.delete(key);
-      }
-      // It begins when there are keys, and takes some at a time while others come and go.
-      if (i < 2000 || !order.isComplete && !order.grow(rows, 2) || i % 500 !== 0) continue;
-      // Binary strings: JavaScript compares them as their bytes compare.
-      const sorted = [...keys.keys()].sort();
-      const from = inOrder ? "02" : text(random.below(3000));
-      const behind = sorted.filter((each) => each >= from);
-      assertEquals(keysFrom("", Infinity), sorted);
-      assertEquals(keysFrom(from, 300), behind.slice(0, 300));
-      assertEquals([order.countFrom(""), order.countFrom(from)], [sorted.length, behind.length]);
+/** A slot's indexes beside a naive model: a set that is sorted for each check. */
+class Slot {
+  readonly keys = new Set<string>();
+  readonly index: KeyIndex;
+  readonly order: KeyOrder;
+
+  constructor(readonly places: Places) {
+    this.index = new KeyIndex(places);
+    this.order = new KeyOrder(this.index);
+  }
+
+  /** Adds the key, or deletes it if it is there. */
+  toggle(key: string): void {
+    if (this.keys.delete(key)) {
+      const row = this.index.delete(key, fnv1a32Binary(key));
+      this.order.delete(key, row);
+      return this.places.release(row);
     }
-    for (const [key, row] of keys) order.delete(key, row);
-    assertEquals([keysFrom("", 1), order.countFrom("")], [[], 0]);
+    this.keys.add(key);
+    const row = this.places.add(key, 0);
+    this.index.add(fnv1a32Binary(key), row);
+    this.order.add(key, row);
+  }
+
+  check(from: string, until: string): void {
+    // JavaScript compares binary strings by their bytes.
+    const sorted = [...this.keys].sort();
+    const inRange = sorted.filter((key) => key >= from && (until === "" || key < until));
+    assert(
+      this.order.keysFrom("", "").toArray().join("\u0100") === sorted.join("\u0100"),
+      "all keys, in order",
+    );
+    assertEquals(this.order.keysFrom(from, until).toArray(), inRange);
+    assertEquals(this.order.countFrom(from), sorted.filter((key) => key >= from).length);
+  }
+}
+
+const SHAPES: readonly ((random: Random) => string)[] = [
+  (random) => `user:${random.below(4000)}`,
+  (random) => String.fromCharCode(...random.bytes(1 + random.below(3))),
+  // Keys that are prefixes of each other, made of the lowest and the highest byte.
+  (random) => Array.from({ length: 1 + random.below(11) }, () => random.below(2) ? "\0" : "\xff").join(""),
+  // A long common prefix, with a rare exception inside it.
+  (random) => `${"p".repeat(random.below(500) ? 150 : random.below(150))}${random.below(4000)}`,
+  // A long common part behind the byte that differs.
+  (random) => `${random.below(200)}/${"m".repeat(70)}/${random.below(20)}`,
+  (random) => `${"a".repeat(random.below(200))}${"ab"[random.below(2)]}`,
+];
+
+Deno.test("key order: matches a sorted set, also when keys change and rows are reused during the build", async () => {
+  await fuzz(60, (random) => {
+    const places = new Places();
+    const [slot, neighbour] = [new Slot(places), new Slot(places)];
+    const [shape, otherShape] = [random.pick(SHAPES), random.pick(SHAPES)];
+    const write = () => {
+      const kind = random.below(4);
+      if (kind === 0) return neighbour.toggle(otherShape(random));
+      const existing = kind === 1 ? slot.keys.values().drop(random.below(20)).next().value : undefined;
+      slot.toggle(existing ?? shape(random));
+    };
+    for (let i = random.pick([0, 1, 2, 13, 300, 3000]); i > 0; i--) slot.toggle(shape(random));
+    const writesPerStep = random.pick([0, 1, 30]);
+    let writes = 2000;
+    for (const _cost of slot.order.build()) {
+      assert(!slot.order.isComplete);
+      for (let i = 0; i < writesPerStep && writes-- > 0; i++) write();
+    }
+    slot.check(shape(random), shape(random));
+    for (let i = 0; i < 500; i++) write();
+    slot.check(shape(random), "");
+    for (const key of [...slot.keys]) slot.toggle(key);
+    slot.check("", "");
+  });
+});
+
+Deno.test("key order: keys that are inserted in ascending order stay sorted", () => {
+  const slot = new Slot(new Places());
+  slot.order.build().toArray();
+  for (let i = 0; i < 1000; i++) slot.toggle(String(i).padStart(4, "0"));
+  slot.check("02", "07");
+});
+
+Deno.test("key order: the build takes small steps, and work in proportion to the keys' bytes", () => {
+  for (const prefixBytes of [0, 1000]) {
+    const slot = new Slot(new Places());
+    const keys = 5000;
+    for (let i = 0; i < keys; i++) slot.toggle(`${"p".repeat(prefixBytes)}${i}`);
+    const costs = slot.order.build().toArray();
+    const total = costs.reduce((sum, cost) => sum + cost);
+    assert(total < keys * (30 + prefixBytes / 2), `${total}`);
+    assert(Math.max(...costs) < total / 10);
   }
 });

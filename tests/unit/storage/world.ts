@@ -179,8 +179,8 @@ export async function written(engine: Engine, write: () => void): Promise<void> 
 
 /** The committed entries in the order of their keys. */
 export function listed(engine: Engine, slot: number) {
-  const { order, index } = engine.slot(slot) as SlotState;
-  order.grow(() => index.anyRows(), Infinity);
+  const { order } = engine.slot(slot) as SlotState;
+  if (!order.isComplete) order.build().toArray();
   return engine.keysFrom(slot, "", "").toArray().map((key) => ({ key, ...engine.read(slot, key)! }));
 }
 

@@ -1,0 +1,45 @@
+/** Schedules the builds of the slots' sorted indexes, so that they never block the event loop for long. */
+
+import type { Clock } from "../../platform/ports.ts";
+import type { SlotState } from "./entries.ts";
+
+/** The sort yields to the event loop after this long. A yield costs a timer, about 2 ms, so shorter turns slow it down. */
+const TURN_MS = 8;
+/** The work between two readings of the clock, in the units of `Steps`. */
+const COST_PER_READING = 4000;
+
+/** Sorts one slot at a time. That bounds the scratch memory, and keeps the slot's keys in the CPU cache. */
+export class Sorter {
+  /** Resolves when all queued slots are done. */
+  #queue = Promise.resolve();
+  /** Time worked since the last yield. It carries over between slots, because a list asks for many small ones at once. */
+  #workedMs = 0;
+
+  constructor(private readonly clock: Clock) {}
+
+  /** See `Engine.order`. A build that has begun is finished, so that callers with short timeouts make progress too. */
+  sort(slot: SlotState, isWanted: () => boolean): Promise<void> {
+    if (slot.order.isComplete) return Promise.resolve();
+    return this.#queue = this.#queue.then(async () => {
+      while (!slot.order.isComplete && isWanted()) await this.#build(slot);
+    });
+  }
+
+  /** Gives up if the slot's replica is replaced meanwhile. */
+  async #build(slot: SlotState): Promise<void> {
+    const { clock } = this;
+    const { order } = slot;
+    let sinceMs = clock.monotonicMs() - this.#workedMs;
+    let unread = COST_PER_READING;
+    for (const cost of order.build()) {
+      if ((unread += cost) < COST_PER_READING) continue;
+      unread = 0;
+      if (clock.monotonicMs() - sinceMs < TURN_MS) continue;
+      this.#workedMs = 0;
+      await clock.sleep(0);
+      if (slot.order !== order) return;
+      sinceMs = clock.monotonicMs();
+    }
+    this.#workedMs = clock.monotonicMs() - sinceMs;
+  }
+}
