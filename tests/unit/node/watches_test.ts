@@ -60,7 +60,7 @@ Deno.test("watches: a bound longer than any key is refused", async () => {
 });
 
 Deno.test("watches: a reply never holds two of the largest values", async () => {
-  const world = await settled({ valueBytesMax: VALUE_BYTES_MAX });
+  const world = await settled({ valueBytesMax: VALUE_BYTES_MAX, recentBytesMax: 16 << 20 });
   const { client, run, stage } = world;
   const keys = world.keysBeside("k", "k", 2).sort();
   const large = new Uint8Array(VALUE_BYTES_MAX);
