@@ -1,3 +1,5 @@
+/** The storage engine: the only part of this directory that the rest of a data node calls. */
+
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -26,25 +28,28 @@ export { type LogRecord, RecordKind } from "./log/record.ts";
 export type { SlotView } from "./entries/entries.ts";
 
 /**
- * The storage of a node: logs of slots, and the state that their committed records make.
+ * A node's storage: the logs of its slots, and the state that their committed records produce.
  *
- * A record goes the way append -> durable (synced, `onDurable`) -> commit (applied, readable). The caller decides what
- * is committed. After a start, the slots' tails have the records that were durable but may not be committed.
+ * A record is appended, becomes durable (`onDurable`), and is then committed, which applies it and makes it readable.
+ * The caller decides what to commit. After a restart, the slots' tails hold the durable records that may not be
+ * committed.
  */
 export class Engine {
-  /** For copies for which there is no better one. */
+  /** Salvages and quarantines replicas. */
   readonly rescue: Rescue;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
-  /** Told before each sync which slots have new records in the log's file. No lack of room can take these back. */
+  /**
+   * Fires before each sync with the slots that have new records in the log file. A full disk can no longer revert them.
+   */
   readonly onWritten = this.#writes.add;
   readonly #durable = new Listeners<[slots: ReadonlySet<number>]>();
-  /** Told after each sync which slots' durableLsn has been raised. */
+  /** Fires after each sync with the slots whose durableLsn has risen. */
   readonly onDurable = this.#durable.add;
   readonly #rejected = new Listeners<[slot: number, fromLsn: number, error: KvError]>();
-  /** Told that the slot's records from `fromLsn` on are out of its tail again: definitely not executed. */
+  /** Fires when the slot's records from `fromLsn` on were reverted. Their writes definitely did not happen. */
   readonly onRejected = this.#rejected.add;
   readonly #failures = new Listeners<[error: Error]>();
-  /** Told once that nothing will be written any more. */
+  /** Fires once when the storage fails. It accepts no writes after that. */
   readonly onFailure = this.#failures.add;
   readonly #slots: readonly SlotState[];
   readonly #groups: GroupCommit;
@@ -52,8 +57,8 @@ export class Engine {
   readonly #compaction: Compaction;
   readonly #scrub: Scrub;
   readonly #space: SpaceGate;
-  readonly #copies: ReplacingParts;
-  /** Counts the copies that were begun to be received. */
+  readonly #replacing: ReplacingParts;
+  /** Numbers the incoming snapshots. */
   #incoming = 0;
   readonly #sorter: Sorter;
   #failure: Error | undefined;
@@ -91,22 +96,26 @@ export class Engine {
     this.#compaction = new Compaction({ ...shared, checkpoint, failed });
     this.#scrub = new Scrub(shared);
     this.#sorter = new Sorter(clock);
-    this.#copies = {
-      ...{ clock, disk, entries, failed },
+    this.#replacing = {
+      clock,
+      disk,
+      entries,
+      failed,
       admit: (bytes) => this.#space.admit(bytes, false),
       owe: (bytes) => this.#space.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };
-    this.rescue = new Rescue(this.#copies, `${folder}/aside`, (slot) => this.#slot(slot));
+    this.rescue = new Rescue(this.#replacing, `${folder}/aside`, (slot) => this.#slot(slot));
   }
 
   /**
-   * Opens the folder, or makes it. Locks it, raises its incarnation, and reads its state into memory. All that is
-   * reported from then on is on stable storage.
+   * Opens or creates the data directory, locks it, increases its incarnation, and loads its state. Everything that the
+   * engine reports afterwards is durable.
    *
-   * @throws KvError refused: the folder is in use, or belongs to another cluster, or was made with other settings
-   * @throws KvError damaged: its identity or its manifest cannot be read; damage to single slots is no error here
-   * @throws KvError disk-full: the first checkpoint does not fit; what the folder has stays there
+   * @throws KvError `refused` if the directory is in use, belongs to another cluster, or was created with other
+   * settings
+   * @throws KvError `damaged` if its identity or manifest cannot be read; corrupt slots are not an error here
+   * @throws KvError `disk-full` if the first checkpoint does not fit; the data is left intact
    */
   static async open(options: EngineOptions): Promise<Engine> {
     const { disk, folder } = options;
@@ -137,22 +146,22 @@ export class Engine {
     }
   }
 
-  /** UUID of the node, made with the folder. */
+  /** The node's UUID, created with the data directory. */
   get nodeId(): string {
     return this.identity.nodeId;
   }
 
-  /** Names this process, see `NodeRef`. */
+  /** Identifies this process: see `NodeRef`. */
   get incarnation(): number {
     return this.identity.incarnation;
   }
 
-  /** Why nothing is written any more; undefined as long as all is well. */
+  /** The error that stopped the storage, if any. */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
-  /** Why writes are refused for lack of room, by a new look at the disk; empty: they are not. */
+  /** Checks the disk space now. Returns why writes are refused, or "" if they are not. */
   get shortage(): string {
     return this.#space.shortage;
   }
@@ -161,7 +170,7 @@ export class Engine {
     return this.#space.freeBytes;
   }
 
-  /** How long the log took to sync. */
+  /** The latency of the log's syncs. */
   get syncTimes(): Histogram {
     return this.#groups.syncTimes;
   }
@@ -170,7 +179,7 @@ export class Engine {
     return this.identity.clusterId;
   }
 
-  /** Binds the folder to a cluster, durably, once; throws KvError refused when it belongs to another. */
+  /** Durably binds the data directory to a cluster. Throws KvError `refused` if it belongs to another one. */
   adoptCluster(clusterId: string, settings: ClusterSettings): void {
     const { disk, folder } = this.options;
     checkIdentity(this.identity, folder, clusterId, settings);
@@ -180,23 +189,22 @@ export class Engine {
     this.identity = identity;
   }
 
-  /** The slot as it is at any time. */
+  /** A live view of the slot. */
   slot(slot: number): SlotView {
     return this.#slot(slot);
   }
 
   /**
-   * Puts the record behind the slot's last one and into the next group; synchronous.
+   * Appends the record to the slot's tail and to the next group. If it throws, nothing was appended.
    *
-   * @throws KvError disk-full, unavailable (the storage has failed, or the slot is busy), damaged (the slot): nothing was
-   * appended
-   * @throws RangeError the record does not follow the slot's last one, or is too large
+   * @throws KvError `disk-full`, `damaged`, or `unavailable` if the storage has failed or the slot is busy
+   * @throws RangeError if the record does not follow the slot's last one, or its key is too long
    */
   append(record: LogRecord): void {
     if (this.#failure !== undefined || this.#closed) throw this.#unavailable();
     const slot = this.#slot(record.slot);
     slot.checkUsable();
-    // What clients may store is for the owner to judge: copies take all that it has accepted.
+    // The owner enforces the configured limits. A follower must accept whatever the owner has accepted.
     if (record.key.length > KEY_BYTES_MAX) {
       throw new RangeError(`a key of ${record.key.length} bytes exceeds ${KEY_BYTES_MAX}`);
     }
@@ -205,18 +213,18 @@ export class Engine {
     this.#groups.add(bytes, slot.append(bytes));
   }
 
-  /** The committed state of the slot, to be sent to another node; see there for `since`. */
+  /** Starts a snapshot of the slot for another node. See {@link OutgoingSnapshot} for `since`. */
   outgoingSnapshot(slot: number, since: number): OutgoingSnapshot {
     return new OutgoingSnapshot(this.recovered.entries, this.#intact(slot), since);
   }
 
-  /** Begins to receive a copy of the slot from another node; see there for `since`. */
+  /** Starts to receive a snapshot of the slot. See {@link IncomingSnapshot} for `since`. */
   incomingSnapshot(slot: number, since: number): IncomingSnapshot {
     const path = `${this.options.folder}/${INCOMING}/${slot}.${++this.#incoming}`;
-    return new IncomingSnapshot(this.#copies, this.#slot(slot), since, path);
+    return new IncomingSnapshot(this.#replacing, this.#slot(slot), since, path);
   }
 
-  /** Deletes the node's copy of the slot. Resolves when it is on stable storage that there has never been any. */
+  /** Deletes this node's replica of the slot. Resolves when the deletion is durable. */
   drop(slot: number): Promise<void> {
     const state = this.#slot(slot);
     return this.#replace(state, "its copy is being deleted", async () => {
@@ -229,8 +237,8 @@ export class Engine {
   }
 
   /**
-   * Has `change` put something else in the place of the slot's copy, and then a checkpoint made. Until that is done the
-   * slot is busy. `why` says so to others.
+   * Lets `change` replace the slot's replica, then takes a checkpoint. Until that is done the slot is busy, and `why`
+   * appears in the errors of other callers.
    */
   async #replace(slot: SlotState, why: string, change: () => Promise<void>): Promise<void> {
     slot.checkIdle();
@@ -239,28 +247,28 @@ export class Engine {
     await this.#checkpoints.replace(slot, change);
   }
 
-  /** Told once when the slot turns out to be damaged while the node runs. */
+  /** Fires once for each slot that is found to be corrupt while the node runs. */
   onDamage(listener: (slot: number, damage: Damage) => void): Cancel {
     return this.recovered.entries.damages.add(listener);
   }
 
   /**
-   * Calls back once, after the listeners, when all earlier records are durable or rejected. If they are so already,
-   * that is at once. Never after a failure.
+   * Calls `done` when all earlier records are durable or rejected, after the listeners. That may be at once. It is
+   * never called after a failure.
    */
   whenSynced(done: () => void): void {
     this.#groups.whenSynced(done);
   }
 
-  /** For how long the oldest record that is neither durable nor rejected has been appended; 0 when there is none. */
+  /** The age of the oldest record that is neither durable nor rejected; 0 if there is none. */
   oldestUnsyncedMs(): number {
     return this.#groups.oldestMs();
   }
 
-  /** Applies the slot's tail through `lsn` and returns what was applied; RangeError when that is not durable. */
+  /** Applies the slot's tail through `lsn` and returns those records. Throws a RangeError if `lsn` is not durable. */
   commit(slot: number, lsn: number): readonly EncodedRecord[] {
     const state = this.#slot(slot);
-    assert(state.busy === undefined, "nobody commits to a copy that is being replaced");
+    assert(state.busy === undefined, "a replica is not committed to while it is being replaced");
     const taken = state.take(lsn);
     try {
       for (const record of taken) this.recovered.entries.apply(state, record);
@@ -271,48 +279,50 @@ export class Engine {
     return taken;
   }
 
-  /** Epoch of the record at `lsn`, which is the last committed one or one behind it; otherwise undefined. */
+  /** The epoch of a record in the tail, or of the last committed record; otherwise undefined. */
   epochAt(slot: number, lsn: number): number | undefined {
     return this.#slot(slot).epochAt(lsn);
   }
 
-  /** Committed version of the key; 0 when it has no value. */
+  /** The committed version of the key; 0 if it does not exist. */
   versionOf(slot: number, key: string, hash?: number): number {
     return this.recovered.entries.versionOf(this.#intact(slot), key, hash);
   }
 
-  /** When the committed value is to be deleted, by the slot's clock; 0: never, or there is none. */
+  /** When the key expires, by the slot clock; 0 if it has no TTL or does not exist. */
   dueMsOf(slot: number, key: string, hash?: number): number {
     const { entries } = this.recovered;
     const row = entries.places.hasDue ? entries.rowOf(this.#intact(slot), key, hash) : -1;
     return row < 0 ? 0 : entries.places.dueMs(row);
   }
 
-  /** Whether any committed value has a time. */
+  /** Whether any committed key has a TTL. */
   get hasDue(): boolean {
     return this.recovered.entries.places.hasDue;
   }
 
-  /** Committed keys that are due by `nowMs`, found among `max` rows from `from` on, and the row where to go on. */
+  /**
+   * Scans at most `max` rows from `from` on for keys that have expired by `nowMs`. Also returns the row to continue at.
+   */
   dueKeys(from: number, max: number, nowMs: number): { readonly keys: string[]; readonly next: number } {
     const { places } = this.recovered.entries;
     const { rows, next } = places.due(from, max, nowMs);
     return { keys: rows.map((row) => places.key(row)), next };
   }
 
-  /** Committed value, not to be changed, and version. Throws KvError damaged when it cannot be read back. */
+  /** Reads the committed entry. Its value must not be modified. Throws KvError `damaged` if the record is corrupt. */
   read(slot: number, key: string, hash?: number): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
     return this.recovered.entries.read(this.#intact(slot), key, hash);
   }
 
-  /** The same past the cache: who reads all keys must not push out what others read again and again. */
+  /** Like {@link read}, but bypasses the cache, so that a scan does not evict hot keys. */
   readAside(slot: number, key: string): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
     return this.recovered.entries.read(this.#intact(slot), key, 0, aside);
   }
 
-  /** Resolves when {@link read} need not wait for the disk. Undefined: it hardly will. */
+  /** Resolves when {@link read} will not block on the disk. Returns undefined if it is unlikely to block. */
   prefetch(key: string, hash: number): Promise<void> | undefined {
     if (!this.options.disk.isCold()) return undefined;
     const { entries } = this.recovered;
@@ -321,8 +331,8 @@ export class Engine {
   }
 
   /**
-   * The digest of the slot's state, to compare copies at the same LSN. Undefined while a snapshot has left states of
-   * several moments.
+   * The digest of the slot's state, for comparing replicas at the same LSN. Undefined until the log has caught up with
+   * a fuzzy snapshot.
    */
   digestAt(slot: number): SlotDigest | undefined {
     const { committedLsn: lsn, blurredThroughLsn, digest: entries, keys, sessions } = this.#intact(slot);
@@ -330,7 +340,7 @@ export class Engine {
     return { lsn, keys, entries, results: sessions.digest() };
   }
 
-  /** Marks the slot's copy as damaged. Its checksums are right, but it differs from the other copies. */
+  /** Marks the replica as corrupt because it differs from the others, although its checksums are valid. */
   distrust(slot: number, reason: string): void {
     this.recovered.entries.damaged(this.#slot(slot), { file: this.options.folder, offset: 0, reason });
   }
@@ -358,9 +368,8 @@ export class Engine {
   }
 
   /**
-   * Gives the slot's keys over many turns. Each key that stays all the time is among them. It may also give deleted keys, and
-   * keys of other slots.
-   * Throws KvError unavailable if another copy has taken the place of this one.
+   * Yields the slot's keys in any order, over many turns. Every key that exists throughout is included. Deleted keys
+   * and keys of other slots may be too. Throws KvError `unavailable` if the replica is replaced meanwhile.
    */
   *anyKeys(slot: number): Generator<string> {
     const { index } = this.#intact(slot);
@@ -382,12 +391,12 @@ export class Engine {
     return this.#slot(slot).sessions;
   }
 
-  /** The read-write lock of the file in which keys of this hash are. */
+  /** The read-write lock of the data file for keys with this hash. */
   lockOf(hash: number): FileLock {
     return this.recovered.files.shardOf(hash).lock;
   }
 
-  /** Makes a checkpoint of a state no older than this call; throws KvError disk-full or unavailable. */
+  /** Takes a checkpoint of a state no older than this call. Throws KvError `disk-full` or `unavailable`. */
   checkpoint(): Promise<void> {
     return this.#checkpoints.make();
   }
@@ -397,7 +406,7 @@ export class Engine {
     return this.#compaction.idle();
   }
 
-  /** Writes out what there is, makes a checkpoint, and lets go of the folder. */
+  /** Flushes the log, takes a checkpoint, and unlocks the data directory. */
   async close(): Promise<void> {
     if (this.#closed) return;
     await this.#groups.flush();
@@ -473,7 +482,7 @@ export class Engine {
   }
 }
 
-/** Makes the folder, or gives back the room of its files at once: a start may need it. */
+/** Creates or empties the directory. Files are truncated first, because startup may need their disk space at once. */
 function makeEmpty(disk: Disk, folder: string): void {
   disk.makeFolder(folder);
   for (const path of disk.list(folder).map((name) => `${folder}/${name}`)) {
@@ -492,24 +501,24 @@ function parentOf(path: string): string {
 /** Cells of a hash table that `anyKeys` scans at a time. */
 const WALKED_CELLS = 64;
 
-/** The folder for copies that other nodes send. */
+/** The directory for incoming snapshots. */
 const INCOMING = "incoming";
 
-const LOOK_EVERY_BYTES = 1 << 20;
-const LOOK_AGAIN_MS = 100;
+const CHECK_EVERY_BYTES = 1 << 20;
+const RECHECK_MS = 100;
 
 /**
- * Refuses writes while the disk has less room than a checkpoint may need. Admits them again when there is room. Deletes
- * may use half of the reserve, or nobody could make room.
+ * Refuses writes while the disk has less free space than a checkpoint may need. Deletes may use half of that reserve,
+ * because otherwise a user could not free any space.
  */
 class SpaceGate {
-  /** Admitted, and yet to be written once more: files that come from other nodes are copied. */
-  #owedBytes = 0;
-  /** Free at the last look, less what was admitted since. */
+  /** Bytes that were admitted and must be written once more: incoming snapshots are spooled, then copied. */
+  #reservedBytes = 0;
+  /** The free space at the last check, less what was admitted since. */
   #free = 0;
-  #untilLook = 0;
+  #untilCheck = 0;
   #refusedAtMs: number | undefined;
-  /** With so much free, the latest put that was refused would be admitted. */
+  /** The free space that the last refused put would have needed. */
   #neededBytes = 0;
 
   constructor(
@@ -517,42 +526,42 @@ class SpaceGate {
     readonly disk: Disk,
     readonly folder: string,
     readonly reserveBytes: number,
-    /** Told of each refusal. */
+    /** Called for each refusal. */
     readonly refused: () => void,
   ) {}
 
-  /** At the last look there was not room for every write. */
+  /** Whether space was too low for some writes at the last check. */
   get isShort(): boolean {
     return this.#refusedAtMs !== undefined || this.#free < this.reserveBytes;
   }
 
-  /** Why some writes are refused now, by a new look; empty: none is. */
+  /** Checks the disk space now. Returns why some writes are refused, or "". */
   get shortage(): string {
     const free = this.freeBytes;
     return free < Math.max(this.reserveBytes, this.#neededBytes) ? this.#shortageOf(free) : "";
   }
 
-  /** Throws KvError disk-full when `bytes` more may not be logged. */
+  /** Throws KvError `disk-full` if `bytes` more may not be logged. */
   admit(bytes: number, isDelete: boolean): void {
-    if (this.#refusedAtMs !== undefined) this.#lookAgain(this.#refusedAtMs);
-    else if (this.#untilLook < bytes) this.#look();
+    if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
+    else if (this.#untilCheck < bytes) this.#check();
     const reserve = isDelete ? this.reserveBytes / 2 : this.reserveBytes;
-    // Once in the log and once in a data file.
+    // Each byte is written twice: to the log and to a data file.
     if (this.#free - 2 * bytes < reserve) {
       this.#neededBytes = reserve + 2 * bytes;
       this.#refuse();
     }
     this.#free -= 2 * bytes;
-    this.#untilLook -= bytes;
+    this.#untilCheck -= bytes;
   }
 
-  /** `bytes` below 0 are not owed any more. */
+  /** Reserves space for an incoming snapshot. A negative number releases it. */
   owe(bytes: number): void {
-    this.#owedBytes += bytes;
-    if (bytes < 0) [this.#refusedAtMs, this.#untilLook] = [undefined, 0];
+    this.#reservedBytes += bytes;
+    if (bytes < 0) [this.#refusedAtMs, this.#untilCheck] = [undefined, 0];
   }
 
-  /** The disk said that it is full. */
+  /** Notes that a write failed because the disk is full. */
   full(): void {
     this.#free = 0;
     this.#refusedAtMs = this.clock.monotonicMs();
@@ -569,23 +578,23 @@ class SpaceGate {
   #shortageOf(free: number): string {
     const mib = (bytes: number) => `${(bytes / (1 << 20)).toFixed(1)} MiB`;
     const reserve = mib(this.reserveBytes);
-    const owed = this.#owedBytes > 0 ? `, ${mib(this.#owedBytes)} for copies on their way here` : "";
+    const owed = this.#reservedBytes > 0 ? `, ${mib(this.#reservedBytes)} for copies on their way here` : "";
     return `the disk of ${this.folder} is full: ${mib(free)} free, ${reserve} are kept in reserve${owed}`;
   }
 
-  #lookAgain(refusedAtMs: number): void {
-    if (this.clock.monotonicMs() - refusedAtMs < LOOK_AGAIN_MS) return;
+  #recheck(refusedAtMs: number): void {
+    if (this.clock.monotonicMs() - refusedAtMs < RECHECK_MS) return;
     this.#refusedAtMs = undefined;
-    this.#look();
+    this.#check();
   }
 
-  #look(): void {
+  #check(): void {
     this.#free = this.freeBytes;
-    this.#untilLook = LOOK_EVERY_BYTES;
+    this.#untilCheck = CHECK_EVERY_BYTES;
   }
 
-  /** Without the room for copies on their way here. */
+  /** The free space, less what is reserved for incoming snapshots. */
   get freeBytes(): number {
-    return Math.max(0, this.disk.freeBytes(this.folder) - this.#owedBytes);
+    return Math.max(0, this.disk.freeBytes(this.folder) - this.#reservedBytes);
   }
 }

@@ -1,22 +1,24 @@
+/** The options of the storage engine. */
+
 import type { World } from "../platform/ports.ts";
 import type { ClusterSettings } from "../ring/ring.ts";
 import type { GroupLimits } from "./log/group_commit.ts";
 
-/** Bounds of the engine; in bytes, if nothing else is said. */
+/** Limits and tuning of the engine. Sizes are in bytes. */
 export interface EngineLimits extends GroupLimits {
-  /** How much of the data files is kept in memory for reading. */
+  /** The size of the block cache for the data files. */
   readonly cacheBytesMax: number;
-  /** A checkpoint is made when this much was logged since the last. */
+  /** A checkpoint is taken after this much log. */
   readonly checkpointBytes: number;
-  /** Writes are refused when less than this is free, so that a checkpoint always fits. */
+  /** Writes are refused when less disk space than this is free, so that a checkpoint always fits. */
   readonly reserveBytes: number;
   /** Data files are compacted when their garbage exceeds half of the live data by this much. */
   readonly compactBytesMin: number;
-  /** How much of a file is compacted in one go. */
+  /** How much of a file is compacted in one step. */
   readonly compactStepBytes: number;
-  /** How fast the data files are read in search of rot; 0: not at all. */
+  /** How fast the scrub reads the data files; 0 disables it. */
   readonly scrubBytesPerSecond: number;
-  /** Keys that are listed in one turn of the event loop. */
+  /** The number of entries that are listed in one turn of the event loop. */
   readonly listedMax: number;
   /** Size of the node's buffer of recent records, from which followers and watches catch up. */
   readonly recentBytesMax: number;
@@ -39,9 +41,9 @@ export const DEFAULT_LIMITS: EngineLimits = {
 };
 
 export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {
-  /** The node's data directory; made when it is missing. */
+  /** The node's data directory. It is created if it is missing. */
   readonly folder: string;
-  /** Undefined: not known yet; see `adoptCluster`. */
+  /** Undefined if it is not known yet: see `adoptCluster`. */
   readonly clusterId: string | undefined;
   readonly settings: ClusterSettings;
   readonly limits?: Partial<EngineLimits>;

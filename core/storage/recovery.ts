@@ -1,3 +1,7 @@
+/**
+ * Recovery at startup: loads the last checkpoint, replays the log, and works out which slots any corruption affects.
+ */
+
 import { KvError } from "../platform/errors.ts";
 import type { Disk, Log } from "../platform/ports.ts";
 import { recordsBetween } from "../ring/ring.ts";
@@ -21,18 +25,18 @@ import { type Damage, follows } from "./log/slot_log.ts";
 import type { EngineLimits, EngineOptions } from "./options.ts";
 import { OR_START_EMPTY, readTwins } from "./twins.ts";
 
-/** The content of a folder, brought into memory. */
+/** The recovered state of a data directory. */
 export interface Recovered {
   readonly slots: SlotState[];
   readonly files: DataFiles;
   readonly entries: Entries;
-  /** At the start of a new segment. */
+  /** Positioned at the start of a new segment. */
   readonly writer: LogWriter;
-  /** The log was damaged: its segments are to be kept. */
+  /** The log was corrupt, so its segments must be kept for inspection. */
   readonly logDamaged: boolean;
 }
 
-/** Loads the checkpoint, replays the log behind it, and begins a new segment. */
+/** Loads the checkpoint, replays the log after it, and starts a new segment. */
 export function recover(
   options: EngineOptions & Pick<EngineLimits, "cacheBytesMax" | "segmentBytes">,
   identity: Identity,
@@ -52,7 +56,7 @@ export function recover(
   for (const { slot, damage } of slots) {
     if (damage !== undefined) log("error", `slot ${slot} is damaged: ${damage.reason}`, { ...damage });
   }
-  // The new segment begins where the torn tail did, which is cut off thereby: see `readLog`.
+  // Starting the new segment at the torn tail's position cuts that tail off: see `readLog`.
   const segment = Math.max(manifest.segment, ...listSegments(disk, logFolder)) + 1;
   const begin = tornAt ?? read.end;
   const writer = new LogWriter(disk, logFolder, salt, segment, begin, read.synced, segmentBytes);
@@ -66,14 +70,14 @@ export function recover(
 }
 
 /**
- * The folder's identity, or that of a new folder, whose incarnation is 0 as long as it is not written. Throws KvError
- * damaged when the folder has data but no identity, or the reverse.
+ * Reads the data directory's identity and manifest. A new directory gets a new identity, with incarnation 0 until it is
+ * written. Throws KvError `damaged` if only one of the two files exists.
  */
 export function openIdentity(options: EngineOptions): { identity: Identity; manifest: Manifest } {
   const { folder, random, clusterId, settings } = options;
   const identity = readTwins(options, IDENTITY_NAME, decodeIdentity);
   const manifest = readTwins(options, MANIFEST_NAME, decodeManifest);
-  // A crash while the folder was made leaves a manifest of nothing: the identity is written last.
+  // The identity is written last, so a crash during creation leaves at most an empty manifest.
   if (identity === undefined && (manifest ?? EMPTY_MANIFEST).slots.length === 0) {
     return { identity: newIdentity(random, clusterId, settings), manifest: EMPTY_MANIFEST };
   }
@@ -84,7 +88,7 @@ export function openIdentity(options: EngineOptions): { identity: Identity; mani
     throw new KvError("damaged", message);
   }
   if (identity.incarnation >= manifest.incarnation) return { identity, manifest };
-  // Two processes with one number would pass for the same.
+  // Two processes with the same incarnation would be mistaken for each other.
   const { incarnation } = manifest;
   const message = "identity.json is older than the rest of the folder; starts are counted on from there";
   options.log("warn", message, { folder, found: identity.incarnation, incarnation });
@@ -103,15 +107,15 @@ function makeLogFolder(disk: Disk, folder: string, identity: Identity): string {
   return path;
 }
 
-/** A record with a broken value; it matters if the index still points to it in the end. */
+/** A record with a corrupt value. It matters only if it is still live when all files are loaded. */
 interface Suspect {
   readonly record: ScannedData;
   readonly file: DataFile;
 }
 
 /**
- * Builds the committed state of a checkpoint from its data files. A slot is damaged if its entries are not those that
- * the manifest counted and summed up.
+ * Rebuilds the checkpoint's state from the data files. A slot is corrupt if its key count or digest differs from the
+ * manifest's.
  */
 function loadCheckpoint(
   manifest: Manifest,
@@ -171,26 +175,26 @@ function restoreSlot(slot: SlotState, saved: ManifestSlot, broken: readonly Dama
     { file: "checkpoint", offset: 0, reason: "the slot's entries are not those that the checkpoint counted" };
 }
 
-/** `broken`: only its head could be read. */
+/** `broken` means that only the record's header is intact. */
 interface ReplayedRecord extends ScannedRecord {
   readonly broken: boolean;
 }
 
-/** How far a slot's log was followed, and what it lacks. */
+/** The replay's progress in one slot. */
 interface Track {
-  /** LSN of the last record, whether it was read or is known to have been there. */
+  /** The LSN of the last record that was read, or is known to have existed. */
   lastLsn: number;
   lastEpoch: number;
-  /** The slot's records cannot be used from some point on. */
+  /** A record is corrupt or missing, so the later ones cannot be used. */
   broken: boolean;
 }
 
 /**
- * Brings the slots from the checkpoint to the end of the log. What is marked as committed is applied, the rest becomes
- * the slots' tails. Returns where a torn tail begins; undefined when there is none.
+ * Replays the log from the checkpoint on. Records covered by a commit mark are applied; the others become the slots'
+ * tails. Returns the position of the torn tail, if there is one.
  *
- * Gaps in the LSNs tell which slots are damaged. If they lack as many records as the file has lost, all others are
- * intact. Otherwise every slot may be damaged.
+ * Gaps in the LSNs identify the corrupt slots. If the gaps add up to the number of lost records, all other slots are
+ * intact. Otherwise any slot may be affected.
  */
 function replay(
   read: ReadLog,
@@ -214,7 +218,7 @@ function replay(
 
 class Replay {
   readonly #tracks: Track[];
-  /** Records that the LSNs show to be missing, behind what the manifest vouches for. */
+  /** The number of records missing according to the LSNs, beyond the part of the log that the manifest covers. */
   #missing = 0;
   #vouched = false;
 
@@ -240,7 +244,7 @@ class Replay {
     if (!this.#vouched) this.#checkVouched();
   }
 
-  /** Marks the slots that the damage concerns. */
+  /** Marks the slots that the corruption affects. */
   assign(damage: readonly Broken[], log: Log): void {
     const unvouched = damage.filter(({ end }) => end > this.manifest.synced);
     const lost = unvouched.reduce((sum, range) => sum + range.lost, 0);
@@ -254,7 +258,7 @@ class Replay {
       slot.damage ??= { ...known, reason: "records of the log are broken or missing" };
       slot.tail.length = 0;
       slot.durableLsn = slot.committedLsn;
-      // Nothing below an epoch that was ever seen may be accepted.
+      // The slot must never accept an epoch below one that it has seen.
       slot.committedEpoch = Math.max(slot.committedEpoch, track.lastEpoch);
     }
     if (everySlot) {
@@ -265,7 +269,7 @@ class Replay {
   #take(slot: SlotState, track: Track, record: EncodedRecord, broken: boolean): void {
     if (record.kind === COMMIT_MARK) return this.#commit(slot, track, record);
     if (record.kind === RecordKind.Truncate) return this.#truncate(slot, track, record);
-    if (record.lsn <= slot.committedLsn || this.#isCopy(slot, record)) return;
+    if (record.lsn <= slot.committedLsn || this.#isDuplicate(slot, record)) return;
     if (!follows(record, track.lastLsn)) this.#gap(track, record.lsn);
     track.lastLsn = record.lsn;
     track.lastEpoch = Math.max(track.lastEpoch, record.epoch);
@@ -279,12 +283,12 @@ class Replay {
     slot.settled(record);
   }
 
-  /** Whether the record was carried forward from an older segment that has been read too. */
-  #isCopy(slot: SlotState, record: EncodedRecord): boolean {
+  /** Whether a checkpoint rewrote this record from an older segment that was replayed too. */
+  #isDuplicate(slot: SlotState, record: EncodedRecord): boolean {
     return slot.epochAt(record.lsn) === record.epoch;
   }
 
-  /** Records are missing below `lsn`; one that comes again lacks the truncation before it. */
+  /** Notes that records are missing below `lsn`. If the LSN repeats, the missing record is a truncation. */
   #gap(track: Track, lsn: number): void {
     track.broken = true;
     if (this.#vouched) this.#missing += lsn > track.lastLsn ? recordsBetween(track.lastLsn, lsn - 1) : 1;
@@ -307,7 +311,7 @@ class Replay {
     this.#settle(slot, record);
   }
 
-  /** Behind the checkpoint's own records: what it says to be in the log must have been read. */
+  /** Runs after the checkpoint's own records: every record that the manifest lists as durable must have been read. */
   #checkVouched(): void {
     for (const { slot, durableLsn } of this.manifest.slots) {
       const track = this.#tracks[slot]!;
@@ -319,7 +323,7 @@ class Replay {
   }
 }
 
-/** The records in order of position, among them those of which only the head could be read. */
+/** Yields the intact records, and those with only an intact header, in log order. */
 function* merged(intact: Iterable<ScannedRecord>, damage: readonly Broken[]): Generator<ReplayedRecord> {
   const heads = damage.flatMap(({ record, position }) => record === undefined ? [] : [{ record, position }]);
   for (const each of intact) {

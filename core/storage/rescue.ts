@@ -1,3 +1,5 @@
+/** Salvages corrupt replicas, and quarantines replicas that another lineage replaces. */
+
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { isRefusal } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
@@ -7,23 +9,20 @@ import type { ReplacingParts } from "./snapshot.ts";
 import type { Entries, SlotState } from "./entries/entries.ts";
 import { type LogRecord, RecordKind } from "./log/record.ts";
 
-/** After this much was read or written, others have their turn. */
+/** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
 const PAUSE_MS = 1;
 
-/** How many of a slot's entries were kept, and which were lost. */
+/** The result of a salvage. */
 interface Salvaged {
   readonly kept: number;
-  /**
-   * The keys of those that are known and cannot be read. Of what else was lost, such as broken records of the log,
-   * nobody knows.
-   */
+  /** The keys whose values could not be read. Other losses, such as corrupt log records, cannot be named. */
   readonly lost: readonly string[];
 }
 
-/** Saves what can be read of copies that nothing better can replace, or that an operator has given up. */
+/** Saves what can be read of a replica that has no better replacement, or that an operator has given up. */
 export class Rescue {
-  /** @param folder for the copies that are set aside */
+  /** @param folder the quarantine directory */
   constructor(
     private readonly parts: ReplacingParts,
     private readonly folder: string,
@@ -31,10 +30,10 @@ export class Rescue {
   ) {}
 
   /**
-   * Makes this node's copy the state of the slot at the start of `epoch`. It may be damaged or behind. Commits all that
-   * is durable, and drops what cannot be read. Later LSNs are far above those that may have been lost.
+   * Makes this node's replica the slot's state at the start of `epoch`, even if it is corrupt or stale. Commits all
+   * durable records and drops unreadable entries. New LSNs start far above any that may have been lost.
    *
-   * @throws KvError disk-full, unavailable
+   * @throws KvError `disk-full` or `unavailable`
    */
   async salvage(number: number, epoch: number): Promise<Salvaged> {
     const slot = this.slot(number);
@@ -76,12 +75,12 @@ export class Rescue {
     return found;
   }
 
-  /** Whether the copy, as it is now, was kept by {@link setAside}. */
+  /** Whether {@link setAside} has quarantined the replica in its current state. */
   isAside(slot: number): boolean {
-    return this.parts.disk.exists(`${this.folder}/${asideName(this.slot(slot))}`);
+    return this.parts.disk.exists(`${this.folder}/${quarantineName(this.slot(slot))}`);
   }
 
-  /** The slots of which copies were set aside, ascending, as long as nobody has removed the files. */
+  /** The slots that have files in the quarantine directory, in ascending order. */
   aside(): number[] {
     const { disk } = this.parts;
     if (!disk.exists(this.folder)) return [];
@@ -89,30 +88,33 @@ export class Rescue {
     return [...new Set(slots.map(Number))].sort((a, b) => a - b);
   }
 
-  /** Keeps what can be read of the copy in a file, for people, which is whole or not there. Throws KvError disk-full, and DiskError. */
+  /**
+   * Atomically writes the readable part of the replica to a quarantine file for the operator. Throws KvError
+   * `disk-full` or a DiskError.
+   */
   async setAside(number: number): Promise<void> {
     const slot = this.slot(number);
     const { disk, clock, entries, admit } = this.parts;
     slot.checkIdle();
-    // In JSON everything may get longer.
+    // JSON may be longer than the data.
     admit(2 * slot.bytes);
     slot.busy = "it is being set aside";
     try {
       disk.makeFolder(this.folder);
       const text = joined(lines(slot, entries));
-      await replaceFile(disk, this.folder, asideName(slot), text, () => clock.sleep(PAUSE_MS));
+      await replaceFile(disk, this.folder, quarantineName(slot), text, () => clock.sleep(PAUSE_MS));
     } finally {
       slot.busy = undefined;
     }
   }
 }
 
-/** The file that keeps the slot's copy as it is now. */
-function asideName({ slot, lastEpoch, lastLsn }: SlotState): string {
+/** The name of the quarantine file for the replica's current state. */
+function quarantineName({ slot, lastEpoch, lastLsn }: SlotState): string {
   return `slot-${slot}-epoch-${lastEpoch}-lsn-${lastLsn}.jsonl`;
 }
 
-/** The lines as bytes, many of them together. */
+/** Encodes the lines in large chunks. */
 function* joined(lines: Iterable<string>): Generator<Uint8Array> {
   const encoder = new TextEncoder();
   let text = "";
@@ -125,9 +127,7 @@ function* joined(lines: Iterable<string>): Generator<Uint8Array> {
   yield encoder.encode(text);
 }
 
-/**
- * Gives what can be read of a copy, for people. Each entry is a line of JSON, and so is each record that may not be committed.
- */
+/** Yields one line of JSON for each entry, and for each uncommitted record. */
 function* lines(slot: SlotState, entries: Entries): Generator<string> {
   const { places } = entries;
   for (const row of slot.index.rows()) {

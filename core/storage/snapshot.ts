@@ -19,31 +19,31 @@ import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { bufferOf } from "./log/record.ts";
 
 /*
- * A snapshot is a slot's committed state on its way to another node, in parts. A part has records like those
- * of data files, but valid at any place: nobody looks at the first of their checksums. PUT is an entry, as it
- * stands on the disk. KEEP is one that the other node has already, RESULTS a piece of the clients' results.
+ * Sends and receives snapshots: a slot's committed state, in parts. A part holds records in the format of the data
+ * files, but their position-dependent header checksum is ignored. PUT is an entry as it is stored on disk, KEEP names
+ * an entry that the receiver already has, and RESULTS is a piece of the client sessions.
  */
 const NO_PLACE = [0, 0] as const;
 const NOTHING = new Uint8Array(0);
 
-/** The clients' results go in pieces of this size: all of them may be more than a message holds. */
+/** The client sessions are sent in pieces of this size, because together they may exceed a message. */
 const RESULTS_BYTES = 1 << 20;
 
 /**
- * A snapshot that is sent while clients write. So some entries may be newer than `lsn`, and deleted ones may be
- * missing. The log behind `lsn` has to follow, and makes both copies equal.
+ * A fuzzy snapshot: clients keep writing while it is sent. Some entries may be newer than `lsn`, and entries deleted
+ * since may be missing. Replaying the log after `lsn` makes both replicas equal.
  */
 export class OutgoingSnapshot {
   readonly lsn: number;
   readonly epoch: number;
-  /** Each lasts until the next one is taken. Throws KvError damaged when the slot cannot be read. */
+  /** Each record is valid until the next one is read. Throws KvError `damaged` if the slot cannot be read. */
   readonly records: Generator<Uint8Array>;
   readonly #bytes: number;
-  /** The rows in the order in which their records stand on the disk: pairs of a row and its stretch. */
+  /** Pairs of a row and its stretch, sorted by the record's position on disk. */
   readonly #order: Uint32Array;
   #next = 0;
 
-  /** @param since entries up to this version go without their values: the other node has them */
+  /** @param since the receiver has all entries through this version, so they are sent without values */
   constructor(private readonly entries: Entries, private readonly slot: SlotState, since: number) {
     this.lsn = slot.committedLsn;
     this.epoch = slot.committedEpoch;
@@ -52,18 +52,18 @@ export class OutgoingSnapshot {
     this.records = this.#encode(since, sessionsToBytes(slot.sessions));
   }
 
-  /** No entry that was sent so far is newer than this. */
+  /** No entry sent so far is newer than this. */
   get newestLsn(): number {
     return Math.max(this.slot.committedLsn, this.slot.blurredThroughLsn);
   }
 
-  /** As if all entries had one size. */
+  /** An estimate that assumes entries of equal size. */
   get bytesLeft(): number {
     const { length } = this.#order;
     return length === 0 ? 0 : Math.round(this.#bytes * (1 - this.#next / length));
   }
 
-  /** Where the next record stands: of several snapshots, those that agree are best read together. */
+  /** The stretch of the next record. Snapshots that are at the same stretch can share a disk read. */
   get stretch(): number {
     return this.#order[this.#next + 1] ?? Infinity;
   }
@@ -90,7 +90,9 @@ export class OutgoingSnapshot {
   }
 }
 
-/** Calls `take` with each record of a part. Throws KvError `invalid` if one is incomplete, or `take` returns false. */
+/**
+ * Calls `take` for each record of a part. Throws KvError `invalid` if a record is incomplete or `take` returns false.
+ */
 function readPart(
   part: Uint8Array,
   take: (head: DataHead, from: number, to: number) => boolean | void,
@@ -106,7 +108,7 @@ function readPart(
   }
 }
 
-/** The state that a snapshot is of. */
+/** The log position that a snapshot represents. */
 interface SnapshotOf {
   readonly lsn: number;
   readonly epoch: number;
@@ -117,35 +119,35 @@ interface SnapshotOf {
 /** The parts of the engine that {@link IncomingSnapshot} and `Rescue` use. */
 export interface ReplacingParts extends Pick<World, "disk" | "clock"> {
   readonly entries: Entries;
-  /** Throws KvError disk-full when there is no room for so much. */
+  /** Throws KvError `disk-full` if there is no disk space for this many bytes. */
   readonly admit: (bytes: number) => void;
-  /** Notes that so much more of what was admitted is yet to be written, or less. */
+  /** Reserves disk space for admitted bytes that must still be copied. A negative number releases it. */
   readonly owe: (bytes: number) => void;
-  /** The disk has failed: nothing may be written any more. */
+  /** Reports a disk failure, which stops all writes. */
   readonly failed: (error: unknown) => void;
-  /** Has `change` put something else in the place of the slot's copy; resolves when that is on stable storage. */
+  /** Lets `change` replace the slot's replica, and resolves when the result is durable. */
   readonly replace: (slot: SlotState, why: string, change: () => Promise<void>) => Promise<void>;
 }
 
-interface KeptPart {
+interface SpooledPart {
   readonly length: number;
   readonly checksum: number;
 }
 
 /**
- * A snapshot that comes from another node. Its parts are kept in a file until all are here: so long the slot's present
- * copy stays as it is. The file is never synced, and is deleted when all of it is in place, or at the next start.
+ * A snapshot from another node. Its parts are spooled to a file until all have arrived, and the current replica stays
+ * untouched meanwhile. The file is never synced. It is deleted after the installation, or at the next start.
  */
 export class IncomingSnapshot {
   #file: DiskFile | undefined;
   /** The parts in the file, in order. */
-  readonly #kept: KeptPart[] = [];
+  readonly #spooled: SpooledPart[] = [];
   #bytes = 0;
-  /** How much of it is in place. #placed <= #bytes */
-  #placed = 0;
-  #isWhole = false;
+  /** The bytes installed so far. #installed <= #bytes */
+  #installed = 0;
+  #isInstalling = false;
 
-  /** @param since the present copy has all entries up to this version; 0: nothing of it is needed */
+  /** @param since the current replica has all entries through this version; 0 if none of it is reused */
   constructor(
     private readonly parts: ReplacingParts,
     private readonly slot: SlotState,
@@ -153,7 +155,7 @@ export class IncomingSnapshot {
     private readonly path: string,
   ) {}
 
-  /** Keeps a part. Throws KvError `invalid` when it is not as it was sent, `disk-full`, and `unavailable`. */
+  /** Spools a part. Throws KvError `invalid` if it is corrupt, `disk-full` or `unavailable`. */
   add(part: Uint8Array): void {
     const { disk, admit, owe, failed } = this.parts;
     readPart(
@@ -169,37 +171,37 @@ export class IncomingSnapshot {
       const isFull = isRefusal(error) && error.fault === "full";
       throw new KvError(isFull ? "disk-full" : "unavailable", messageOf(error), {}, { cause: error });
     }
-    this.#kept.push({ length: part.length, checksum: crc32(part) });
+    this.#spooled.push({ length: part.length, checksum: crc32(part) });
     this.#bytes += part.length;
     owe(part.length);
   }
 
-  /** Resolves when the snapshot has taken the place of the present copy, on stable storage. */
+  /** Resolves when the snapshot has durably replaced the current replica. */
   async install(of: SnapshotOf): Promise<void> {
-    this.#isWhole = true;
+    this.#isInstalling = true;
     try {
-      await this.parts.replace(this.slot, "a newer copy takes its place", () => this.#putInPlace(of));
+      await this.parts.replace(this.slot, "a newer copy takes its place", () => this.#replaceEntries(of));
     } finally {
-      this.#isWhole = false;
+      this.#isInstalling = false;
       this.discard();
     }
   }
 
-  /** Gives the snapshot up, unless all of it is here. */
+  /** Deletes the spool file, unless the snapshot is being installed. */
   discard(): void {
-    if (this.#isWhole || this.#file === undefined) return;
-    this.parts.owe(this.#placed - this.#bytes);
+    if (this.#isInstalling || this.#file === undefined) return;
+    this.parts.owe(this.#installed - this.#bytes);
     this.#file.close();
     this.#file = undefined;
     this.parts.disk.remove(this.path);
   }
 
-  async #putInPlace({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
+  async #replaceEntries({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
     const { slot, parts: { entries, clock, owe } } = this;
     if (this.since === 0) entries.clear(slot);
-    const former = slot.index.rows();
-    /** By row. Rows behind the last former one are new. */
-    const stays = new Uint8Array((former.at(-1) ?? -1) + 1);
+    const oldRows = slot.index.rows();
+    /** Indexed by row. Higher rows were added by this snapshot. */
+    const stays = new Uint8Array((oldRows.at(-1) ?? -1) + 1);
     const results: Uint8Array[] = [];
     const take = (head: DataHead, record: Uint8Array) => {
       const keyEnd = DATA_HEAD_BYTES + head.keyBytes;
@@ -208,26 +210,26 @@ export class IncomingSnapshot {
       const isKept = head.kind === KEEP;
       stays[isKept ? this.#keep(key, head.version) : entries.addSent(slot, record, key, head)] = 1;
     };
-    for (const { length, checksum } of this.#kept) {
-      const part = this.#read(this.#placed, { length, checksum });
+    for (const { length, checksum } of this.#spooled) {
+      const part = this.#read(this.#installed, { length, checksum });
       readPart(part, (head, from, to) => take(head, part.subarray(from, to)));
-      this.#placed += length;
-      assert(this.#placed <= this.#bytes, "placed <= bytes");
+      this.#installed += length;
+      assert(this.#installed <= this.#bytes, "installed <= bytes");
       owe(-length);
-      // Others have their turn between two parts, which are small while clients write.
-      if (this.#placed < this.#bytes) await clock.sleep(0);
+      // Yield to the event loop between parts. The sender keeps them small while clients write.
+      if (this.#installed < this.#bytes) await clock.sleep(0);
     }
-    for (const row of former) if (stays[row] === 0) entries.drop(slot, row);
+    for (const row of oldRows) if (stays[row] === 0) entries.drop(slot, row);
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
     slot.blurredThroughLsn = newestLsn;
     slot.goOnBehind(lsn, epoch);
-    // The checkpoint may need its room.
-    this.#isWhole = false;
+    // The checkpoint may need the spool file's disk space.
+    this.#isInstalling = false;
     this.discard();
   }
 
-  /** Returns a part in the file. If the file has rotted, the slot is damaged, and the part is empty. */
-  #read(at: number, { length, checksum }: KeptPart): Uint8Array {
+  /** Reads a part back. If the spool file is corrupt, marks the slot as corrupt and returns an empty part. */
+  #read(at: number, { length, checksum }: SpooledPart): Uint8Array {
     const part = new Uint8Array(length);
     try {
       known(this.#file, "the file with the parts").read(part, at);
@@ -240,7 +242,7 @@ export class IncomingSnapshot {
     return NOTHING;
   }
 
-  /** Returns the row of an entry that the slot has already. */
+  /** Returns the row of an entry that the replica must already have. */
   #keep(key: string, version: number): number {
     const { slot, parts: { entries } } = this;
     const row = entries.rowOf(slot, key);

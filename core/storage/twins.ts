@@ -1,20 +1,19 @@
+/** Small files that a data directory cannot do without are stored twice. */
+
 import { KvError, messageOf } from "../platform/errors.ts";
 import { type Disk, isRefusal, type Log } from "../platform/ports.ts";
 import { readWhole } from "../platform/replace_file.ts";
 
-/** The last way out of a damaged folder. */
+/** The last resort for a corrupt data directory; the end of an error message. */
 export const OR_START_EMPTY = "or start with an empty folder. That gives up this copy for good: " +
   "look first whether `kv status` tells of others in sync";
 
-/**
- * The names of a small file that a folder cannot do without, and of its twin with the same content. They are
- * written in this order.
- */
+/** The names of such a file and of its backup copy, in the order in which they are written. */
 export const twins = (name: string): readonly string[] => [name, `${name}.copy`];
 
 /**
- * Reads the file, or its twin if the file is missing or broken; undefined if both are missing. Throws KvError damaged if
- * neither can be read.
+ * Reads the file, or its backup copy if the file is missing or corrupt. Returns undefined if both are missing, and
+ * throws KvError `damaged` if neither can be read.
  */
 export function readTwins<T>(
   { disk, folder, log }: { readonly disk: Disk; readonly folder: string; readonly log: Log },
@@ -33,7 +32,7 @@ export function readTwins<T>(
       }
       return decoded;
     } catch (error) {
-      // It has another format, or can be read later.
+      // Neither is corruption: the file has another format, or the disk is busy.
       if (error instanceof KvError || isRefusal(error)) throw error;
       faults.push(`${path}: ${messageOf(error)}`);
     }

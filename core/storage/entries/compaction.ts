@@ -1,3 +1,5 @@
+/** Reclaims the disk space of overwritten and deleted entries. */
+
 import { known } from "../../platform/assert.ts";
 import { messageOf } from "../../platform/errors.ts";
 import { restBehind } from "../../platform/own_time.ts";
@@ -15,9 +17,9 @@ import {
 } from "./data_record.ts";
 import type { Entries, SlotState } from "./entries.ts";
 
-/** Between two steps others have their turn: for so many times as long as the step took. */
-const REST_TIMES = 8;
-/** At most this much is copied between two syncs, so that none of them takes long. */
+/** After a step, compaction pauses for up to this many times as long as the step took. */
+const THROTTLE_FACTOR = 8;
+/** At most this much is copied between two syncs, so that no sync takes long. */
 const SYNC_EVERY_BYTES = 1 << 20;
 
 interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
@@ -33,12 +35,12 @@ interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
 }
 
 /**
- * Rewrites files in the background, one at a time, that with the most garbage first. The file gets a new generation, which
- * takes all appends from then on. The live records of the older one move there step by step. A checkpoint may name
- * both. Then loading reads the older one first, and the higher version of a key wins.
+ * Rewrites data files in the background, one at a time, the one with the most garbage first. The file gets a new
+ * generation, which receives all appends from then on, and the live records of the older one are moved there in steps.
+ * A checkpoint may name both generations. Recovery then reads the older one first, so the newer version of a key wins.
  *
- * It begins when there is half as much garbage as live data. The closer the two come to each other, the more
- * it hurries. So the files are at most twice as long as what is alive in them.
+ * Compaction starts when the garbage reaches half of the live data, and throttles itself less as the garbage grows.
+ * That keeps the files below twice the size of the live data.
  */
 export class Compaction {
   #running: Promise<void> | undefined;
@@ -46,24 +48,24 @@ export class Compaction {
 
   constructor(readonly parts: CompactionParts) {}
 
-  /** Begins to compact if it is time, unless that is under way. */
+  /** Starts compacting if a file is due and no compaction is in progress. */
   consider(): void {
     if (this.#stopped || this.#running !== undefined || this.#next() === undefined) return;
     this.#running = this.#run().finally(() => this.#running = undefined);
   }
 
-  /** Ends at the next step; what has been done stays. */
+  /** Stops after the current step. The progress so far is kept. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#running;
   }
 
-  /** Resolves when nothing is being compacted. */
+  /** Resolves when no compaction is in progress. */
   async idle(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
   }
 
-  /** The garbage in all files: 1 when a file is to be rewritten, 2 at the limit. */
+  /** The garbage in all files, scaled so that compaction starts at 1 and runs unthrottled at 2. */
   #pressure(): number {
     let [garbage, live] = [0, 0];
     for (const file of this.parts.files.files()) {
@@ -73,27 +75,29 @@ export class Compaction {
     return garbage / (live / 2 + this.parts.compactBytesMin);
   }
 
-  /** The file to be rewritten now, if there is one and room for it. */
+  /** The shard to rewrite next, if one is due and there is disk space for it. */
   #next(): Shard | undefined {
     const isDue = this.#pressure() >= 1;
     let [next, most]: [Shard | undefined, number] = [undefined, 0];
     for (const shard of this.parts.files.shards) {
-      const worth = this.#worth(shard, isDue);
-      if (worth > most && this.#hasRoom(shard)) [next, most] = [shard, worth];
+      const priority = this.#priority(shard, isDue);
+      if (priority > most && this.#hasSpace(shard)) [next, most] = [shard, priority];
     }
     return next;
   }
 
-  /** How many bytes of garbage it would remove, if it is to be rewritten. */
-  #worth({ older, current }: Shard, isDue: boolean): number {
+  /**
+   * The shard's priority: the garbage that a rewrite would reclaim, Infinity if it is urgent, and 0 if it is not due.
+   */
+  #priority({ older, current }: Shard, isDue: boolean): number {
     const file = older ?? current;
     if (file === undefined || file.size === 0 || this.#isEvidence(file)) return 0;
-    // To remove a file without live records costs nothing, and frees the room of deleted slots.
+    // Removing a file without live records costs nothing, and frees the disk space of dropped slots.
     const isUrgent = file === older || file.damaged || file.liveBytes === 0;
     return isUrgent ? Infinity : isDue ? file.garbageBytes : 0;
   }
 
-  /** A broken file is kept as long as a slot is damaged. Then nobody needs what is broken in it: it is rewritten. */
+  /** A corrupt file is kept while any slot is corrupt. After that its corrupt part is garbage, and it is rewritten. */
   #isEvidence(file: DataFile): boolean {
     return file.damaged && this.parts.slots.some(({ damage }) => damage !== undefined);
   }
@@ -101,7 +105,7 @@ export class Compaction {
   async #run(): Promise<void> {
     const { log, failed, checkpoint, compactBytesMin } = this.parts;
     try {
-      // A checkpoint removes what was rewritten: one for several small files.
+      // Only a checkpoint deletes the old generations. Several small files share one.
       let rewrittenBytes = 0;
       for (let next = this.#next(); next !== undefined; next = this.#next()) {
         const { size } = known(next.older ?? next.current, "the file to be rewritten");
@@ -119,16 +123,16 @@ export class Compaction {
   }
 
   /**
-   * Compaction may use more of the reserve than deletes. Otherwise a disk that puts and deletes have filled would stay full.
-   * The rest is for the checkpoint.
+   * Compaction may use more of the reserve than deletes may. Otherwise a disk that puts and deletes have filled would
+   * stay full. The remaining quarter is for the checkpoint.
    */
-  #hasRoom({ older, current }: Shard): boolean {
+  #hasSpace({ older, current }: Shard): boolean {
     const { disk, folder, reserveBytes } = this.parts;
     const bytes = (older ?? current)?.liveBytes ?? 0;
     return bytes === 0 || disk.freeBytes(folder) > bytes + reserveBytes / 4;
   }
 
-  /** False: it was put off, and goes on the next time. */
+  /** Returns false if the work was postponed. The next run continues it. */
   async #compact(shard: Shard): Promise<boolean> {
     const { files, clock, entries, slots } = this.parts;
     const older = shard.older ?? files.renew(shard);
@@ -136,20 +140,20 @@ export class Compaction {
     const scan = new DataScan(older);
     while (older.liveBytes > 0) {
       await scan.prefetch(this.parts.compactStepBytes);
-      // Others write meanwhile.
-      if (this.#stopped || !this.#hasRoom(shard)) return false;
+      // Check at every step, because clients keep writing.
+      if (this.#stopped || !this.#hasSpace(shard)) return false;
       const startMs = clock.monotonicMs();
       const more = await shard.lock.writing(() => this.#step(shard, scan));
       if (current.unsyncedBytes >= SYNC_EVERY_BYTES) await current.sync();
       if (!more) break;
-      await restBehind(clock, startMs, REST_TIMES * (2 - this.#pressure()));
+      await restBehind(clock, startMs, THROTTLE_FACTOR * (2 - this.#pressure()));
     }
     if (older.liveBytes > 0) {
-      // Some live records could not be read: the file stays as it is.
+      // Some live records could not be read, so the file stays.
       entries.damagedIn(slots, older);
       return false;
     }
-    // Gets and puts of the file wait for the lock: under it there is only the last moment's to be synced.
+    // Sync before taking the lock, so that gets and puts wait only for the sync of the last few appends.
     await current.sync();
     await shard.lock.writing(async () => {
       await current.sync();
@@ -158,7 +162,7 @@ export class Compaction {
     return true;
   }
 
-  /** Moves the live ones of some records; false at the end of the file. */
+  /** Moves the live records among the next few. Returns false at the end of the file. */
   #step(shard: Shard, scan: DataScan): boolean {
     const until = scan.offset + this.parts.compactStepBytes;
     while (scan.offset < until) {

@@ -1,3 +1,5 @@
+/** One append-only data file, and the block cache that all data files share. */
+
 import { assert, known } from "../../platform/assert.ts";
 import { copyOf, newBytes } from "../../platform/bytes.ts";
 import { type Disk, DiskError, type DiskFile, isRefusal } from "../../platform/ports.ts";
@@ -5,19 +7,19 @@ import { type Disk, DiskError, type DiskFile, isRefusal } from "../../platform/p
 /** Data files are written, read and cached in blocks of this size. */
 export const BLOCK_BYTES = 4 << 10;
 
-/** This many complete blocks are written together: a system call costs more than copying them side by side. */
-const TOGETHER_BLOCKS = 4;
+/** Complete blocks are written in batches of at least this many, because a system call costs more than copying them. */
+const BATCH_BLOCKS = 4;
 
-/** A longer value would push many others out of the cache. */
+/** Longer values bypass the cache, because they would evict many others. */
 const CACHED_BYTES_MAX = 4 * BLOCK_BYTES;
 
-const together = new Uint8Array(16 * BLOCK_BYTES);
+const batch = new Uint8Array(16 * BLOCK_BYTES);
 
-/** The parts of a {@link DataFile}. */
+/** The identity and dependencies of a {@link DataFile}. */
 interface DataFileParts {
   /** Unique among the files of this process. */
   readonly id: number;
-  /** Which of the prime-sharded files this is, and which rewriting of it. */
+  /** The number of the data file, and its generation. */
   readonly index: number;
   readonly generation: number;
   readonly path: string;
@@ -27,8 +29,8 @@ interface DataFileParts {
 }
 
 /**
- * An append-only file of records. Blocks are written when a few are complete; the last ones stay in memory and are
- * written by {@link flush}. Blocks that the disk had no room for stay in memory too, and are tried again.
+ * An append-only file of records. Blocks are written once a few are complete; the last ones stay in memory until {@link
+ * flush}. If the disk is full, blocks also stay in memory and are retried.
  */
 export class DataFile {
   readonly id: number;
@@ -36,27 +38,27 @@ export class DataFile {
   readonly generation: number;
   readonly path: string;
   readonly seed: number;
-  /** Bytes of the records that the index points to. 0 <= liveBytes <= size */
+  /** The bytes of the records that the index points to. 0 <= liveBytes <= size */
   #liveBytes = 0;
-  /** Part of it is broken: it is kept as it is while a slot is damaged, and then rewritten. */
+  /** Part of the file is corrupt. It is kept unchanged while any slot is corrupt, and then rewritten. */
   damaged = false;
-  /** It is new and its folder has not been synced since. */
+  /** The file is new, and its directory has not been synced since. */
   created = false;
-  /** How much of the file was not there when it was opened. */
+  /** The bytes that were missing from the end of the file when it was opened. */
   #missing = 0;
-  /** Length with all appends, written or not. */
+  /** The length including appends that are not written yet. */
   #size: number;
   #file: DiskFile | undefined;
-  /** The blocks not written yet. The last one is incomplete unless size is a multiple of BLOCK_BYTES. */
+  /** The blocks that are not written yet. The last one is incomplete unless size is a multiple of BLOCK_BYTES. */
   readonly #dirty: Uint8Array[] = [];
-  /** Number of the first of them. BLOCK_BYTES * (#dirtyFrom + #dirty.length) >= size */
+  /** The number of the first dirty block. BLOCK_BYTES * (#dirtyFrom + #dirty.length) >= size */
   #dirtyFrom = 0;
-  /** How much of it a sync has brought to stable storage, or was there when it was opened. #syncedSize <= #size */
+  /** The length that is durable, or that existed when the file was opened. #syncedSize <= #size */
   #syncedSize: number;
-  /** The last sync that was asked for. One at a time: of an error the system tells but one of them. */
+  /** The latest sync. Syncs run one at a time, because the kernel reports a write error to only one of them. */
   #syncing: Promise<void> = Promise.resolve();
 
-  /** Opens the file with the first `size` bytes of what is there. */
+  /** Opens the file and truncates it to `size`. */
   constructor(readonly parts: DataFileParts, size: number) {
     this.id = parts.id;
     this.index = parts.index;
@@ -72,7 +74,7 @@ export class DataFile {
     return this.#size;
   }
 
-  /** How much of `size` was really there when the file was opened, and all that was appended since. */
+  /** `size`, less the bytes that were missing when the file was opened. */
   get storedBytes(): number {
     return this.#size - this.#missing;
   }
@@ -85,18 +87,18 @@ export class DataFile {
     return this.#size - this.#liveBytes;
   }
 
-  /** The index points to a record of so many bytes more, or less. */
+  /** Adjusts the live bytes; a negative number turns them into garbage. */
   addLive(bytes: number): void {
     this.#liveBytes += bytes;
     assert(this.#liveBytes >= 0 && this.#liveBytes <= this.#size, "0 <= liveBytes <= size");
   }
 
-  /** Appended since the last sync that went well began. */
+  /** The bytes appended since the last successful sync began. */
   get unsyncedBytes(): number {
     return this.#size - this.#syncedSize;
   }
 
-  /** Puts the record behind the last; returns its offset. A full disk is no error, see the class; DiskError `io` is. */
+  /** Appends the record and returns its offset. A full disk is not an error here, but a DiskError `io` is thrown. */
   append(record: Uint8Array): number {
     const offset = this.#size;
     let done = 0;
@@ -115,8 +117,8 @@ export class DataFile {
   }
 
   /**
-   * Copies the bytes from `offset` on, which must be within the file. They are zeros where the file is shorter on the
-   * disk. It returns no view, because the block's memory is soon used for another block.
+   * Returns a copy of a range within the file, with zeros where the file on disk is too short. It cannot return a view,
+   * because the cache soon reuses the block's memory.
    */
   read(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
@@ -133,7 +135,7 @@ export class DataFile {
     return bytes;
   }
 
-  /** Brings these bytes into the page cache. Undefined: this process has them. */
+  /** Loads the range into the page cache. Returns undefined if this process already has it in memory. */
   prefetch(offset: number, length: number): Promise<void> | undefined {
     const { cache, disk } = this.parts;
     const end = Math.min(offset + length, this.#dirtyFrom * BLOCK_BYTES);
@@ -144,21 +146,21 @@ export class DataFile {
     return undefined;
   }
 
-  /** As {@link read}, but only until the next call: they may be a view of a block. */
+  /** Like {@link read}, but may return a view of a block, which is valid only until the next call. */
   peek(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
     if (at + length > BLOCK_BYTES) return this.readAside(offset, length);
     return this.#block((offset - at) / BLOCK_BYTES).subarray(at, at + length);
   }
 
-  /** A copy of the bytes past the cache, see {@link fill}. */
+  /** Like {@link read}, but bypasses the cache. */
   readAside(offset: number, length: number): Uint8Array {
     const bytes = newBytes(length);
     this.fill(bytes, offset);
     return bytes;
   }
 
-  /** Fills `bytes` from `offset` on, past the cache; zeros where the file on the disk, or all of it, ends. */
+  /** Fills `bytes` from `offset` on, bypassing the cache. Bytes beyond the end of the file are zeros. */
   fill(bytes: Uint8Array, offset: number): void {
     const storedBytes = Math.max(0, this.#dirtyFrom * BLOCK_BYTES - offset);
     const stored = storedBytes < bytes.length ? bytes.subarray(0, storedBytes) : bytes;
@@ -176,7 +178,7 @@ export class DataFile {
     }
   }
 
-  /** The same, with zeros also for blocks that the disk cannot read; returns their numbers. */
+  /** Like {@link fill}, but unreadable blocks become zeros too. Returns their numbers. */
   fillReadable(bytes: Uint8Array, offset: number): number[] {
     if (tryTo(() => this.fill(bytes, offset))) return [];
     const unreadable: number[] = [];
@@ -192,12 +194,12 @@ export class DataFile {
     return unreadable;
   }
 
-  /** Writes all that is in memory alone. Throws DiskError `full` when there is no room; then nothing is lost. */
+  /** Writes all dirty blocks. Throws DiskError `full` if there is no space; the blocks then stay in memory. */
   flush(): void {
     this.#write(this.#dirty.length);
   }
 
-  /** Brings all to stable storage; without room for it as {@link flush}. Once one has failed all do. */
+  /** Flushes and syncs the file. After one sync has failed, all later ones fail. */
   async sync(): Promise<void> {
     if (this.unsyncedBytes === 0) return;
     this.flush();
@@ -216,7 +218,7 @@ export class DataFile {
 
   #openAt(size: number): void {
     const file = this.parts.disk.open(this.path, "if-missing");
-    // To cut within a block, the system may have to read it.
+    // To truncate inside a block, the kernel may have to read it, which fails on a bad sector.
     if (file.sizeBytes() > size && !tryTo(() => file.truncate(size))) {
       file.truncate(Math.ceil(size / BLOCK_BYTES) * BLOCK_BYTES);
     }
@@ -227,10 +229,10 @@ export class DataFile {
     if (tail === 0) return;
     const block = new Uint8Array(BLOCK_BYTES);
     if (tryTo(() => file.read(block.subarray(0, tail), size - tail))) this.#dirty.push(block);
-    else this.#size = ++this.#dirtyFrom * BLOCK_BYTES; // a disk cannot write a part of a block that it cannot read
+    else this.#size = ++this.#dirtyFrom * BLOCK_BYTES; // an unreadable block cannot be appended to
   }
 
-  /** The block that is to be appended to, the last one or the next. */
+  /** Returns the block to append to: the last dirty one, or a new one. */
   #dirtyBlock(number: number): Uint8Array {
     const at = number - this.#dirtyFrom;
     if (at === this.#dirty.length) this.#dirty.push(this.parts.cache.take());
@@ -249,7 +251,7 @@ export class DataFile {
 
   #writeComplete(): void {
     const complete = Math.floor(this.#size / BLOCK_BYTES) - this.#dirtyFrom;
-    if (complete < TOGETHER_BLOCKS) return;
+    if (complete < BATCH_BLOCKS) return;
     try {
       this.#write(complete);
     } catch (error) {
@@ -264,7 +266,7 @@ export class DataFile {
     return file;
   }
 
-  /** Writes the first blocks of what is dirty. */
+  /** Writes the first `blocks` dirty blocks. */
   #write(blocks: number): void {
     if (blocks === 0) return;
     const dirtyEnd = this.#dirtyFrom + this.#dirty.length;
@@ -273,18 +275,18 @@ export class DataFile {
     const file = this.#file ??= this.#create();
     for (const end = this.#dirtyFrom + blocks; this.#dirtyFrom < end;) {
       const start = this.#dirtyFrom * BLOCK_BYTES;
-      const room = Math.min(together.length, end * BLOCK_BYTES - start);
-      const bytes = Math.min(room, this.#size - start);
-      for (let at = 0; at < bytes; at += BLOCK_BYTES) together.set(this.#dirty[at / BLOCK_BYTES]!, at);
-      file.write(together.subarray(0, bytes), start);
+      const batchBytes = Math.min(batch.length, end * BLOCK_BYTES - start);
+      const bytes = Math.min(batchBytes, this.#size - start);
+      for (let at = 0; at < bytes; at += BLOCK_BYTES) batch.set(this.#dirty[at / BLOCK_BYTES]!, at);
+      file.write(batch.subarray(0, bytes), start);
       const complete = Math.floor(bytes / BLOCK_BYTES);
       for (const block of this.#dirty.splice(0, complete)) cache.put(this.id, this.#dirtyFrom++, block);
-      if (bytes < room) return;
+      if (bytes < batchBytes) return;
     }
   }
 }
 
-/** Returns whether the disk could read what that takes. */
+/** Runs `step`, and returns false if it failed with an I/O error. */
 function tryTo(step: () => void): boolean {
   try {
     step();
@@ -297,31 +299,31 @@ function tryTo(step: () => void): boolean {
 
 const NONE = -1;
 
-/** More than are written and pushed out at once need not be kept. */
+/** Enough spare blocks for the largest batch that is written, and so evicted, at once. */
 const SPARES_MAX = 16;
 
 /**
- * Keeps the blocks that were read or written last, by the clock algorithm (Corbató, 1968). If a block was
- * used since the hand last passed it, it is spared once. Complete blocks never change, so none is ever out of
- * date. The memory of a block is used again, so nobody may keep a view of it after the call.
+ * Caches recently read and written blocks, and evicts by the clock algorithm (Corbató, 1968): a block that was used
+ * since the hand last passed gets a second chance. Complete blocks never change, so no entry is ever stale. A block's
+ * memory is reused, so callers must not keep a view of it.
  *
- * It is a hash table with chains in typed arrays. A Map in order of use would leave 200 KB of garbage every
- * few thousand reads, which V8 collects late.
+ * The index is a chained hash table in typed arrays. A Map in LRU order would leave 200 KB of long-lived garbage every
+ * few thousand reads.
  */
 export class BlockCache {
-  /** Each holds a block. */
+  /** Each frame holds one block. */
   readonly #frames: Uint8Array[] = [];
   readonly #framesMax: number;
-  /** For each frame: the block that it holds, whether that was used lately, and the next frame of its chain. */
+  /** For each frame: the file and number of its block, its reference bit, and the next frame in its chain. */
   readonly #files: Uint32Array;
   readonly #numbers: Uint32Array;
   readonly #used: Uint8Array;
   readonly #next: Int32Array;
-  /** First frame of each chain. A power of two of them, at least #framesMax. */
+  /** The first frame of each chain. The length is a power of two, at least #framesMax. */
   readonly #first: Int32Array;
-  /** The frame looked at last when room was made. */
+  /** The clock hand: the frame that was evicted last. */
   #hand = NONE;
-  /** Memory of blocks that were pushed out, for the next ones. */
+  /** The memory of evicted blocks, for reuse. */
   readonly #spares: Uint8Array[] = [];
 
   constructor(bytesMax: number) {
@@ -333,7 +335,7 @@ export class BlockCache {
     this.#first = new Int32Array(2 ** Math.ceil(Math.log2(this.#framesMax))).fill(NONE);
   }
 
-  /** @param file id of the `DataFile` @param number of the block in it, below 2^32 */
+  /** Looks up a block by the ID of its `DataFile` and its number in that file, which must be below 2^32. */
   get(file: number, number: number): Uint8Array | undefined {
     for (let frame = this.#first[this.#chain(file, number)]!; frame !== NONE; frame = this.#next[frame]!) {
       if (this.#numbers[frame] !== number || this.#files[frame] !== file) continue;
@@ -343,9 +345,9 @@ export class BlockCache {
     return undefined;
   }
 
-  /** Takes over a block that is not there yet. */
+  /** Adds a block that is not cached yet, and takes ownership of its memory. */
   put(file: number, number: number, bytes: Uint8Array): void {
-    const frame = this.#frames.length < this.#framesMax ? this.#frames.length : this.#makeRoom();
+    const frame = this.#frames.length < this.#framesMax ? this.#frames.length : this.#evict();
     const chain = this.#chain(file, number);
     this.#frames[frame] = bytes;
     this.#files[frame] = file;
@@ -355,13 +357,13 @@ export class BlockCache {
     this.#first[chain] = frame;
   }
 
-  /** Memory for a block, with anything in it. */
+  /** Returns uninitialized memory for a block. */
   take(): Uint8Array {
     return this.#spares.pop() ?? new Uint8Array(BLOCK_BYTES);
   }
 
-  /** Empties a frame; returns it. */
-  #makeRoom(): number {
+  /** Evicts a block and returns its frame. */
+  #evict(): number {
     for (;;) {
       this.#hand = (this.#hand + 1) % this.#framesMax;
       if (this.#used[this.#hand] === 0) break;

@@ -1,31 +1,36 @@
+/** The set of a node's data files, their generations and their locks. */
+
 import { assert, known } from "../../platform/assert.ts";
 import type { Disk } from "../../platform/ports.ts";
 import { fileCount, fileIndex, fileIndexPath } from "../../ring/keys.ts";
 import { BLOCK_BYTES, BlockCache, DataFile } from "./data_file.ts";
 import { seedOf } from "./data_record.ts";
 
-/** A prime-sharded file: its lock, and its one or two generations. */
+/** One of the files over which keys are spread by hash: its lock, and its one or two generations. */
 export interface Shard {
   readonly index: number;
   readonly lock: FileLock;
-  /** Takes all appends. */
+  /** Receives all appends. */
   current: DataFile | undefined;
   /** Being compacted into `current`; current.generation > older.generation. */
   older: DataFile | undefined;
 }
 
-/** Small records within such a stretch of a file are read together. */
+/** Small records in one aligned stretch of this size are read together. */
 export const STRETCH_BYTES = 64 << 10;
 
-/** Reads small records together if they are asked for stretch by stretch: one by one, each costs a call or two. */
+/**
+ * Reads a stretch at a time for callers that go through a file in order. Otherwise each record costs a system call or
+ * two.
+ */
 class StretchReader {
   readonly #bytes = new Uint8Array(STRETCH_BYTES);
   #file: DataFile | undefined;
-  /** #bytes hold what the file has from #start to #end. */
+  /** #bytes holds the file's content from #start to #end. */
   #start = 0;
   #end = 0;
 
-  /** Returns the bytes. They last until the next call. */
+  /** The returned bytes are valid until the next call. */
   readonly read = (file: DataFile, offset: number, length: number): Uint8Array => {
     const at = offset % STRETCH_BYTES;
     if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readAside(offset, length);
@@ -40,14 +45,16 @@ class StretchReader {
   };
 }
 
-/** The prime-sharded files of a node. A file is rewritten under a new generation: `files/2/0.7`. */
+/**
+ * A node's data files. Compaction rewrites a file under a new generation: `files/2/0.7` is generation 7 of file 2/0.
+ */
 export class DataFiles {
   readonly shards: readonly Shard[];
   readonly #byHash: readonly Shard[];
   readonly #byId: (DataFile | undefined)[] = [];
   readonly #cache: BlockCache;
   readonly stretches = new StretchReader();
-  /** Out of use, but perhaps still named by a checkpoint. */
+  /** Files that are no longer in use, but that the last checkpoint may still name. */
   readonly #dropped: DataFile[] = [];
 
   constructor(
@@ -63,16 +70,16 @@ export class DataFiles {
       { length: fileCount(levels) },
       (_, index) => ({ index, lock: new FileLock(), ...none }),
     );
-    // The file depends on the hash modulo their number alone.
+    // A key's file depends only on its hash modulo the number of files.
     this.#byHash = this.shards.map((_, hash) => this.shards[fileIndex(hash, levels)]!);
-    this.#makeFolders();
+    this.#makeDirectories();
   }
 
   byId(id: number): DataFile {
     return this.#byId[id]!;
   }
 
-  /** Whether it has not been compacted away. */
+  /** False once the file has been compacted away. */
   isInUse(id: number): boolean {
     return this.#byId[id] !== undefined;
   }
@@ -81,12 +88,14 @@ export class DataFiles {
     return this.#byHash[hash % this.#byHash.length]!;
   }
 
-  /** The file that takes the shard's appends. */
+  /** The file that receives the shard's appends. */
   currentOf(shard: Shard): DataFile {
     return shard.current ??= this.#newFile(shard.index, 1, 0);
   }
 
-  /** Takes over a file of the last checkpoint; generations of a shard in rising order, at most two. */
+  /**
+   * Opens a file that the last checkpoint names. Call it for at most two generations of a shard, the older one first.
+   */
   restore(index: number, generation: number, size: number): DataFile {
     const shard = this.shards[index]!;
     const file = this.#newFile(index, generation, size);
@@ -95,7 +104,7 @@ export class DataFiles {
     return file;
   }
 
-  /** Appends go to a new generation from now on. Returns the older one, which is to be compacted into it. */
+  /** Starts a new generation for appends. Returns the older one, which must be compacted into it. */
   renew(shard: Shard): DataFile {
     assert(shard.older === undefined, "a file is renewed when its older generation is gone");
     const older = shard.older = known(shard.current, "the generation to be renewed");
@@ -103,7 +112,7 @@ export class DataFiles {
     return older;
   }
 
-  /** The older generation has no live record left. It is removed once no checkpoint names it. */
+  /** Retires the older generation, which has no live record left. It is deleted once no checkpoint names it. */
   dropOlder(shard: Shard): void {
     const older = known(shard.older, "the generation that was compacted");
     shard.older = undefined;
@@ -111,7 +120,7 @@ export class DataFiles {
     this.#dropped.push(older);
   }
 
-  /** All files in use, a shard's older generation before its current one. */
+  /** Yields all files in use, each shard's older generation before its current one. */
   *files(): Generator<DataFile> {
     for (const { older, current } of this.shards) {
       if (older !== undefined) yield older;
@@ -119,7 +128,7 @@ export class DataFiles {
     }
   }
 
-  /** Removes the files that are neither in `kept` (paths) nor in use, such as older generations. */
+  /** Deletes the files that are neither in use nor among the `named` paths. */
   removeAllBut(named: ReadonlySet<string>): void {
     const kept = new Set(named);
     for (const { path } of this.files()) kept.add(path);
@@ -127,7 +136,7 @@ export class DataFiles {
       if (kept.has(file.path)) this.#dropped.push(file);
       else file.close();
     }
-    for (const folder of this.#folders()) {
+    for (const folder of this.#directories()) {
       for (const name of this.disk.list(folder)) {
         const path = `${folder}/${name}`;
         if (/^\d+\.\d+$/.test(name) && !kept.has(path)) this.disk.remove(path);
@@ -151,16 +160,16 @@ export class DataFiles {
     return file;
   }
 
-  /** The folders that hold files. */
-  #folders(): Set<string> {
+  /** The directories that contain data files. */
+  #directories(): Set<string> {
     const paths = this.shards.map(({ index }) => `${this.folder}/${fileIndexPath(index, this.levels)}`);
     return new Set(paths.map((path) => path.slice(0, path.lastIndexOf("/"))));
   }
 
-  #makeFolders(): void {
+  #makeDirectories(): void {
     const { disk, folder } = this;
     const made = new Set<string>();
-    for (const leaf of this.#folders()) {
+    for (const leaf of this.#directories()) {
       const parts = leaf.slice(folder.length).split("/").filter((part) => part !== "");
       for (let depth = 0; depth <= parts.length; depth++) {
         made.add([folder, ...parts.slice(0, depth)].join("/"));
@@ -168,23 +177,25 @@ export class DataFiles {
     }
     const missing = [...made].filter((path) => !disk.exists(path));
     for (const path of missing) disk.makeFolder(path);
-    // The parents' entries for the new folders, and the folder's own entry in the node's directory.
+    // Make the new directory entries durable, including this directory's own entry in the data directory.
     const parents = new Set(missing.map((path) => path.slice(0, path.lastIndexOf("/"))));
     for (const path of parents) disk.syncFolderNow(path);
   }
 }
 
 /**
- * A read-write lock. The `try` methods take it at once or not at all. The others call back when it is taken, in the
- * order of the calls. A waiting writer holds back later readers, so nobody starves. If a callback throws, it must still
- * release the lock. The others get their turn before the first such error goes on.
+ * A fair read-write lock. The `try` methods acquire it at once or fail. The others call back when they have acquired
+ * it, in FIFO order, so a waiting writer blocks later readers.
+ *
+ * A callback that throws must still release the lock. The remaining waiters run before the first such error is
+ * rethrown.
  */
 export class FileLock {
   /** readers > 0 => !writing; writing or readers > 0 or queue is empty. */
   #readers = 0;
   #writing = false;
-  /** The first who waits is at `#head`. Empty when nobody waits. */
-  #queue: { readonly write: boolean; readonly taken: () => void }[] = [];
+  /** The first waiter is at `#head`. The array is empty if there are no waiters. */
+  #queue: { readonly write: boolean; readonly acquired: () => void }[] = [];
   #head = 0;
   #waking = false;
 
@@ -200,33 +211,33 @@ export class FileLock {
     return true;
   }
 
-  /** Calls `taken` when the lock is held for reading: at once, or from within a release. */
-  read(taken: () => void): void {
-    if (this.tryRead()) taken();
-    else this.#queue.push({ write: false, taken });
+  /** Calls `acquired` with the read lock held: at once, or from within a release. */
+  read(acquired: () => void): void {
+    if (this.tryRead()) acquired();
+    else this.#queue.push({ write: false, acquired });
   }
 
-  /** Calls `taken` when the lock is held for writing: at once, or from within a release. */
-  write(taken: () => void): void {
-    if (this.tryWrite()) taken();
-    else this.#queue.push({ write: true, taken });
+  /** Calls `acquired` with the write lock held: at once, or from within a release. */
+  write(acquired: () => void): void {
+    if (this.tryWrite()) acquired();
+    else this.#queue.push({ write: true, acquired });
   }
 
   releaseRead(): void {
-    assert(this.#readers > 0, "a read lock is released by who holds it");
+    assert(this.#readers > 0, "a read lock is held when it is released");
     this.#readers--;
     this.#wake();
   }
 
   releaseWrite(): void {
-    assert(this.#writing, "a write lock is released by who holds it");
+    assert(this.#writing, "a write lock is held when it is released");
     this.#writing = false;
     this.#wake();
   }
 
-  /** Holds the lock for writing until the work's promise settles. */
+  /** Holds the write lock until `work` has settled. */
   async writing<T>(work: () => Promise<T> | T): Promise<T> {
-    await new Promise<void>((taken) => this.write(taken));
+    await new Promise<void>((acquired) => this.write(acquired));
     try {
       return await work();
     } finally {
@@ -234,7 +245,7 @@ export class FileLock {
     }
   }
 
-  /** A waiter may release within its call: the loop that is under way goes on then, however many wait. */
+  /** Runs the waiters in a loop. A waiter may release the lock in its callback, and that must not recurse. */
   #wake(): void {
     if (this.#waking) return;
     this.#waking = true;
@@ -253,7 +264,7 @@ export class FileLock {
     if (errors.length > 0) throw errors[0];
   }
 
-  /** Takes the lock for the one who is next, if it can be had. */
+  /** Acquires the lock for the next waiter, if possible, and returns its callback. */
   #take(): (() => void) | undefined {
     const next = this.#queue[this.#head];
     if (next === undefined || this.#writing || (next.write && this.#readers > 0)) return undefined;
@@ -263,6 +274,6 @@ export class FileLock {
     }
     if (next.write) this.#writing = true;
     else this.#readers++;
-    return next.taken;
+    return next.acquired;
   }
 }

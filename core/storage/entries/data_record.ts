@@ -1,3 +1,5 @@
+/** The binary format of the records in data files, and a scanner that reads a file in order. */
+
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { crc32Within, placeSeed } from "../../platform/checksum.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
@@ -7,27 +9,27 @@ import { type Buffer, bufferOf } from "../log/record.ts";
 /*
  * A record of a data file, little-endian:
  *
- *    0 u32 headCrc over 4..36 and the key, seeded with file and offset: valid at its own place alone
- *    4 u32 checksum over 8..end: the same wherever the record lies, so that copies can be compared
+ *    0 u32 headCrc over 4..36 and the key, seeded with file and offset: valid only at its own position
+ *    4 u32 checksum over 8..end: independent of the position, so that replicas can be compared
  *    8 u8  kind: see below
  *   10 u16 slot
  *   12 u16 key length
  *   16 u32 value length
  *   20 f64 version
- *   28 f64 due, by the slot's clock; 0: never
+ *   28 f64 expiry time by the slot clock; 0 without a TTL
  *   36 key, value
  */
 export const DATA_HEAD_BYTES = 36;
 const KIND_AT = 8;
 
 export const PUT = 1;
-/** Hides puts of the key that come before it, here and in the older generation of the file. */
+/** Deletes earlier puts of the key, in this file and in its older generation. */
 export const TOMBSTONE = 2;
-/** Hides all of the slot that comes before it, here and in the older generation of the file. */
+/** Deletes all earlier records of the slot, in this file and in its older generation. */
 export const CLEAR = 3;
-/** An entry without its value; only in copies on their way to another node, which has it. */
+/** Only in snapshots: an entry without its value, which the receiver already has. */
 export const KEEP = 4;
-/** A piece of the clients' results; only in copies on their way to another node. */
+/** Only in snapshots: a piece of the client sessions. */
 export const RESULTS = 5;
 
 export interface DataHead {
@@ -40,18 +42,18 @@ export interface DataHead {
   readonly dueMs: number;
 }
 
-/** Length of a record with a key and a value of so many bytes. */
+/** The encoded length of a record. */
 export function dataRecordBytes(keyBytes: number, valueBytes: number): number {
   return DATA_HEAD_BYTES + keyBytes + valueBytes;
 }
 
-/** Encodes one record at a time into memory that the next one overwrites. */
+/** Encodes records into one buffer, so each result is valid until the next call. */
 export class DataRecordEncoder {
   #buffer: Buffer = bufferOf(new Uint8Array(8 << 10));
-  /** Checksum of the record encoded last. */
+  /** The checksum of the last encoded record. */
   checksum = 0;
 
-  /** @param seed of the file, see {@link seedOf} */
+  /** @param seed the file's seed: see {@link seedOf} */
   encode(
     kind: number,
     slot: number,
@@ -82,14 +84,14 @@ export class DataRecordEncoder {
   }
 }
 
-/** Makes a record valid at its place, and there alone; returns it. */
+/** Sets the header checksum, which binds the record to its file and offset. Returns the record. */
 export function settled(record: Uint8Array, keyEnd: number, seed: number, offset: number): Uint8Array {
   const checksum = crc32Within(record, 4, keyEnd, placeSeed(seed, offset));
   for (let i = 0; i < 4; i++) record[i] = checksum >>> 8 * i;
   return record;
 }
 
-/** The head at `at`, valid or not; undefined when it cannot be one. */
+/** Parses the header at `at` without verifying its checksum. Returns undefined if the bytes cannot be a header. */
 export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | undefined {
   if (at + DATA_HEAD_BYTES > bytes.length) return undefined;
   const kind = view.getUint8(at + KIND_AT);
@@ -107,29 +109,31 @@ export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | un
   };
 }
 
-/** Checksum of the content of the record in these bytes, to be compared with the one it was given. */
+/** Computes the content checksum of an encoded record. */
 export function dataChecksum(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
   return crc32Within(bytes, from + 8, to);
 }
 
-/** The seed of all records in a file. */
+/** The checksum seed for the records of one file. */
 export function seedOf(salt: number, fileIndex: number, generation: number): number {
   return (salt ^ Math.imul(fileIndex + 1, 0x85ebca6b) ^ Math.imul(generation + 1, 0xc2b2ae35)) >>> 0;
 }
 
 const WINDOW_BYTES = 1 << 20;
-/** Longer values are not verified while scanning, only when they are read: starting must not read all data. */
+/**
+ * A scan does not verify longer values, because startup must not read all data. They are verified when they are read.
+ */
 const VERIFIED_VALUE_BYTES_MAX = 64 << 10;
 
 /** A record of a data file. */
 export interface ScannedData extends DataHead {
   readonly key: string;
   readonly offset: number;
-  /** The record's bytes; empty for values too long. Valid until the next one is read. */
+  /** The encoded record, valid until the next one is read. Empty if the value is too long to verify. */
   readonly bytes: Uint8Array;
 }
 
-/** Whether the value is as it was written. One that is too long to be verified here only has to be complete. */
+/** Whether the value matches its checksum. A value that is too long to verify only has to be complete. */
 export function isIntact(
   file: DataFile,
   { offset, keyBytes, valueBytes, bytes, checksum }: ScannedData,
@@ -138,7 +142,7 @@ export function isIntact(
   return isComplete && (bytes.length === 0 || dataChecksum(bytes) === checksum);
 }
 
-/** Bytes that are no part of any valid record. */
+/** Bytes that belong to no valid record. */
 export interface BrokenData {
   readonly offset: number;
   readonly end: number;
@@ -146,33 +150,33 @@ export interface BrokenData {
   readonly unreadable: boolean;
 }
 
-/** Tells people what is wrong with the bytes. */
+/** Describes the range for a log message. */
 export function whyBroken({ offset, end, unreadable }: BrokenData): string {
   return `${end - offset} bytes ${unreadable ? "cannot be read from the disk" : "are no valid record"}`;
 }
 
 /**
- * Reads a data file's records in order, `file.size` bytes of it. Records are found again behind broken bytes, as which
- * blocks count that the disk cannot read.
+ * Reads the records in the first `file.size` bytes of a data file, in order. It resynchronizes after corrupt bytes and
+ * unreadable blocks.
  */
 export class DataScan {
   #memory: Uint8Array;
-  /** The part of the file in memory, and the offset at which it begins. */
+  /** The part of the file that is in memory, and its offset. */
   #window: Buffer = bufferOf(new Uint8Array(0));
   #start = 0;
-  /** Next byte to read. */
+  /** The offset of the next byte to read. */
   offset = 0;
   #prefetchedOffset = 0;
   readonly broken: BrokenData[] = [];
-  /** Numbers of the blocks that the disk could not read. */
+  /** The numbers of the blocks that the disk could not read. */
   readonly #unreadable = new Set<number>();
 
-  /** @param memory to read into, of the caller's choice; nobody else may use it meanwhile */
+  /** @param memory the read buffer, which the scan uses exclusively */
   constructor(readonly file: DataFile, memory = new Uint8Array(Math.min(WINDOW_BYTES, file.size))) {
     this.#memory = memory;
   }
 
-  /** The next record that begins before `until`; undefined when there is none. */
+  /** Returns the next record that starts before `until`, or undefined. */
   next(until = Infinity): ScannedData | undefined {
     while (this.offset < Math.min(this.file.size, until)) {
       const head = this.#headAt(this.offset);
@@ -182,7 +186,7 @@ export class DataScan {
     return undefined;
   }
 
-  /** Brings the next bytes into the page cache, and those that the scan reads ahead. */
+  /** Loads the next `bytes`, plus the scan's read-ahead, into the page cache. */
   async prefetch(bytes: number): Promise<void> {
     const from = Math.max(this.offset, this.#prefetchedOffset);
     this.#prefetchedOffset = this.offset + bytes + this.#memory.length;
@@ -193,12 +197,12 @@ export class DataScan {
     const offset = this.offset;
     const length = dataRecordBytes(head.keyBytes, head.valueBytes);
     const whole = head.valueBytes <= VERIFIED_VALUE_BYTES_MAX;
-    this.#need(offset, whole ? length : DATA_HEAD_BYTES + head.keyBytes);
+    this.#load(offset, whole ? length : DATA_HEAD_BYTES + head.keyBytes);
     const at = offset - this.#start;
     const key = readBinary(this.#window.bytes, at + DATA_HEAD_BYTES, at + DATA_HEAD_BYTES + head.keyBytes);
     const bytes = whole ? this.#window.bytes.subarray(at, at + length) : this.#window.bytes.subarray(0, 0);
     this.offset = Math.min(offset + length, this.file.size);
-    // Written out: to spread the head costs more than all the rest.
+    // Spreading the header would cost more than the rest of this method.
     const { kind, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
     return { kind, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, bytes };
   }
@@ -209,7 +213,7 @@ export class DataScan {
     do {
       const { bytes } = this.#window;
       let kindAt = this.offset + 1 + KIND_AT - this.#start;
-      // No kind is 0: runs of zeros are passed over quickly.
+      // No kind is 0, so runs of zeros can be skipped quickly.
       while (kindAt < bytes.length && bytes[kindAt] === 0) kindAt++;
       this.offset = Math.min(this.#start + kindAt - KIND_AT, end);
     } while (this.offset < end && this.#headAt(this.offset) === undefined);
@@ -219,9 +223,9 @@ export class DataScan {
     this.broken.push({ offset: from, end: this.offset, unreadable });
   }
 
-  /** The head of the record at `offset`; undefined when none is valid there. */
+  /** The header of the record at `offset`; undefined if no valid one is there. */
   #headAt(offset: number): DataHead | undefined {
-    this.#need(offset, DATA_HEAD_BYTES + KEY_BYTES_MAX);
+    this.#load(offset, DATA_HEAD_BYTES + KEY_BYTES_MAX);
     const { bytes, view } = this.#window;
     const at = offset - this.#start;
     const head = readDataHead(this.#window, at);
@@ -231,13 +235,13 @@ export class DataScan {
     return checksum === view.getUint32(at, true) ? head : undefined;
   }
 
-  /** Has `length` bytes from `offset` on in memory, or those up to the end of the file. */
-  #need(offset: number, length: number): void {
+  /** Ensures that `length` bytes from `offset` on are in the window, or as many as the file has. */
+  #load(offset: number, length: number): void {
     const end = Math.min(offset + length, this.file.size);
     const readEnd = this.#start + this.#window.bytes.length;
     if (offset >= this.#start && end <= readEnd) return;
     if (this.#memory.length < end - offset) this.#memory = new Uint8Array(end - offset);
-    // Behind a long value that was passed over there may be another one. Small records are read ever more at once.
+    // After a skipped long value another may follow, so do not read ahead. For small records the read-ahead grows.
     const ahead = offset > readEnd ? 0 : 4 * this.#window.bytes.length;
     const bytes = Math.min(Math.max(end - offset, ahead), this.file.size - offset);
     this.#window = bufferOf(this.#memory.subarray(0, bytes));

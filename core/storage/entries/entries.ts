@@ -1,3 +1,5 @@
+/** The committed state of the slots: keys in memory, values in the data files. */
+
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -24,20 +26,20 @@ import { Listeners } from "../../platform/listeners.ts";
 const NOTHING = new Uint8Array(0);
 
 /**
- * The committed entries of all slots: keys in memory, values in the data files. Applying is the only change, and the
- * result depends on the committed records alone.
+ * The committed entries of all slots. Applying records is deterministic, so replicas with the same log have the same
+ * state.
  */
 export class Entries {
   readonly #encoder = new DataRecordEncoder();
-  /** Told before a row's record stops being the one that counts. */
+  /** Called before a row's record is overwritten, deleted or moved. */
   leaving: (slot: SlotState, row: number) => void = () => {};
 
-  /** Told once of each slot that turns out to be damaged. */
+  /** Fires once for each slot that is found to be corrupt. */
   readonly damages = new Listeners<[slot: number, damage: Damage]>();
 
   constructor(readonly files: DataFiles, readonly places: Places, readonly log: Log) {}
 
-  /** Marks the slot as damaged. Listeners are told in a turn of their own: what is under way now is done before. */
+  /** Marks the slot as corrupt. Listeners run in a microtask, so that the current operation finishes first. */
   damaged(slot: SlotState, damage: Damage): void {
     if (slot.damage !== undefined) return;
     slot.damage = damage;
@@ -45,7 +47,7 @@ export class Entries {
     queueMicrotask(() => this.damages.tell(slot.slot, damage));
   }
 
-  /** Marks the slots as damaged of which live records begin in this part of the file. */
+  /** Marks as corrupt every slot with a live record that starts in this range of the file. */
   damagedIn(slots: readonly SlotState[], file: DataFile, from = 0, end = Infinity): void {
     const { places } = this;
     file.damaged = true;
@@ -68,13 +70,13 @@ export class Entries {
     slot.sessions.apply(record);
   }
 
-  /** Whether the key has a value that the record is later than: a snapshot may have brought a later one. */
+  /** Whether the key exists with a version below the record's LSN. A fuzzy snapshot may have brought a newer one. */
   #isOlder(slot: SlotState, { key, hash, lsn }: LogRecord): boolean {
     const version = this.versionOf(slot, key, hash);
     return version > 0 && version < lsn;
   }
 
-  /** Stores an entry that another node has sent as this record. */
+  /** Stores an entry of an incoming snapshot. */
   addSent(
     slot: SlotState,
     record: Uint8Array,
@@ -87,14 +89,14 @@ export class Entries {
     return this.put(slot, { key, version, dueMs, file, offset, valueBytes, checksum }, hash);
   }
 
-  /** Removes an entry that a newer copy does not have, or that cannot be read. */
+  /** Deletes an entry that a snapshot does not have, or that cannot be read. */
   drop(slot: SlotState, row: number): void {
     const [key, lsn] = [this.places.key(row), this.places.version(row)];
     this.#append(slot, TOMBSTONE, { key, lsn, hash: 0, value: NOTHING, dueMs: 0 });
     this.remove(slot, key);
   }
 
-  /** Removes all entries, also those in the files that could not be read; damage goes with them. */
+  /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. */
   clear(slot: SlotState): void {
     slot.damage = undefined;
     for (const shard of this.files.shards) {
@@ -110,13 +112,13 @@ export class Entries {
     slot.order = new KeyOrder(slot.index);
   }
 
-  /** Committed version of the key; 0 when it has none. */
+  /** The committed version of the key; 0 if it does not exist. */
   versionOf(slot: SlotState, key: string, hash?: number): number {
     const row = this.rowOf(slot, key, hash);
     return row < 0 ? 0 : this.places.version(row);
   }
 
-  /** A value is not to be changed. Throws KvError damaged when the record read is not the one that was written. */
+  /** The value must not be modified. Throws KvError `damaged` if the record is corrupt. */
   read(slot: SlotState, key: string, hash?: number, read = copied): Entry | undefined {
     const row = this.rowOf(slot, key, hash);
     if (row < 0) return undefined;
@@ -134,7 +136,7 @@ export class Entries {
     return dataRecordBytes(this.places.keyBytes(row), this.places.valueBytes(row));
   }
 
-  /** Whether the row's record is on the disk as it was written: past the cache, which may know better. */
+  /** Verifies the row's record on disk. It bypasses the cache, which may still hold a good copy. */
   isIntact(row: number): boolean {
     const { places } = this;
     const length = this.#recordBytes(row);
@@ -147,19 +149,19 @@ export class Entries {
     }
   }
 
-  /** The key's row in `places`; -1 when it has none. */
+  /** The key's row in `places`; -1 if it does not exist. */
   rowOf(slot: SlotState, key: string, hash = 0): number {
     return slot.index.get(key, hashOf(key, hash));
   }
 
-  /** The key's row if it points to this record of a file; otherwise -1. */
-  liveRow(slot: SlotState, file: DataFile, { key, offset }: Pick<Placed, "key" | "offset">): number {
+  /** The key's row if it points to this record; otherwise -1. */
+  liveRow(slot: SlotState, file: DataFile, { key, offset }: Pick<StoredRecord, "key" | "offset">): number {
     const row = this.rowOf(slot, key);
     const isLive = row >= 0 && this.places.file(row) === file.id && this.places.offset(row) === offset;
     return isLive ? row : -1;
   }
 
-  /** Pairs of a row and the stretch of the files in which its record begins, in the order of these. */
+  /** Returns pairs of a row and the stretch in which its record starts, sorted by stretch. */
   inOrder({ index }: SlotState): Uint32Array {
     const order = new BigUint64Array(index.size);
     const pairs = new Uint32Array(order.buffer);
@@ -172,9 +174,12 @@ export class Entries {
     return pairs;
   }
 
-  /** Points the index to a put; returns its row. Puts of one key come in order, also from the files. */
-  put(slot: SlotState, placed: Placed, knownHash = 0): number {
-    const { key, version, dueMs, file, offset, valueBytes, checksum } = placed;
+  /**
+   * Points the index to a put record, and returns the key's row. Puts of one key must arrive in order, also in
+   * recovery.
+   */
+  put(slot: SlotState, stored: StoredRecord, knownHash = 0): number {
+    const { key, version, dueMs, file, offset, valueBytes, checksum } = stored;
     const hash = hashOf(key, knownHash);
     let row = slot.index.get(key, hash);
     if (row < 0) {
@@ -191,7 +196,7 @@ export class Entries {
     return row;
   }
 
-  /** Takes the key out of the index. */
+  /** Removes the key from the index. */
   remove(slot: SlotState, key: string): void {
     const row = slot.index.delete(key, fnv1a32Binary(key));
     if (row < 0) return;
@@ -200,7 +205,7 @@ export class Entries {
     this.places.release(row);
   }
 
-  /** Takes those keys of the slot out of the index that lie in a file of this number. */
+  /** Removes from the index the slot's keys that are stored in the data file with this number. */
   removeIn(slot: SlotState, fileIndex: number): void {
     const { files, places } = this;
     const rows = slot.index.rows().filter((row) => files.byId(places.file(row)).index === fileIndex);
@@ -215,7 +220,7 @@ export class Entries {
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }
 
-  #append(slot: SlotState, kind: number, record: EntryRecord): Placed {
+  #append(slot: SlotState, kind: number, record: EntryRecord): StoredRecord {
     const { key, lsn: version, dueMs, value } = record;
     const hash = hashOf(key, record.hash);
     const file = this.files.currentOf(this.files.shardOf(hash));
@@ -224,7 +229,10 @@ export class Entries {
     return { key, version, dueMs, file, offset, valueBytes: value.length, checksum: this.#encoder.checksum };
   }
 
-  /** The row's record, by way of `read`. Throws KvError damaged when it is not the one that was written, or unavailable. */
+  /**
+   * Fetches the row's record with `read`. Throws KvError `damaged` if it is corrupt, or `unavailable` if the disk is
+   * busy.
+   */
   recordAt(slot: SlotState, row: number, read: ReadRecord): Uint8Array {
     const { places } = this;
     const file = this.files.byId(places.file(row));
@@ -249,27 +257,27 @@ export class Entries {
 type ReadRecord = (file: DataFile, offset: number, length: number) => Uint8Array;
 
 const copied: ReadRecord = (file, offset, length) => file.read(offset, length);
-/** Reads past the cache. */
+/** Bypasses the cache. */
 export const aside: ReadRecord = (file, offset, length) => file.readAside(offset, length);
 
-/** The key's hash, which `hash` is unless that is 0: then it may not be known. */
+/** Returns the key's hash. A `hash` of 0 means that it has to be computed. */
 function hashOf(key: string, hash: number): number {
   return hash === 0 ? fnv1a32Binary(key) : hash;
 }
 
-/** An entry to be written: `lsn` is its version, and `hash` 0 when it is not known. */
+/** An entry to write. `lsn` is its version, and `hash` is 0 if it is not known. */
 type EntryRecord = Pick<LogRecord, "key" | "lsn" | "value" | "hash" | "dueMs">;
 
-/** A committed entry. `value` must not be changed. */
+/** A committed entry. `value` must not be modified. */
 export interface Entry {
   readonly value: Uint8Array;
   readonly version: number;
-  /** By the slot's clock; 0: never. */
+  /** When the key expires, by the slot clock; 0 if it has no TTL. */
   readonly dueMs: number;
 }
 
 /** A record of a data file, as the index needs it. */
-interface Placed {
+interface StoredRecord {
   readonly key: string;
   readonly version: number;
   readonly dueMs: number;
@@ -279,11 +287,11 @@ interface Placed {
   readonly checksum: number;
 }
 
-/** A slot in memory: its log, and the entries and clients' results that the committed records have made. */
+/** A slot's in-memory state: its log, and the entries and client sessions that its committed records have produced. */
 export class SlotState extends SlotLog implements SlotView {
   /** The rows of the committed keys. */
   index: KeyIndex;
-  /** The same rows. */
+  /** The same rows, sorted by key. */
   order: KeyOrder;
   bytes = 0;
   digest = 0;
@@ -300,7 +308,7 @@ export class SlotState extends SlotLog implements SlotView {
     return this.index.size;
   }
 
-  /** Throws KvError `damaged` or `unavailable` when the copy can be neither read nor appended to. */
+  /** Throws KvError `damaged` or `unavailable` if the replica can be neither read nor appended to. */
   checkUsable(): void {
     const { slot, damage } = this;
     if (damage !== undefined) {
@@ -310,7 +318,7 @@ export class SlotState extends SlotLog implements SlotView {
     this.checkIdle();
   }
 
-  /** Throws KvError `unavailable` when something is being done to the copy as a whole. */
+  /** Throws KvError `unavailable` while an operation on the whole replica is in progress. */
   checkIdle(): void {
     const { slot, busy } = this;
     if (busy !== undefined) {
@@ -318,39 +326,41 @@ export class SlotState extends SlotLog implements SlotView {
     }
   }
 
-  /** Nothing is known of the slot. */
+  /** Whether the node has no state for the slot. */
   get blank(): boolean {
     return this.logged().durableLsn === 0 && this.committedLsn === 0 && this.damage === undefined &&
       this.keys === 0;
   }
 }
 
-/** A slot as others may see it. committedLsn <= durableLsn <= lastLsn */
+/** A read-only view of a slot. committedLsn <= durableLsn <= lastLsn */
 export interface SlotView {
   readonly slot: number;
-  /** LSN and epoch of the last appended record, or of the state that was fetched; 0 when there is none. */
+  /** The LSN and epoch of the last appended record, or of the installed snapshot; 0 if there is none. */
   readonly lastLsn: number;
   readonly lastEpoch: number;
-  /** All records through this one are in the log's file: no lack of room can take them back. */
+  /** All records through this LSN are in the log file, so a full disk can no longer revert them. */
   readonly writtenLsn: number;
-  /** All records through this one are on stable storage. */
+  /** All records through this LSN are durable. */
   readonly durableLsn: number;
-  /** All records through this one are applied. */
+  /** All records through this LSN are applied. */
   readonly committedLsn: number;
   readonly committedEpoch: number;
   readonly damage: Damage | undefined;
-  /** Another copy takes the place of this one, or it is being saved: it cannot be read or appended to. */
+  /** Set while the replica is being replaced or quarantined. It can be neither read nor appended to. */
   readonly busy: string | undefined;
-  /** The number of committed keys, and the bytes of keys and values together. */
+  /** The number of committed keys, and the total bytes of their keys and values. */
   readonly keys: number;
   readonly bytes: number;
-  /** While committedLsn is below, there are entries of later states: clients wrote while the copy was fetched. */
+  /**
+   * After a fuzzy snapshot, entries may be as new as this LSN. The state is consistent once committedLsn reaches it.
+   */
   readonly blurredThroughLsn: number;
-  /** Sum modulo 2^32 of the committed entries' checksums: equal states have equal digests. */
+  /** The sum of the committed entries' checksums, modulo 2^32. Equal states have equal digests. */
   readonly digest: number;
   /** The records above committedLsn, in order. */
   readonly tail: readonly EncodedRecord[];
-  /** The one of these that has this LSN, or has skipped it. */
+  /** The first record of the tail whose LSN is at least `lsn`. */
   recordFrom(lsn: number): EncodedRecord | undefined;
 }
 
@@ -358,8 +368,8 @@ export interface SlotView {
 export interface SlotDigest {
   readonly lsn: number;
   readonly keys: number;
-  /** Sum modulo 2^32 of the checksums of the entries; the scrub sees that the data files hold just these. */
+  /** The sum of the entries' checksums, modulo 2^32. The scrub verifies that the data files match it. */
   readonly entries: number;
-  /** Checksum of the clients' results. */
+  /** The digest of the client sessions. */
   readonly results: number;
 }

@@ -1,3 +1,7 @@
+/**
+ * The in-memory index from keys to the location of their values. It lives in typed arrays, outside the JavaScript heap.
+ */
+
 import { assert } from "../../platform/assert.ts";
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
 import { firstCell } from "../../platform/number_map.ts";
@@ -7,12 +11,11 @@ const EMPTY = 0;
 const REMOVED = -1;
 
 /**
- * The keys of a slot: a hash table from keys to rows of {@link Places}. It uses open addressing and linear
- * probing (Knuth, TAOCP vol. 3, 6.4, algorithm L). Of each cell the hash stands beside the row, so that
- * probing and growing hardly ever look at a key.
+ * A slot's hash table from keys to rows of {@link Places}, with open addressing and linear probing (Knuth, TAOCP vol.
+ * 3, 6.4, algorithm L). Each cell stores the hash beside the row, so probing and resizing rarely touch a key.
  */
 export class KeyIndex {
-  /** Pairs of hash and row + 1, or EMPTY or REMOVED in its stead. A power of two of them, at most 3/4 not EMPTY. */
+  /** Pairs of a hash and row + 1 (or EMPTY or REMOVED). Their number is a power of two; at most 3/4 are not EMPTY. */
   #cells = new Int32Array(2 * CELLS_MIN);
   #size = 0;
   /** Cells that are not EMPTY. size <= taken */
@@ -24,13 +27,13 @@ export class KeyIndex {
     return this.#size;
   }
 
-  /** The key's row; -1 when it has none. `hash` is fnv1a32 of the key. */
+  /** The key's row; -1 if it is absent. `hash` is fnv1a32 of the key. */
   get(key: string, hash: number): number {
     const cell = this.#find(key, hash);
     return cell < 0 ? -1 : this.#cells[cell + 1]! - 1;
   }
 
-  /** Adds a key that is not there yet; its row already holds it. */
+  /** Adds a key that is absent. Its row must already hold it. */
   add(hash: number, row: number): void {
     if (4 * (this.#taken + 1) > 3 * (this.#cells.length / 2)) this.#rebuild();
     this.#insert(hash, row + 1);
@@ -38,7 +41,7 @@ export class KeyIndex {
     this.#size++;
   }
 
-  /** Takes out a key; returns its row, -1 when it was not there. */
+  /** Removes a key and returns its row; -1 if it was absent. */
   delete(key: string, hash: number): number {
     const cell = this.#find(key, hash);
     if (cell < 0) return -1;
@@ -48,7 +51,7 @@ export class KeyIndex {
     return row;
   }
 
-  /** All rows as they are now, in the order in which they lie in memory: to read them so is several times as fast. */
+  /** A copy of all rows in memory order, which is the fastest order to read them in. */
   rows(): Uint32Array<ArrayBuffer> {
     const rows = new Uint32Array(this.#size);
     for (let cell = 0, i = 0; cell < this.#cells.length; cell += 2) {
@@ -88,7 +91,7 @@ export class KeyIndex {
     cells[cell + 1] = content;
   }
 
-  /** Makes the table as large as its keys need, and drops what was removed. */
+  /** Resizes the table for its keys, and drops the REMOVED cells. */
   #rebuild(): void {
     assert(this.#size <= this.#taken, "size <= taken");
     const old = this.#cells;
@@ -117,22 +120,22 @@ const F64 = ROW_BYTES / 8;
 const U32 = ROW_BYTES / 4;
 const [VERSION, OFFSET, KEY_AT] = [0, 1, 2];
 const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
-/** A free row has this slot. Slot and length of the key take 16 bits each. */
+/** The slot of a free row. The slot and the key length take 16 bits each. */
 const NO_SLOT = 0xffff;
 
 /**
- * The committed entries, but for their values: one row of 40 bytes per key, and the key's bytes. A million objects
- * would take several times the memory. Grows by chunks, so that growing copies nothing.
+ * The metadata of all committed entries: one row of 40 bytes per key, plus the key's bytes. Objects would take several
+ * times the memory. It grows by chunks, so growing copies nothing.
  */
 export class Places {
   readonly #chunks: Chunk[] = [];
   #rows = 0;
   readonly #free: number[] = [];
   readonly #keys = new KeyArena();
-  /** Rows with a due time. */
-  #withDue = 0;
+  /** The number of rows with a TTL. */
+  #withTtl = 0;
 
-  /** A row for the key; the rest of it is yet to be set. */
+  /** Allocates a row for the key. The caller fills it with {@link set}. */
   add(key: string, slot: number): number {
     const row = this.#free.pop() ?? this.#newRow();
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
@@ -142,13 +145,13 @@ export class Places {
   }
 
   release(row: number): void {
-    this.#setDue(row, 0);
+    this.#setExpiry(row, 0);
     this.#keys.remove(this.#f64(row, KEY_AT), this.keyBytes(row));
     this.#chunks[row >> CHUNK_BITS]!.u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES]! |= NO_SLOT << 16;
     this.#free.push(row);
   }
 
-  /** @param file id of the `DataFile` @param offset of the record in it */
+  /** `file` is the ID of the `DataFile`, and `offset` the record's position in it. */
   set(
     row: number,
     version: number,
@@ -165,29 +168,31 @@ export class Places {
     u32[U32 * i + VALUE_BYTES] = valueBytes;
     u32[U32 * i + CHECKSUM] = checksum;
     u32[U32 * i + FILE] = file;
-    this.#setDue(row, dueMs);
+    this.#setExpiry(row, dueMs);
   }
 
-  #setDue(row: number, dueMs: number): void {
+  #setExpiry(row: number, dueMs: number): void {
     const chunk = this.#chunks[row >> CHUNK_BITS]!;
     if (dueMs === 0 && chunk.due === undefined) return;
     chunk.due ??= new Float64Array(CHUNK_ROWS);
-    this.#withDue += Number(dueMs > 0) - Number(chunk.due[row & ROW_MASK]! > 0);
+    this.#withTtl += Number(dueMs > 0) - Number(chunk.due[row & ROW_MASK]! > 0);
     chunk.due[row & ROW_MASK] = dueMs;
   }
 
   get hasDue(): boolean {
-    return this.#withDue > 0;
+    return this.#withTtl > 0;
   }
 
-  /** By the slot's clock; 0: never. */
+  /** When the key expires, by the slot clock; 0 if it has no TTL. */
   dueMs(row: number): number {
     return this.#chunks[row >> CHUNK_BITS]!.due?.[row & ROW_MASK] ?? 0;
   }
 
-  /** Looks at the rows from `from` on, `max` at most. Returns those that are due at `nowMs`, and where to go on. */
+  /**
+   * Scans at most `max` rows from `from` on. Returns those that have expired by `nowMs`, and the row to continue at.
+   */
   due(from: number, max: number, nowMs: number): { readonly rows: number[]; readonly next: number } {
-    if (this.#withDue === 0) return { rows: [], next: 0 };
+    if (this.#withTtl === 0) return { rows: [], next: 0 };
     const rows: number[] = [];
     const end = Math.min(from + max, this.#rows);
     for (let row = from; row < end; row++) {
@@ -197,7 +202,7 @@ export class Places {
     return { rows, next: end === this.#rows ? 0 : end };
   }
 
-  /** The entry moved, unchanged. */
+  /** Notes that compaction has moved the entry. */
   move(row: number, file: number, offset: number): void {
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
     f64[F64 * (row & ROW_MASK) + OFFSET] = offset;
@@ -208,7 +213,7 @@ export class Places {
     return this.#keys.get(this.#f64(row, KEY_AT), this.keyBytes(row));
   }
 
-  /** Below 0 if the row's key comes before this one, 0 if they are the same. */
+  /** Negative if the row's key sorts before `key`, 0 if they are equal, and otherwise positive. */
   compare(row: number, key: string): number {
     return this.#keys.compare(this.#f64(row, KEY_AT), this.keyBytes(row), key);
   }
@@ -247,7 +252,7 @@ export class Places {
     return this.#u32(row, SLOT_AND_KEY_BYTES) & 0xffff;
   }
 
-  /** Whether the row holds an entry of the slot. Once it is released, it may get that of any slot. */
+  /** Whether the row holds an entry of the slot. A released row may be reused for any slot. */
   isOf(row: number, slot: number): boolean {
     return this.#u32(row, SLOT_AND_KEY_BYTES) >>> 16 === slot;
   }
@@ -266,12 +271,14 @@ export class Places {
   }
 }
 
-/** Rows side by side in one piece of memory, so that looking at one costs a cache line or two. */
+/** A run of rows in one buffer, so that reading a row touches one or two cache lines. */
 class Chunk {
-  /** A row begins with version, offset and the key's place; 32-bit numbers follow, see the constants above. */
+  /**
+   * A row starts with three float64 (version, offset, key address), followed by four uint32: see the constants above.
+   */
   readonly f64: Float64Array;
   readonly u32: Uint32Array;
-  /** When each is due, see {@link Places.dueMs}; undefined: none ever was. */
+  /** The expiry time of each row. It is allocated with the chunk's first TTL. */
   due: Float64Array | undefined;
 
   constructor() {
@@ -287,19 +294,19 @@ const PAGE_BYTES = 1 << PAGE_BITS;
 const COPIED_BYTEWISE_MAX = 64;
 
 /**
- * The bytes of all keys, in pages. Outside of the JavaScript heap: a million strings would take twice the memory and be
- * looked at in every garbage collection. Keys are at most 65,535 bytes long.
+ * The bytes of all keys, in pages. Strings would take twice the memory, and every full garbage collection would visit
+ * them. Keys are at most 65,535 bytes long.
  */
 class KeyArena {
   readonly #pages: Uint8Array[] = [];
-  /** Bytes used of the last page. */
+  /** The bytes used in the last page. */
   #used = PAGE_BYTES;
-  /** Places of removed keys, by length. */
+  /** The addresses of removed keys, by length. */
   readonly #free = new Map<number, number[]>();
 
-  /** Returns where the key is from now on. */
+  /** Stores the key and returns its address. */
   add(key: string): number {
-    const at = this.#free.get(key.length)?.pop() ?? this.#newPlace(key.length);
+    const at = this.#free.get(key.length)?.pop() ?? this.#allocate(key.length);
     writeBinary(key, this.#pages[Math.floor(at / PAGE_BYTES)]!, at % PAGE_BYTES);
     return at;
   }
@@ -345,7 +352,7 @@ class KeyArena {
     return readBinary(this.#pages[Math.floor(at / PAGE_BYTES)]!, start, start + length);
   }
 
-  #newPlace(length: number): number {
+  #allocate(length: number): number {
     if (this.#used + length > PAGE_BYTES) {
       this.#pages.push(new Uint8Array(PAGE_BYTES));
       this.#used = 0;

@@ -1,3 +1,5 @@
+/** Writes the node's write-ahead log: batches the records of all slots into groups, and syncs each group once. */
+
 import { assert, known } from "../../platform/assert.ts";
 import { placeSeed } from "../../platform/checksum.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
@@ -24,52 +26,53 @@ import {
 import { Histogram } from "../../platform/metrics.ts";
 import type { SlotLog, Undo } from "./slot_log.ts";
 
-/** On a disk whose syncs take longer than this the event loop is never held up. */
+/** If syncs take longer than this on average, none runs on the event loop. */
 const SYNC_NOW_MS_MAX = 2;
 
-/** After this long without a group, a mark covers the last one. */
+/** After this long without a group, an empty group (a mark) records that the last one was synced. */
 const QUIET_MS = 50;
 
-/** At least every so many bytes, marks tell how far the slots are committed, which bounds a restarted node's tail. */
+/** Commit marks are written at least this often. That bounds the uncommitted tails after a restart. */
 const COMMIT_MARKS_EVERY_BYTES = 4 << 20;
 
 export interface GroupLimits {
-  /** Groups of up to this are synced on the event loop's own time: quicker by far, while little waits. */
+  /** Groups up to this size get a blocking sync, which has far lower latency than the thread pool under light load. */
   readonly syncNowBytesMax: number;
-  /** A log segment is closed when it has reached this. */
+  /** The size at which a log segment is closed. */
   readonly segmentBytes: number;
 }
 
 interface GroupListener {
-  /** The records of these slots stand in the log's file, and are about to be synced. Others can sync them at the same time. */
+  /** These slots' records are in the log file and about to be synced. Followers can sync them in parallel. */
   written(slots: ReadonlySet<number>): void;
-  /** The records of these slots are on stable storage; the slots' durableLsn has been raised. */
+  /** These slots' records are durable, and their durableLsn has been raised. */
   durable(slots: ReadonlySet<number>): void;
-  /** The records were taken out of the slots again, as if never appended. */
+  /** The slot's records from `fromLsn` on were reverted, as if they had never been appended. */
   rejected(slot: number, fromLsn: number, error: KvError): void;
-  /** Nothing will ever be written again. */
+  /** The log has failed and accepts no more writes. */
   failed(error: Error): void;
 }
 
-/**
- * Group commit: what is appended while a sync runs goes out with the next one. At most one group is under way.
- */
+/** Group commit: records appended during a sync go into the next group. At most one group is in progress. */
 export class GroupCommit {
   readonly syncTimes = new Histogram();
   #open = new Group();
-  /** Being written, until all have been told of it. */
-  #underWay: Group | undefined;
+  /** The group being written, until its listeners have been notified. */
+  #inProgress: Group | undefined;
   #running = false;
   #failed = false;
   #closed = false;
   #syncMs = 0;
-  /** The size of the largest recent group; it fades with each further one. */
+  /** The size of the largest recent group. It decays with each later group. */
   #largestBytes = 0;
   #bytesSinceMarks = 0;
-  /** Slots that were committed further since the last commit marks. */
+  /** Slots whose committedLsn has risen since the last commit marks. */
   readonly #unmarked = new Map<number, SlotLog>();
-  /** Work that needs the log at rest: nothing under way, all that was written synced. */
-  readonly #atRest: { readonly run: () => Promise<void>; readonly reject: (error: unknown) => void }[] = [];
+  /** Work that needs a quiescent log: no group in progress, and all records synced. */
+  readonly #quiescentWork: {
+    readonly run: () => Promise<void>;
+    readonly reject: (error: unknown) => void;
+  }[] = [];
   #quietTimer: Cancel | undefined;
   #groups = 0;
 
@@ -90,39 +93,41 @@ export class GroupCommit {
     this.#wake();
   }
 
-  /** Calls back when all that was added is durable or rejected: at once when it is. Never after a failure. */
+  /**
+   * Calls `done` when all added records are durable or rejected, which may be at once. Never calls it after a failure.
+   */
   whenSynced(done: () => void): void {
     if (this.#failed) return;
-    const last = this.#open.records.length > 0 ? this.#open : this.#underWay;
+    const last = this.#open.records.length > 0 ? this.#open : this.#inProgress;
     if (last === undefined) done();
     else last.waiting.push(done);
   }
 
-  /** How long the oldest record that is neither durable nor rejected has been waiting; 0 when there is none. */
+  /** The age of the oldest record that is neither durable nor rejected; 0 if there is none. */
   oldestMs(): number {
-    const oldest = this.#underWay ?? this.#open;
+    const oldest = this.#inProgress ?? this.#open;
     return oldest.records.length === 0 ? 0 : this.clock.monotonicMs() - oldest.sinceMs;
   }
 
-  /** Notes that the slot was committed further, for the next marks. */
+  /** Notes that the slot's committedLsn has risen, so that the next commit marks include it. */
   committed(slot: SlotLog): void {
     this.#unmarked.set(slot.slot, slot);
   }
 
-  /** Notes that a checkpoint tells how far the slots are committed. */
+  /** Notes that a checkpoint has recorded the committedLsn of every slot. */
   checkpointed(): void {
     this.#unmarked.clear();
     this.#bytesSinceMarks = 0;
   }
 
-  /** Runs `work` between two groups. A DiskError of its own fails the log, unless it is a refusal. */
+  /** Runs `work` between two groups. If it throws, the log fails, unless the disk only refused (full or busy). */
   atRest<T>(work: () => T | Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#failed || this.#closed) return reject(new KvError("unavailable", "the storage is closed"));
       const run = async () => {
         try {
           const done = await work();
-          // A commit that failed meanwhile has left out some of its records.
+          // If a commit failed meanwhile, it applied only some of its records.
           if (this.#failed) throw new KvError("unavailable", "the storage has failed");
           resolve(done);
         } catch (error) {
@@ -130,7 +135,7 @@ export class GroupCommit {
           if (!isRefusal(error)) this.fail(error);
         }
       };
-      this.#atRest.push({ run, reject });
+      this.#quiescentWork.push({ run, reject });
       this.#wake();
     });
   }
@@ -142,7 +147,7 @@ export class GroupCommit {
     }
   }
 
-  /** Writes a mark and lets go of the file. */
+  /** Writes a final mark and closes the file. */
   close(): void {
     this.#quietTimer?.();
     if (!this.#failed && !this.#closed) this.#mark();
@@ -155,7 +160,7 @@ export class GroupCommit {
     this.#failed = true;
     this.#quietTimer?.();
     this.#open = new Group();
-    for (const { reject } of this.#atRest.splice(0)) reject(cause);
+    for (const { reject } of this.#quiescentWork.splice(0)) reject(cause);
     const error = cause instanceof Error ? cause : new Error(messageOf(cause));
     this.listener.failed(error);
   }
@@ -168,12 +173,12 @@ export class GroupCommit {
 
   async #run(): Promise<void> {
     while (!this.#closed) {
-      for (const { run } of this.#atRest.splice(0)) await run();
-      if (this.#failed || (this.#open.records.length === 0 && this.#atRest.length === 0)) break;
+      for (const { run } of this.#quiescentWork.splice(0)) await run();
+      if (this.#failed || (this.#open.records.length === 0 && this.#quiescentWork.length === 0)) break;
       if (this.#open.records.length === 0) continue;
       if (this.writer.segmentBytes >= this.limits.segmentBytes) await this.#roll();
       if (this.#failed) break;
-      const group = this.#underWay = this.#open;
+      const group = this.#inProgress = this.#open;
       this.#open = new Group();
       if (!this.#write(group)) continue;
       const startMs = this.clock.monotonicMs();
@@ -193,7 +198,7 @@ export class GroupCommit {
     if (!this.#failed && !this.#closed) this.#awaitQuiet();
   }
 
-  /** Without room for a new segment the present one goes on. */
+  /** If the disk has no space for a new segment, the log stays in the current one. */
   async #roll(): Promise<void> {
     try {
       await this.writer.roll();
@@ -202,7 +207,7 @@ export class GroupCommit {
     }
   }
 
-  /** False: the group could not be written. */
+  /** Returns false if the group could not be written. */
   #write(group: Group): boolean {
     try {
       this.#bytesSinceMarks += group.bytes;
@@ -219,7 +224,10 @@ export class GroupCommit {
     }
   }
 
-  /** Not between large groups either: the event loop has other work then, and small ones can share a sync. */
+  /**
+   * A small group among large ones is not synced on the event loop either: under such load the loop has other work, and
+   * a slower sync lets more small writes share it.
+   */
   #syncsNow(group: Group): boolean {
     this.#largestBytes = Math.max(group.bytes, this.#largestBytes * 7 / 8);
     return this.#largestBytes <= this.limits.syncNowBytesMax && this.#syncMs < SYNC_NOW_MS_MAX;
@@ -229,21 +237,21 @@ export class GroupCommit {
     for (const record of group.records) this.slots[record.slot]!.settled(record);
     for (const slot of group.slots) this.slots[slot]!.check();
     this.listener.durable(group.slots);
-    this.#told(group);
+    this.#finish(group);
   }
 
-  /** Nothing was appended since the group was closed, so it holds the last records of its slots. */
+  /** Reverts the group. Nothing was appended since it was closed, so it holds the last records of its slots. */
   #reject(group: Group, cause: DiskError): void {
     for (const undo of group.undos.reverse()) undo();
     const error = new KvError("disk-full", `the write was not executed: ${cause.message}`, {}, { cause });
     for (const slot of group.slots) {
       this.listener.rejected(slot, this.slots[slot]!.lastLsn + 1, error);
     }
-    this.#told(group);
+    this.#finish(group);
   }
 
-  #told(group: Group): void {
-    this.#underWay = undefined;
+  #finish(group: Group): void {
+    this.#inProgress = undefined;
     for (const done of group.waiting) done();
   }
 
@@ -258,7 +266,7 @@ export class GroupCommit {
     });
   }
 
-  /** Covers the last group; nobody waits for it, so it is not synced. */
+  /** Writes a mark behind the last group. No caller waits for it, so it is not synced. */
   #mark(): void {
     try {
       this.writer.write(this.#takeMarks());
@@ -270,7 +278,7 @@ export class GroupCommit {
   #takeMarks(): EncodedRecord[] {
     const marks: EncodedRecord[] = [];
     for (const slot of this.#unmarked.values()) {
-      // The copy may have been replaced, which the log does not know of.
+      // The replica may have been replaced, which bypasses the log.
       if (slot.busy !== undefined) continue;
       marks.push(encoded(bareRecord(COMMIT_MARK, slot.slot, slot.committedEpoch, slot.committedLsn)));
     }
@@ -282,66 +290,68 @@ export class GroupCommit {
 /** Records that are written and synced together. */
 class Group {
   readonly records: EncodedRecord[] = [];
-  /** The slots of these. */
+  /** The slots that the records belong to. */
   readonly slots = new Set<number>();
-  /** For each record how to take it back. */
+  /** One for each record. */
   readonly undos: Undo[] = [];
   bytes = 0;
-  /** When its first record was appended. */
+  /** When the first record was appended. */
   sinceMs = 0;
-  /** To be called when it is durable or rejected. */
+  /** Called when the group is durable or rejected. */
   readonly waiting: (() => void)[] = [];
 }
 
 const KEPT_BUFFER_BYTES = 1 << 20;
 
 /**
- * The file grows by steps of this size, or of a whole segment if that is smaller. A sync is faster if the file has
- * kept its length.
+ * A segment is preallocated in steps of this size, or at once if it is smaller. A sync is faster if the file's length
+ * has not changed.
  */
 const STEP_BYTES_MAX = 512 << 10;
 const ZEROS = new Uint8Array(STEP_BYTES_MAX);
 
-/** At most two former segments are kept, to be written again. */
+/** The number of old segments that are kept for reuse. */
 const SPARES_MAX = 2;
 const SPARE = ".spare";
 
-/** Does a step of work that the log has to share the disk with, and may rest behind it. */
+/** Runs one step of background disk work, and may throttle afterwards so that the log gets the disk. */
 export type Step = (work: () => Promise<void>) => Promise<void>;
 
 /**
- * Writes groups to the newest segment. One group at a time: the next is written after the last one was synced. A mark
- * needs no sync: the next group's covers it.
+ * Writes groups to the newest segment. Each group must be synced before the next one is written. A mark needs no sync
+ * of its own, because the next group's sync covers it.
  */
 export class LogWriter {
   #buffer: Buffer = bufferOf(new Uint8Array(64 << 10));
   #file: DiskFile;
-  /** The next segment, if its folder could not be synced yet. */
+  /** The next segment, if its directory could not be synced yet. */
   #next: DiskFile | undefined;
   #segment: number;
-  /** Where the segment begins, where the next group goes, and how far all is on stable storage. synced <= position. */
+  /** Log positions: the start of the segment, the next group, and the end of the durable part. synced <= position */
   #start: number;
   #position: number;
   #synced: number;
   /**
-   * Whether groups may tell that more is synced than was known at the start. Earlier processes may have left records
-   * that are only in the page cache. That ends with a checkpoint that needs none of their segments.
+   * Whether group headers may report more as synced than was known at startup. An earlier process may have left records
+   * that exist only in the page cache. So this turns true with the first checkpoint that needs none of its segments.
    */
   #vouching = false;
   /**
-   * Former segments with nothing but zeros, on stable storage. To write what a file has had before is quicker: the file
-   * system has nothing to note, and so waits for no other file.
+   * Old segments, durably zeroed for reuse. Overwriting allocated blocks changes no file system metadata, so the sync
+   * does not wait for the journal entries of other files.
    */
   readonly #spares: string[] = [];
-  /** How far each segment was written that this process has ended. */
-  readonly #ended = new Map<number, number>();
-  /** Length of the file; what is behind `#position` is zeros. #position - #start <= #fileBytes */
+  /** The bytes written to each segment that this process has closed. */
+  readonly #closedBytes = new Map<number, number>();
+  /** The length of the file, which holds zeros beyond `#position`. #position - #start <= #fileBytes */
   #fileBytes = 0;
   readonly #stepBytes: number;
 
   /**
-   * Begins `segment`, a new file, at `position` of the log. `synced`: how far what stands before it is known to be on
-   * stable storage. What was only read back from the page cache is not: its loss would be taken for damage.
+   * Creates the file of `segment`, which starts at `position` of the log.
+   *
+   * @param synced the position through which the log is known to be durable. Bytes that were merely read back from the
+   * page cache do not count: their loss would be mistaken for corruption.
    */
   constructor(
     readonly disk: Disk,
@@ -372,7 +382,9 @@ export class LogWriter {
     return this.#position - this.#start;
   }
 
-  /** Writes the records as one group; none: a mark. On a DiskError `full` nothing has been written. */
+  /**
+   * Writes the records as one group, or a mark if there are none. After a DiskError `full`, nothing has been written.
+   */
   write(records: readonly EncodedRecord[]): void {
     let bytes = GROUP_HEAD_BYTES;
     for (const { byteLength } of records) bytes += byteLength;
@@ -391,10 +403,10 @@ export class LogWriter {
     }
     const offset = position - this.#start;
     try {
-      this.#makeRoom(offset + bytes);
+      this.#preallocate(offset + bytes);
       this.#file.write(buffer.bytes.subarray(0, bytes), offset);
     } catch (error) {
-      // Synced, or after a power loss parts of this group could pass for parts of the next at its place.
+      // Sync the truncation. Otherwise, after a power loss, parts of this group could pass for parts of the next one.
       this.#file.truncate(offset);
       this.#fileBytes = offset;
       this.#file.syncNow();
@@ -409,18 +421,18 @@ export class LogWriter {
     if (this.#vouching) this.#synced = this.#position;
   }
 
-  /** A checkpoint is durable that needs nothing of the log before this process's own segments. */
+  /** Notes that a durable checkpoint needs no segment of an earlier process. */
   vouch(): void {
     this.#vouching = true;
   }
 
-  /** Nothing may be written until it resolves. */
+  /** Nothing may be written until the promise resolves. */
   async sync(): Promise<void> {
     await this.#file.sync();
     if (this.#vouching) this.#synced = this.#position;
   }
 
-  /** Begins a new segment. All that was written must be synced, but for marks. Nothing may be written meanwhile. */
+  /** Starts a new segment. All groups except marks must be synced, and nothing may be written meanwhile. */
   async roll(): Promise<void> {
     if (this.#synced !== this.#position) await this.sync();
     const file = this.#next ??= this.#openNext();
@@ -429,25 +441,25 @@ export class LogWriter {
     this.#file.close();
     this.#file = file;
     this.#fileBytes = file.sizeBytes();
-    this.#ended.set(this.#segment++, this.segmentBytes);
+    this.#closedBytes.set(this.#segment++, this.segmentBytes);
     this.#start = this.#position;
   }
 
-  /** The log needs these segments no more: some become spares. With `allRoom`, nothing is kept. */
-  async release(segments: readonly number[], allRoom: boolean, step: Step): Promise<void> {
-    const sparesMax = allRoom ? 0 : SPARES_MAX;
+  /** Removes segments that the log no longer needs. Some are kept as spares, unless `freeAll` is set. */
+  async release(segments: readonly number[], freeAll: boolean, step: Step): Promise<void> {
+    const sparesMax = freeAll ? 0 : SPARES_MAX;
     for (const spare of this.#spares.splice(sparesMax)) this.disk.remove(spare);
     const pathOf = (segment: number) => segmentPath(this.folder, segment);
-    const own = segments.filter((each) => this.#ended.has(each) && !this.disk.isShared(pathOf(each)));
+    const own = segments.filter((each) => this.#closedBytes.has(each) && !this.disk.isShared(pathOf(each)));
     const kept = own.slice(0, sparesMax - this.#spares.length);
     for (const segment of segments) if (!kept.includes(segment)) this.disk.remove(pathOf(segment));
     for (const segment of kept) {
       const path = pathOf(segment);
-      await this.#clear(path, known(this.#ended.get(segment), "the length of an ended segment"), step);
+      await this.#zero(path, known(this.#closedBytes.get(segment), "the length of an ended segment"), step);
       this.disk.renameNow(path, path + SPARE);
       this.#spares.push(path + SPARE);
     }
-    for (const segment of segments) this.#ended.delete(segment);
+    for (const segment of segments) this.#closedBytes.delete(segment);
   }
 
   close(): void {
@@ -462,8 +474,8 @@ export class LogWriter {
     return this.disk.open(path, "if-missing");
   }
 
-  /** Fills what was written of the file with zeros, on stable storage. */
-  async #clear(path: string, bytes: number, step: Step): Promise<void> {
+  /** Durably overwrites the first `bytes` of the file with zeros. */
+  async #zero(path: string, bytes: number, step: Step): Promise<void> {
     const file = this.disk.open(path, "never");
     const zeros = ZEROS.subarray(0, this.#stepBytes);
     try {
@@ -478,11 +490,11 @@ export class LogWriter {
     }
   }
 
-  #makeRoom(bytes: number): void {
+  #preallocate(bytes: number): void {
     if (bytes <= this.#fileBytes) return;
     const fileBytes = Math.ceil(bytes / this.#stepBytes) * this.#stepBytes;
     try {
-      // Zeros take their room now, so that later syncs need not note it. A first or last step is seldom used up.
+      // Writing zeros allocates the blocks now, not in later syncs. The first and last step are seldom used up.
       if (this.#fileBytes > 0 && fileBytes <= this.segmentBytesMax) {
         this.#file.write(ZEROS.subarray(0, fileBytes - bytes), bytes);
       }
@@ -502,17 +514,17 @@ export class LogWriter {
   }
 }
 
-/** Path of the segment in the log's folder. */
+/** The path of a segment in the log directory. */
 export function segmentPath(folder: string, segment: number): string {
   return `${folder}/${String(segment).padStart(10, "0")}.log`;
 }
 
-/** Whether a former segment has this file name. */
+/** Whether this is the file name of a spare segment. */
 export function isSpare(name: string): boolean {
   return name.endsWith(SPARE);
 }
 
-/** Number of the segment with this file name; undefined for other files. */
+/** The number of the segment with this file name; undefined for other files. */
 export function segmentOf(name: string): number | undefined {
   const match = /^(\d{10})\.log$/.exec(name);
   return match === null ? undefined : Number(match[1]);

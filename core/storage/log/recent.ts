@@ -1,35 +1,37 @@
+/** A ring buffer of recently committed records, from which followers and watches catch up. */
+
 import { assert } from "../../platform/assert.ts";
 import { bufferOf, type EncodedRecord, recordIn } from "./record.ts";
 
 const BEGINS_MIN = 16;
 
-/** The kept records of one slot, without gaps. */
+/** The buffered records of one slot. Their LSNs are consecutive. */
 interface Run {
   firstLsn: number;
   /** count <= begins.length */
   count: number;
-  /** Where each record begins; the first ones may be gone. */
+  /** The position of each record in the ring buffer. The oldest records may have been overwritten. */
   begins: Float64Array;
 }
 
 /**
- * The last committed records of the slots that this node owns. A follower that lacks no more than these gets them; any
- * other gets a whole copy. The memory is limited for the node as a whole: the oldest records go first.
+ * The latest committed records of the slots that this node owns. A follower that lacks only these gets them; any other
+ * needs a snapshot. All slots share one size limit, and the oldest records are overwritten first.
  *
- * The records are bytes in one piece of memory, which is written round and round. Objects would live just long enough
- * for V8 to move them to the old generation, and would be garbage there.
+ * The records are stored as bytes. As objects they would live just long enough for V8 to promote them to the old
+ * generation, and become garbage there.
  */
 export class RecentRecords {
-  /** By slot. */
+  /** Indexed by slot. */
   readonly #runs: (Run | undefined)[] = [];
-  /** Empty until the first record. Then it has its full size: to grow would hold up the event loop. */
+  /** Allocated at full size with the first record, because growing it would block the event loop. */
   #memory = bufferOf(new Uint8Array(0));
-  /** Where the next record goes, counted over all rounds. */
+  /** The position of the next record. It keeps counting when the buffer wraps. */
   #end = 0;
 
   constructor(private readonly bytesMax: number) {}
 
-  /** The records were committed, in order. */
+  /** Adds committed records, in order. */
   add(slot: number, records: readonly EncodedRecord[]): void {
     for (const record of records) {
       if (record.byteLength > this.bytesMax) this.forget(slot);
@@ -41,31 +43,31 @@ export class RecentRecords {
     this.#runs[slot] = undefined;
   }
 
-  /** The committed record, until the next one is added; undefined when it is not kept. */
+  /** Returns a view of the record that is valid until the next `add`, or undefined if it is not buffered. */
   at(slot: number, lsn: number): EncodedRecord | undefined {
     const run = this.#runs[slot];
     if (run === undefined || lsn >= run.firstLsn + run.count) return undefined;
     const begin = run.begins[lsn - run.firstLsn];
-    if (begin === undefined || this.#isGone(begin)) return undefined;
-    // Without `| 0` the offset is a float. Then V8 allocates the offsets of all records.
+    if (begin === undefined || this.#isOverwritten(begin)) return undefined;
+    // Without `| 0` the offset is a float, and V8 then boxes the offsets of all records.
     return recordIn(this.#memory, begin % this.bytesMax | 0);
   }
 
-  /** The run that the record continues, or a new one. */
+  /** Returns the run that the record continues, or starts a new one. */
   #runFor(slot: number, lsn: number): Run {
     const run = this.#runs[slot];
     if (run === undefined || lsn !== run.firstLsn + run.count) {
       return this.#runs[slot] = { firstLsn: lsn, count: 0, begins: new Float64Array(BEGINS_MIN) };
     }
-    if (run.count === run.begins.length) this.#makeRoom(run);
+    if (run.count === run.begins.length) this.#growOrTrim(run);
     return run;
   }
 
-  /** Forgets the older half if it is gone. Otherwise the run gets more room. */
-  #makeRoom(run: Run): void {
+  /** Drops the older half of the run if it has been overwritten. Otherwise doubles the run's capacity. */
+  #growOrTrim(run: Run): void {
     const { begins, count } = run;
     const half = count / 2;
-    if (this.#isGone(begins[half]!)) {
+    if (this.#isOverwritten(begins[half]!)) {
       begins.copyWithin(0, half);
       run.firstLsn += half;
       run.count = half;
@@ -87,8 +89,7 @@ export class RecentRecords {
     this.#end += bytes;
   }
 
-  /** Whether something was written over the record. */
-  #isGone(begin: number): boolean {
+  #isOverwritten(begin: number): boolean {
     return begin < this.#end - this.bytesMax;
   }
 }

@@ -1,33 +1,38 @@
+/** The binary format of log records and groups. The log, replication messages and the recent records all use it. */
+
 import { readBinary, readNumber, writeBinary } from "../../platform/bytes.ts";
 import { crc32, crc32Within, seedEffects } from "../../platform/checksum.ts";
 import { KvError } from "../../platform/errors.ts";
 
-/** An entry of a slot's log: an effect, not a condition. */
+/** An entry of a slot's log. It holds the effect of a write; the owner has already evaluated any condition. */
 export interface LogRecord {
   /** A {@link RecordKind}. */
   readonly kind: number;
   readonly slot: number;
-  /** Never falls within a slot's log. */
+  /** Never decreases within a slot's log. */
   readonly epoch: number;
-  /** Position in the slot's log, from 1. It has no gaps, but a write may skip: see `lsnOfWrite`. */
+  /**
+   * The position in the slot's log, from 1. LSNs are consecutive, except for the skip after a restore: see
+   * `lsnOfWrite`.
+   */
   readonly lsn: number;
-  /** Binary string: one char (0..255) per byte of the key; "" where the kind has none. */
+  /** A binary string, with one character (0..255) per byte; "" for kinds without a key. */
   readonly key: string;
-  /** fnv1a32 of the key's bytes, which decides its file; 0 where the kind has no key. */
+  /** fnv1a32 of the key, which selects its data file; 0 for kinds without a key. */
   readonly hash: number;
   /** Empty unless Put, Forget or Note. */
   readonly value: Uint8Array;
-  /** Binary string of 16 chars; "" asks for no dedupe. */
+  /** A binary string of 16 characters; "" if the write is not deduplicated. */
   readonly clientId: string;
-  /** The client's number of this write, from 1; 0: none. */
+  /** The client's sequence number for this write, from 1; 0 if there is none. */
   readonly sequence: number;
-  /** The client needs no result below this sequence any more. */
+  /** The client no longer needs the results below this sequence number. */
   readonly lowestUnfinished: number;
-  /** The answer for the client, an {@link Outcome}; 0: none. */
+  /** The {@link Outcome} to report to the client; 0 if there is none. */
   readonly outcome: number;
-  /** Hash of what the client asked for. It tells a retry from another write under the same id. */
+  /** A hash of the request. It distinguishes a retry from a different write with the same ID. */
   readonly requestHash: number;
-  /** By the slot's clock: the value is to be deleted then; 0: never. */
+  /** When the key expires, by the slot clock; 0 if it has no TTL. */
   readonly dueMs: number;
 }
 
@@ -35,47 +40,64 @@ export interface LogRecord {
 export const RecordKind = {
   Put: 1,
   Delete: 2,
-  /** First record of an epoch; changes no key. */
+  /** The first record of an epoch. It changes no key. */
   EpochStart: 3,
-  /** Drops the dedupe state of idle clients: `value` lists their ids (16 bytes each), `clientId` is the largest. */
+  /**
+   * Drops the deduplication state of idle clients. `value` lists their IDs (16 bytes each); `clientId` is the largest.
+   */
   Forget: 4,
   /**
-   * Cuts the slot's uncommitted records with a greater LSN than its own. It belongs to the node's log, not to the
-   * slot's, so it takes no LSN. Its epoch is that of the last record that stays.
+   * Removes the slot's uncommitted records above its LSN. It belongs to the node's log, not to the slot's, so it uses
+   * up no LSN. Its epoch is that of the last remaining record.
    */
   Truncate: 5,
   /**
-   * The answer to a retried write that changed nothing: only the client's result is kept. `value` holds the version
-   * that was answered, as 8 bytes (float64, big endian).
+   * Stores the result of a retried write that changed nothing. `value` holds the version in the reply, as a big-endian
+   * float64.
    */
   Note: 6,
 } as const;
 
 /** The effect of a write. The numbers are those of the proto Outcome. */
 export const Outcome = {
-  ...{ Created: 1, Updated: 2, Deleted: 3, NotFound: 4, ConditionFailed: 5 },
-  /** The value is a sum, which is the answer, too. */
+  Created: 1,
+  Updated: 2,
+  Deleted: 3,
+  NotFound: 4,
+  ConditionFailed: 5,
+  /** The value is the sum after an add, which is also the reply. */
   Added: 6,
-  /** The value was deleted when its time was over. */
+  /** The key was deleted because its TTL ran out. */
   Expired: 7,
 } as const;
 export type Outcome = typeof Outcome[keyof typeof Outcome];
 
-/** A record with nothing but its place; the rest is to be laid over it. */
+/** A record with only its kind and position set. Spread it, and override the other fields. */
 export function bareRecord(kind: number, slot: number, epoch: number, lsn: number): LogRecord {
   const value = new Uint8Array(0);
   return {
-    ...{ kind, slot, epoch, lsn, key: "", hash: 0, value },
-    ...{ clientId: "", sequence: 0, lowestUnfinished: 0, outcome: 0, requestHash: 0, dueMs: 0 },
+    kind,
+    slot,
+    epoch,
+    lsn,
+    key: "",
+    hash: 0,
+    value,
+    clientId: "",
+    sequence: 0,
+    lowestUnfinished: 0,
+    outcome: 0,
+    requestHash: 0,
+    dueMs: 0,
   };
 }
 
-/** The version inside a Note's value. */
+/** Decodes the value of a Note. */
 export function noteVersion(value: Uint8Array): number {
   return new DataView(value.buffer, value.byteOffset, value.length).getFloat64(0);
 }
 
-/** A Note's value. */
+/** Encodes the value of a Note. */
 export function noteValue(version: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setFloat64(0, version);
@@ -83,7 +105,7 @@ export function noteValue(version: number): Uint8Array {
 }
 
 /*
- * A record in bytes, little-endian:
+ * An encoded record, little-endian:
  *
  *    0 u32 headCrc over 4..68, see below                 20 u32 hash
  *    4 u32 bodyCrc over the body                         24 f64 epoch
@@ -91,31 +113,31 @@ export function noteValue(version: number): Uint8Array {
  *   10 u16 slot          12 u16 key length               40 f64 sequence
  *   14 u16 client id length                              48 f64 lowest unfinished
  *   16 u32 value length                                  56 u32 request hash
- *   60 f64 due                                           68 body: key, client id, value
+ *   60 f64 expiry time                                    68 body: key, client id, value
  *
- * The head has its own CRC: of a record with a broken body it is still known which slot it belongs to. Its seed
- * is 0 in memory and in messages. In the log it is the record's place.
+ * The header has its own CRC, so a record with a corrupt body can still be attributed to its slot. The CRC's seed
+ * is 0 in memory and in messages. In the log it depends on the record's position.
  */
 const RECORD_HEAD_BYTES = 68;
 const seedEffect = seedEffects(RECORD_HEAD_BYTES - 4);
 
-/** A record of this kind tells how far a slot is committed (`lsn`); it only ever stands in the node's log. */
+/** The kind of a commit mark: the slot is committed through its `lsn`. It occurs only in the node's log. */
 export const COMMIT_MARK = 15;
 
-/** The bytes and one view on them. */
+/** Bytes, and a DataView of the same memory. */
 export interface Buffer {
   readonly bytes: Uint8Array;
   readonly view: DataView;
 }
 
-/** The bytes with a view on them. */
+/** Wraps the bytes without copying them. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength) };
 }
 
 /**
- * A record as its bytes, from which all else is read. It is encoded once: the log, the messages to followers and the
- * recent records copy the bytes. The memory must not be written again while the record is in use.
+ * A view of an encoded record. A record is encoded once; the log, the messages to followers and the recent records copy
+ * its bytes. The memory must not be overwritten while the record is in use.
  */
 export class EncodedRecord implements LogRecord {
   readonly kind: number;
@@ -125,7 +147,7 @@ export class EncodedRecord implements LogRecord {
   #key: string | undefined;
   #clientId: string | undefined;
 
-  /** @param key, clientId as they are known already */
+  /** Pass `key` and `clientId` if they are known, to save decoding them. */
   constructor(
     private readonly buffer: Buffer,
     private readonly at: number,
@@ -191,12 +213,12 @@ export class EncodedRecord implements LogRecord {
     return this.end - this.buffer.view.getUint32(this.at + 16, true);
   }
 
-  /** Whether it lies right behind the other one in memory. */
-  isBehind(other: EncodedRecord): boolean {
+  /** Whether this record directly follows `other` in memory. */
+  followsInMemory(other: EncodedRecord): boolean {
     return this.at === other.end && this.buffer === other.buffer;
   }
 
-  /** Copies the bytes to `at`, with those of the records behind it in memory through `last`. */
+  /** Copies this record, and the adjacent records through `last`, to offset `at`. */
   copyTo(into: Uint8Array, at: number, last: EncodedRecord = this): void {
     into.set(this.buffer.bytes.subarray(this.at, last.end), at);
   }
@@ -205,7 +227,10 @@ export class EncodedRecord implements LogRecord {
 let lastClientId = "";
 const lastWords = new Uint32Array(4);
 
-/** Reads a client id. Most records have the same as the one before, and to make a string costs more than to compare. */
+/**
+ * Decodes a client ID. Most records have the same ID as the previous one, and comparing is cheaper than creating a
+ * string.
+ */
 function clientIdIn({ bytes, view }: Buffer, at: number, end: number): string {
   if (end === at) return "";
   let isLast = true;
@@ -218,24 +243,24 @@ function clientIdIn({ bytes, view }: Buffer, at: number, end: number): string {
   return isLast ? lastClientId : lastClientId = readBinary(bytes, at, end);
 }
 
-/** Records share pieces of memory of this size: an array of its own for each costs V8 several times as much. */
-const SHARED_BYTES = 64 << 10;
+/** Records share slabs of this size, because a separate array for each costs V8 several times as much. */
+const SLAB_BYTES = 64 << 10;
 
-let shared = bufferOf(new Uint8Array(SHARED_BYTES));
+let slab = bufferOf(new Uint8Array(SLAB_BYTES));
 let used = 0;
 
-/** The record in bytes, which one that was read or received has already. */
+/** Encodes the record, unless it is encoded already. */
 export function encoded(record: LogRecord): EncodedRecord {
   if (record instanceof EncodedRecord) return record;
   const { key, clientId, value } = record;
   const length = RECORD_HEAD_BYTES + key.length + clientId.length + value.length;
-  if (used + length > shared.bytes.length) {
-    shared = bufferOf(new Uint8Array(Math.max(SHARED_BYTES, length)));
+  if (used + length > slab.bytes.length) {
+    slab = bufferOf(new Uint8Array(Math.max(SLAB_BYTES, length)));
     used = 0;
   }
   const at = used;
   const end = used += length;
-  const { bytes, view } = shared;
+  const { bytes, view } = slab;
   writeBinary(key, bytes, at + RECORD_HEAD_BYTES);
   writeBinary(clientId, bytes, at + RECORD_HEAD_BYTES + key.length);
   bytes.set(value, end - value.length);
@@ -254,40 +279,43 @@ export function encoded(record: LogRecord): EncodedRecord {
   view.setUint32(at + 56, record.requestHash, true);
   view.setFloat64(at + 60, record.dueMs, true);
   view.setUint32(at, crc32Within(bytes, at + 4, at + RECORD_HEAD_BYTES), true);
-  return new EncodedRecord(shared, at, end, key, clientId);
+  return new EncodedRecord(slab, at, end, key, clientId);
 }
 
-/** The record whose valid head stands at `at`. */
+/** The record at offset `at`. Its header must be valid. */
 export function recordIn(buffer: Buffer, at: number): EncodedRecord {
   return new EncodedRecord(buffer, at, endOf(buffer.view, at));
 }
 
-/** Changes the seed of the head's checksum from 0 to this one, or back. */
+/** Toggles the seed of the header checksum between 0 and `seed`. */
 export function reseed({ view }: Buffer, at: number, seed: number): void {
   view.setInt32(at, view.getInt32(at, true) ^ seedEffect(seed), true);
 }
 
-/** Copies the records to `at`, one after the other. */
+/** Copies the records back to back to offset `at`. */
 export function copyRecords(records: readonly EncodedRecord[], bytes: Uint8Array, at: number): void {
-  // Records that lie side by side, as most do, are copied at once.
+  // Most records are adjacent in memory, and each such run takes one copy.
   let first: EncodedRecord | undefined;
   let [firstAt, end] = [at, at];
   for (let i = 0; i < records.length; i++) {
     const record = records[i]!;
     first ??= record;
     end += record.byteLength;
-    if (records[i + 1]?.isBehind(record) === true) continue;
+    if (records[i + 1]?.followsInMemory(record) === true) continue;
     first.copyTo(bytes, firstAt, record);
     first = undefined;
     firstAt = end;
   }
 }
 
-/** The end of the record at `at`, if a head with this seed stands there; otherwise undefined. The body may be cut short. */
+/**
+ * Returns the end of the record at `at`, or undefined if no valid header with this seed is there. The body may be
+ * truncated.
+ */
 export function recordEnd({ bytes, view }: Buffer, at: number, seed: number): number | undefined {
   if (at + RECORD_HEAD_BYTES > bytes.length) return undefined;
   const kind = view.getUint8(at + 8);
-  // Most bytes that are no record are zeros.
+  // Most bytes outside of records are zeros.
   if (kind === 0 || kind > COMMIT_MARK) return undefined;
   const clientIdBytes = view.getUint16(at + 14, true);
   if (clientIdBytes !== 0 && clientIdBytes !== 16) return undefined;
@@ -301,20 +329,20 @@ function endOf(view: DataView, at: number): number {
     view.getUint32(at + 16, true);
 }
 
-/** Whether the body of the record from `at` to `end`, with a valid head, is there as it was written. */
+/** Whether the body of the record from `at` to `end` is complete and matches its checksum. The header must be valid. */
 export function isBodyIntact({ bytes, view }: Buffer, at: number, end: number): boolean {
   return end <= bytes.length &&
     crc32Within(bytes, at + RECORD_HEAD_BYTES, end) === view.getUint32(at + 4, true);
 }
 
-/** The records one after the other, as a message for another node. */
+/** Concatenates records into a message for another node. */
 export function joined(records: readonly EncodedRecord[]): Uint8Array {
   const message = new Uint8Array(records.reduce((sum, { byteLength }) => sum + byteLength, 0));
   copyRecords(records, message, 0);
   return message;
 }
 
-/** The records of such a message, as views of it. Throws KvError `invalid` when it is not as it was sent. */
+/** Yields views of the records in such a message. Throws KvError `invalid` if it is corrupt. */
 export function* recordsOf(message: Uint8Array): Generator<EncodedRecord> {
   const buffer = bufferOf(message);
   let at = 0;
@@ -333,12 +361,12 @@ export function* recordsOf(message: Uint8Array): Generator<EncodedRecord> {
  *
  *    0 u32 magic
  *    4 u32 headCrc over 8..32, seeded with the salt
- *    8 f64 position: where this header stands in the node's log, counted over all segments
- *   16 f64 synced: how far the log was known to be on stable storage when the group was written
+ *    8 f64 position: the offset of this header in the node's log, counted over all segments
+ *   16 f64 synced: how far the log was known to be durable when the group was written
  *   24 u32 bytes of the records
- *   28 u32 number of records; 0 in a mark, which is written for its `synced` alone
+ *   28 u32 number of records; 0 in a mark, which exists only to record `synced`
  *
- * What is bad below any `synced` that is found is damage: it was there once. What is bad above is a torn tail.
+ * Invalid bytes below the highest `synced` were once durable, so they are corruption. Above it they are a torn tail.
  */
 export const GROUP_HEAD_BYTES = 32;
 
@@ -352,7 +380,7 @@ interface GroupHead {
   readonly count: number;
 }
 
-/** Writes the header at `at`. */
+/** Writes the group header at offset `at`. */
 export function encodeGroupHead(head: GroupHead, into: Buffer, at: number, salt: number): void {
   const { bytes, view } = into;
   view.setUint32(at, MAGIC, true);
@@ -363,7 +391,7 @@ export function encodeGroupHead(head: GroupHead, into: Buffer, at: number, salt:
   view.setUint32(at + 4, crc32(bytes.subarray(at + 8, at + GROUP_HEAD_BYTES), salt), true);
 }
 
-/** The header at `at`, if a valid one stands there. */
+/** Returns the group header at offset `at`, or undefined if no valid one is there. */
 export function decodeGroupHead(from: Buffer, at: number, salt: number): GroupHead | undefined {
   const { bytes, view } = from;
   if (at + GROUP_HEAD_BYTES > bytes.length || view.getUint32(at, true) !== MAGIC) return undefined;

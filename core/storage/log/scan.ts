@@ -1,3 +1,5 @@
+/** Reads the log back at startup, and finds its torn tail and any corruption. */
+
 import { known } from "../../platform/assert.ts";
 import { placeSeed } from "../../platform/checksum.ts";
 import type { Disk } from "../../platform/ports.ts";
@@ -15,21 +17,21 @@ import {
   reseed,
 } from "./record.ts";
 
-/** All that is left of a node's log after a checkpoint. */
+/** The node's log from the last checkpoint on. */
 export interface ReadLog {
-  /** In order of position; each segment is let go of when its last record was taken. */
+  /** Yields the records in log order. Each segment's memory is released after its last record. */
   records(): Generator<ScannedRecord>;
   readonly broken: Broken[];
-  /** The log was known to be on stable storage up to here. */
+  /** The position through which the log was known to be durable. */
   readonly synced: number;
-  /** Where the log ends. */
+  /** The position at which the log ends. */
   readonly end: number;
 }
 
 /**
- * Reads the segments from `first` on, which begins at `position`.
+ * Reads the segments from `first` on, which starts at `position`.
  *
- * @param synced how far the log was known to be on stable storage from elsewhere
+ * @param synced the position through which the manifest knows the log to be durable
  */
 export function readLog(
   disk: Disk,
@@ -60,13 +62,13 @@ export function readLog(
     end = scanned.end;
     previous = path;
   }
-  // Others came behind what is missing, and nothing tells how many.
+  // The end of the log is missing, and an unknown number of records may have followed it.
   if (end < synced) broken.push(missing(previous, end, Infinity, start));
   broken.sort((a, b) => a.position - b.position);
   return { records: () => recordsOf(segments), broken, synced: mark, end: Math.max(end, synced) };
 }
 
-/** Numbers of the segments in the folder, in order. */
+/** The numbers of the segments in the directory, in order. */
 export function listSegments(disk: Disk, folder: string): number[] {
   return disk.list(folder).map(segmentOf).filter((segment) => segment !== undefined);
 }
@@ -75,7 +77,7 @@ function missing(file: string, position: number, end: number, start: number): Br
   return { file, offset: position - start, position, end, lost: Infinity };
 }
 
-/** Empties the list. */
+/** Consumes `segments`. */
 function* recordsOf(segments: SegmentScan[]): Generator<ScannedRecord> {
   for (let segment = segments.shift(); segment !== undefined; segment = segments.shift()) {
     const until = Math.min(...segments.map(({ start }) => start));
@@ -86,36 +88,36 @@ function* recordsOf(segments: SegmentScan[]): Generator<ScannedRecord> {
   }
 }
 
-/** Drops what a segment has beyond the start of the next one. It is a torn tail, or a group that was taken back. */
+/** Ignores invalid ranges beyond the start of the next segment. They are a torn tail, or a group that was reverted. */
 function dropFrom(position: number, broken: Broken[]): void {
   while (broken.length > 0 && broken[broken.length - 1]!.position >= position) broken.pop();
 }
 
-/** A record that was read back. */
+/** A record that was read back from the log. */
 export interface ScannedRecord {
   readonly record: EncodedRecord;
-  /** In the node's log. */
+  /** Its position in the node's log. */
   readonly position: number;
 }
 
-/** Bytes that are no part of any valid frame, or a record whose body is broken. */
+/** Bytes that belong to no valid frame, or a record with a corrupt body. */
 export interface Broken {
   readonly file: string;
-  /** Byte in the file. */
+  /** Byte offset in the file. */
   readonly offset: number;
-  /** In the node's log: from `position` up to `end`. */
+  /** The range in the node's log is [position, end). */
   readonly position: number;
   readonly end: number;
-  /** The record whose body is broken, all but key and value. */
+  /** The record, if only its body is corrupt. Its key and value cannot be trusted. */
   readonly record?: EncodedRecord;
-  /** How many records were there; Infinity when it cannot be told. */
+  /** The number of records lost in the range; Infinity if it is unknown. */
   lost: number;
 }
 
 /**
- * Reads a segment. Frames are found again behind broken bytes, as each head is valid only at its own position.
+ * Scans a segment. It can resynchronize after corrupt bytes, because each header is valid only at its own position.
  *
- * @param expectedStart position of the segment's first byte, used when no group header in it tells
+ * @param expectedStart the position of the segment's first byte, used if it has no valid group header
  */
 export function scanSegment(
   bytes: Uint8Array,
@@ -129,7 +131,7 @@ export function scanSegment(
   return scan;
 }
 
-/** Position of the segment's first byte according to its first valid group header. */
+/** The position of the segment's first byte, according to its first valid group header. */
 function startOf(buffer: Buffer, salt: number): number | undefined {
   for (let at = 0; at + GROUP_HEAD_BYTES <= buffer.bytes.length; at++) {
     const head = decodeGroupHead(buffer, at, salt);
@@ -139,22 +141,22 @@ function startOf(buffer: Buffer, salt: number): number | undefined {
 }
 
 class SegmentScan {
-  /** Where the intact records are. */
+  /** The offsets of the intact records. */
   readonly #intact: number[] = [];
   readonly broken: Broken[] = [];
-  /** The highest mark found: the log was known to be synced up to here; 0 when there is none. */
+  /** The highest `synced` of any group header; 0 if there is none. */
   synced = 0;
-  /** In the node's log. Only zeros follow in the file, because it is made longer ahead of the log. */
+  /** The log position at which the segment's data ends. Only preallocated zeros follow. */
   end = 0;
-  /** Records of the present group still to come; undefined when its header was lost. */
+  /** The records still expected in the current group; undefined if its header was lost. */
   #left: number | undefined = 0;
-  /** The first broken range of the present group, which answers for the records that the group lacks. */
+  /** The first corrupt range in the current group. The group's missing records are attributed to it. */
   #groupBroken: Broken | undefined;
 
   constructor(
     readonly buffer: Buffer,
     readonly file: string,
-    /** In the node's log. */
+    /** The log position of the segment's first byte. */
     readonly start: number,
     readonly salt: number,
   ) {}
@@ -170,10 +172,7 @@ class SegmentScan {
     this.#endGroup();
   }
 
-  /**
-   * Gives the records one at a time: all at once could fill the memory.
-   * It changes their seeds to 0 in place, so a second call gives none.
-   */
+  /** Yields the records one at a time, to bound memory. It resets their seeds in place, so it can run only once. */
   *records(): Generator<ScannedRecord> {
     for (const at of this.#intact.splice(0)) {
       reseed(this.buffer, at, this.#seedAt(at));
@@ -181,7 +180,7 @@ class SegmentScan {
     }
   }
 
-  /** Whether the log ends at `at`: within a group it cannot. */
+  /** Whether the log ends at `at`. It cannot end inside a group. */
   #onlyZeros(at: number): boolean {
     if (this.#left !== undefined && this.#left > 0) return false;
     const { bytes } = this.buffer;
@@ -189,7 +188,7 @@ class SegmentScan {
     return at === bytes.length;
   }
 
-  /** Takes the valid frame at `at`; returns where it ends. */
+  /** Consumes the frame at `at` and returns its end, or undefined if no valid frame is there. */
   #frame(at: number): number | undefined {
     const head = decodeGroupHead(this.buffer, at, this.salt);
     if (head !== undefined && head.position === this.start + at) {
@@ -212,7 +211,7 @@ class SegmentScan {
     this.broken.push({ file, offset: at, position: start + at, end: start + end, record, lost: 0 });
   }
 
-  /** Goes to the next valid frame behind the broken bytes at `from`, or to the end. */
+  /** Records a corrupt range at `from`, and returns the offset of the next valid frame or of the end. */
   #skip(from: number): number {
     const size = this.buffer.bytes.length;
     let at = from + 1;
@@ -240,7 +239,7 @@ class SegmentScan {
     if (this.#left !== undefined && this.#left > 0) {
       const { file, start } = this;
       const size = this.buffer.bytes.length;
-      // Without a broken range the segment ends in the middle of the group, at a record's border.
+      // Without a corrupt range, the segment was cut off between two records of the group.
       if (this.#groupBroken === undefined) {
         const position = start + size;
         this.broken.push({ file, offset: size, position, end: position + 1, lost: this.#left });

@@ -1,25 +1,27 @@
+/** The in-memory end of a slot's log. */
+
 import { assert } from "../../platform/assert.ts";
 import { recordsBetween } from "../../ring/ring.ts";
 import { type EncodedRecord, type LogRecord, RecordKind } from "./record.ts";
 
 /**
- * The log of a slot in memory: its uncommitted records, and how far it is written, synced and committed. An append
- * changes the end of the log at once, and all else when it is durable.
+ * A slot's uncommitted records, and the LSNs through which its log is written, synced and committed. An append changes
+ * the tail at once. The LSNs follow when the record is written and when it is durable.
  */
 export class SlotLog {
   /** committedLsn <= durableLsn <= lastLsn */
   committedLsn = 0;
   committedEpoch = 0;
   durableLsn = 0;
-  /** durableLsn <= writtenLsn <= lastLsn, unless a truncation is on its way to the disk. */
+  /** durableLsn <= writtenLsn <= lastLsn, unless a truncation is not durable yet. */
   writtenLsn = 0;
   damage: Damage | undefined;
-  /** Names the work on the whole copy. Until it is done, nobody else may append to the copy or read it. */
+  /** Describes an operation on the whole replica. Until it ends, the slot can be neither read nor appended to. */
   busy: string | undefined;
   /** The records above committedLsn, in order. */
   readonly tail: EncodedRecord[] = [];
-  /** In order of appending. No group from before may raise durableLsn above them. */
-  readonly #cuts: Cut[] = [];
+  /** Pending truncations, oldest first. A group from before a truncation must not raise durableLsn above it. */
+  readonly #truncations: Truncation[] = [];
 
   constructor(readonly slot: number) {}
 
@@ -31,19 +33,19 @@ export class SlotLog {
     return this.tail.at(-1)?.epoch ?? this.committedEpoch;
   }
 
-  /** Epoch of the record, for the tail and the one before it; undefined for others. */
+  /** The epoch of a record in the tail, or of the last committed record; otherwise undefined. */
   epochAt(lsn: number): number | undefined {
     if (lsn === this.committedLsn) return this.committedEpoch;
     const record = this.recordFrom(lsn);
     return record?.lsn === lsn ? record.epoch : undefined;
   }
 
-  /** The record of the tail that has this LSN, or has skipped it. */
+  /** The first record of the tail whose LSN is at least `lsn`. */
   recordFrom(lsn: number): EncodedRecord | undefined {
     return lsn > this.committedLsn ? this.tail[this.#countThrough(lsn - 1)] : undefined;
   }
 
-  /** How many records of the tail have this LSN or a lower one. committedLsn <= lsn */
+  /** Counts the records of the tail through `lsn`. committedLsn <= lsn */
   #countThrough(lsn: number): number {
     const { tail, committedLsn, lastLsn } = this;
     if (lsn >= lastLsn) return tail.length;
@@ -51,17 +53,19 @@ export class SlotLog {
     return hasSkipped ? tail.findIndex((record) => record.lsn > lsn) : lsn - committedLsn;
   }
 
-  /** The records above committedLsn that the disk has: also those cut by a record that is not durable yet. */
+  /** The uncommitted records as the disk has them. That includes records whose truncation is not durable yet. */
   logged(): { readonly tail: EncodedRecord[]; readonly durableLsn: number } {
-    const { tail, durableLsn } = this.#cuts[0] ?? this;
+    const { tail, durableLsn } = this.#truncations[0] ?? this;
     const inLog = ({ lsn }: LogRecord) => lsn > this.committedLsn && lsn <= durableLsn;
     return { tail: tail.filter(inLog), durableLsn };
   }
 
-  /** Puts the record behind the tail, or cuts the tail; throws a RangeError when it does not fit there. */
+  /**
+   * Appends the record to the tail, or applies a truncation. Throws a RangeError if the record does not fit the tail.
+   */
   append(record: EncodedRecord): Undo {
     const { kind, lsn, epoch } = record;
-    if (kind === RecordKind.Truncate) return this.#cut(lsn);
+    if (kind === RecordKind.Truncate) return this.#truncate(lsn);
     if (!follows(record, this.lastLsn) || epoch < this.lastEpoch) {
       throw new RangeError(
         `slot ${this.slot}: record (epoch ${epoch}, lsn ${lsn}) does not follow ` +
@@ -72,34 +76,34 @@ export class SlotLog {
     return this.#pop;
   }
 
-  /** Notes that the record was written to the log's file; called for each once, in the order of appending. */
+  /** Notes that the record is written to the log file. Call it once per record, in append order. */
   written({ kind, lsn }: LogRecord): void {
     this.writtenLsn = kind === RecordKind.Truncate ? Math.min(this.writtenLsn, lsn) : lsn;
   }
 
-  /** Notes that the record is on stable storage; called for each once, in the order of appending. */
+  /** Notes that the record is durable. Call it once per record, in append order. */
   settled({ kind, lsn }: LogRecord): void {
-    if (kind === RecordKind.Truncate) return void this.#cuts.shift();
+    if (kind === RecordKind.Truncate) return void this.#truncations.shift();
     let reach = lsn;
-    for (const cut of this.#cuts) {
-      cut.durableLsn = Math.max(cut.durableLsn, reach);
-      reach = Math.min(reach, cut.lsn);
+    for (const truncation of this.#truncations) {
+      truncation.durableLsn = Math.max(truncation.durableLsn, reach);
+      reach = Math.min(reach, truncation.lsn);
     }
     this.durableLsn = Math.max(this.durableLsn, reach);
   }
 
-  /** To be called after each group. */
+  /** Asserts the invariants. Call it after each group. */
   check(): void {
     const { committedLsn, durableLsn, writtenLsn, lastLsn } = this;
     assert(committedLsn <= durableLsn && durableLsn <= lastLsn, "committedLsn <= durableLsn <= lastLsn");
-    const isCut = this.#cuts.length > 0;
+    const isTruncating = this.#truncations.length > 0;
     assert(
-      isCut || (durableLsn <= writtenLsn && writtenLsn <= lastLsn),
+      isTruncating || (durableLsn <= writtenLsn && writtenLsn <= lastLsn),
       "durableLsn <= writtenLsn <= lastLsn",
     );
   }
 
-  /** Takes the records through `lsn` out of the tail, as committed. */
+  /** Commits the records through `lsn`: removes them from the tail and returns them. */
   take(lsn: number): EncodedRecord[] {
     if (lsn > this.durableLsn) {
       throw new RangeError(
@@ -115,9 +119,12 @@ export class SlotLog {
     return taken;
   }
 
-  /** Another copy is in place, which is committed through `lsn`: the log goes on behind that. */
+  /** Resets the log after the replica was replaced by one that is committed through `lsn`. */
   goOnBehind(lsn: number, epoch: number): void {
-    assert(this.#cuts.length === 0 && this.durableLsn === this.lastLsn, "all of a replaced log is durable");
+    assert(
+      this.#truncations.length === 0 && this.durableLsn === this.lastLsn,
+      "all of a replaced log is durable",
+    );
     this.tail.length = 0;
     this.committedLsn = this.durableLsn = this.writtenLsn = lsn;
     this.committedEpoch = epoch;
@@ -127,44 +134,47 @@ export class SlotLog {
     this.tail.pop();
   };
 
-  #cut(lsn: number): Undo {
+  #truncate(lsn: number): Undo {
     if (this.epochAt(lsn) === undefined) {
       throw new RangeError(
         `slot ${this.slot}: truncation to lsn ${lsn} is not within ${this.committedLsn}..${this.lastLsn}`,
       );
     }
-    const cut = { lsn, tail: this.tail.slice(), durableLsn: this.durableLsn };
+    const truncation = { lsn, tail: this.tail.slice(), durableLsn: this.durableLsn };
     const removed = this.tail.splice(this.#countThrough(lsn));
-    this.#cuts.push(cut);
+    this.#truncations.push(truncation);
     this.durableLsn = Math.min(this.durableLsn, lsn);
     return () => {
-      this.#cuts.pop();
+      this.#truncations.pop();
       this.tail.push(...removed);
-      this.durableLsn = cut.durableLsn;
+      this.durableLsn = truncation.durableLsn;
     };
   }
 }
 
-/** Whether no record is missing before this one. An epoch begins without a skip: its LSN may be of another lineage. */
+/**
+ * Whether the record directly follows `lastLsn`. An EpochStart never skips LSNs, because a gap could hide another
+ * lineage.
+ */
 export function follows({ kind, lsn }: LogRecord, lastLsn: number): boolean {
   return lsn === lastLsn + 1 || kind !== RecordKind.EpochStart && recordsBetween(lastLsn, lsn) === 1;
 }
 
-/** Takes an append back; in the reverse order of the appends. */
+/** Reverts an append. Undos must run in the reverse order of the appends. */
 export type Undo = () => void;
 
 /** A truncation that is not durable yet. */
-interface Cut {
+interface Truncation {
   readonly lsn: number;
-  /** The tail and the slot's durableLsn if it is taken back. */
+  /** The tail and the durableLsn to restore if the truncation is reverted. */
   readonly tail: readonly EncodedRecord[];
   durableLsn: number;
 }
 
-/** Where a slot's copy was found to be broken. It is not served until it was fetched as a whole or salvaged. */
+/** Where a replica was found to be corrupt. It is not served until a full snapshot replaces it, or it is salvaged. */
 export interface Damage {
   readonly file: string;
-  /** Byte in the file. */
+  /** Byte offset in the file. */
   readonly offset: number;
   readonly reason: string;
 }
