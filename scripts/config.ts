@@ -1,7 +1,8 @@
 /** Writes the file named, `cfg.yaml`, from the table of settings: `scripts/deno task config`. */
 
 import { sentence, shown, WIDTH, wrap } from "../core/platform/config.ts";
-import { type Setting, SETTING_NAMES, SETTINGS } from "../core/platform/settings.ts";
+import type { Setting } from "../core/platform/setting_kinds.ts";
+import { SETTING_NAMES, SETTINGS } from "../core/platform/settings.ts";
 
 /** The text of `cfg.yaml`: every setting with its comment and its default. */
 export function configText(): string {

@@ -29,7 +29,7 @@ import { applyProposals, type Judged, toAskForProposals } from "./proposals.ts";
 import { RingWriter } from "./ring_writer.ts";
 import { type Inspections, newestById, type RingChange, slotStates, type View } from "./view.ts";
 import { known } from "../platform/assert.ts";
-import type { Config } from "../platform/config.ts";
+import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { OwnTime } from "../platform/own_time.ts";
 import type { Address, World } from "../platform/ports.ts";
@@ -290,7 +290,7 @@ export class Leader {
   #view(): View {
     return {
       ring: this.#current.ring,
-      copies: this.options.config.copies,
+      copies: replicationFactor(this.options.config, this.#current.ring.standbys.length),
       registered: this.#registered.all,
       lost: this.#watch.lost(),
       ended: this.#watch.ended(),

@@ -1,10 +1,26 @@
+/** Network addresses: the forms that people type, and the canonical form `HOST:PORT`. */
+
 import { KvError } from "./errors.ts";
 import type { Address } from "./ports.ts";
 import { environment } from "./system.ts";
+import { excerpt } from "./text.ts";
 
-const FORMS = 'an address is HOST:PORT, ":PORT" for 127.0.0.1, "HOST:" for a free port, or "[IPv6]:PORT"';
+const FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
 const DEFAULT_HOST = "127.0.0.1";
-const DEFAULT_ADDRESS = `${DEFAULT_HOST}:9666`;
+const DEFAULT_PORT = 9666;
+/** The longest DNS name, with room for a scheme and a port. */
+const ADDRESS_CHARACTERS_MAX = 300;
+
+const PLAIN_SCHEMES = ["http", "grpc", "tcp", "dns", "kv", "zk", "zookeeper"];
+const TLS_SCHEMES = ["https", "grpcs", "tls"];
+
+/** How to read an address that a user gave. */
+export interface AddressOptions {
+  /** The port of an address that has none. Default 9666. */
+  readonly defaultPort?: number;
+  /** Whether TLS is on. If not, `https://` is refused, so that it never means a connection in the clear. */
+  readonly isEncrypted?: boolean;
+}
 
 interface HostPort {
   /** A name or an IP address, without brackets. */
@@ -14,25 +30,50 @@ interface HostPort {
 }
 
 /**
- * The full form of an address as people write it: `:9666` is `127.0.0.1:9666`, `HOST:` is `HOST:0`. IPv6 addresses
- * stand in brackets.
+ * The canonical form of an address as people type it. `:9666` and `9666` are `127.0.0.1:9666`, `HOST` has the default
+ * port, and `HOST:` is `HOST:0`. A scheme such as `http://`, a trailing slash and surrounding whitespace are dropped.
  *
  * @throws KvError `invalid`
  */
-export function parseAddress(text: string): Address {
-  return joinAddress(splitAddress(text));
+export function parseAddress(text: string, options: AddressOptions = {}): Address {
+  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
+  const bare = withoutScheme(text.trim(), options);
+  if (bare === "") throw invalid(text, "is empty");
+  if (/^\d+$/.test(bare)) return joinAddress({ host: DEFAULT_HOST, port: parsePort(text, bare) });
+  const hostOnly = bare === "::1" ? "[::1]" : bare;
+  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
+  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
+}
+
+function withoutScheme(text: string, { isEncrypted }: AddressOptions): string {
+  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
+  const bare = text.slice(prefix.length).replace(/\/$/, "");
+  if (bare.includes("@")) {
+    throw new KvError(
+      "invalid",
+      "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN",
+    );
+  }
+  // The query may hold a token, so the message ends before it.
+  const path = text.slice(prefix.length).search(/[/?#]/);
+  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
+  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
+    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
+    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
+  }
+  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
+  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
 }
 
 /**
- * As {@link parseAddress}, for a server. Others connect to this address, so it must not mean "all addresses of this
- * machine".
+ * As {@link parseAddress}, for a server. Others connect to this address, so it must not be a wildcard.
  *
  * @throws KvError `invalid`
  */
-export function listenAddress(text: string): Address {
-  const address = parseAddress(text);
+export function listenAddress(text: string, options: AddressOptions = {}): Address {
+  const address = parseAddress(text, options);
   if (!/^(::ffff:)?[0:.]+$/.test(splitAddress(address).host)) return address;
-  const problem = `address "${text}" means all addresses of this machine`;
+  const problem = `address "${excerpt(text)}" means all addresses of this machine`;
   throw new KvError("invalid", `${problem}: give the one at which others reach it`);
 }
 
@@ -43,30 +84,49 @@ export function advertisedFor(address: Address, advertised: Address | undefined)
   return joinAddress({ host, port: port === 0 ? splitAddress(address).port : port });
 }
 
-/** Whether only programs of this machine reach it. */
+/** Whether only processes on this machine can reach the address. */
 export function isLoopback(address: Address): boolean {
   return /^(127\..*|::1|localhost)$/i.test(splitAddress(address).host);
 }
 
-/** Reads a list such as `:9666,127.0.0.1:9667`. Double ones are dropped. */
-export function parseAddresses(text: string): Address[] {
-  const addresses = text.split(",").map((part) => parseAddress(part.trim()));
-  return [...new Set(addresses)];
+/** The entries of a list of addresses. Commas, semicolons and whitespace separate them. */
+export function addressEntries(text: string): string[] {
+  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
 }
 
-/** The servers that a client asks first: those that are named, or those in the environment variable KV_ADDR. */
-export function clusterAddresses(named = environment("KV_ADDR") ?? DEFAULT_ADDRESS): Address[] {
-  return parseAddresses(named);
+/**
+ * Parses a list of servers to connect to, such as `:9666,127.0.0.1:9667`, and drops duplicates.
+ *
+ * @throws KvError `invalid`
+ */
+export function parseAddresses(text: string, options: AddressOptions = {}): Address[] {
+  const entries = addressEntries(text);
+  if (entries.length === 0) throw invalid(text, "is empty");
+  return [...new Set(entries.map((entry) => parseAddress(entry, options)))];
 }
 
-/** Host and port of an address, in any form that {@link parseAddress} reads. */
-export function splitAddress(text: string): HostPort {
-  const colon = text.lastIndexOf(":");
-  if (colon < 0) {
-    const hint = /^\d+$/.test(text) ? `; for the port ${text} of this machine write ":${text}"` : "";
-    throw invalid(text, `has no ":"${hint}`);
-  }
-  return { host: parseHost(text, text.slice(0, colon)), port: parsePort(text, text.slice(colon + 1)) };
+/** The servers that a client asks first: those in `named`, else those in KV_ADDR, else port 9666 of this machine. */
+export function clusterAddresses(named: string | undefined, isEncrypted = false): Address[] {
+  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, { isEncrypted });
+}
+
+/**
+ * Host and port of an address of the form `HOST:PORT`.
+ *
+ * @throws KvError `invalid`
+ */
+export function splitAddress(address: string): HostPort {
+  return split(address, address);
+}
+
+/** Errors quote `typed`. */
+function split(address: string, typed: string): HostPort {
+  const colon = address.lastIndexOf(":");
+  if (colon < 0) throw invalid(typed, "has no port");
+  return {
+    host: parseHost(typed, address.slice(0, colon)),
+    port: parsePort(typed, address.slice(colon + 1)),
+  };
 }
 
 /** The inverse of {@link splitAddress}, with IPv6 hosts in brackets. */
@@ -83,13 +143,13 @@ function parseHost(text: string, host: string): string {
     }
     return inner.toLowerCase();
   }
-  if (host.includes(":")) throw invalid(text, "has more than one colon; an IPv6 address stands in brackets");
+  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
   if (/^[\d.]+$/.test(host)) {
     const parts = host.split(".");
     const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
-    if (!good) throw invalid(text, `has the host "${host}", which is no IPv4 address`);
+    if (!good) throw invalid(text, "has an invalid IPv4 address");
   } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
-    throw invalid(text, `has the host "${host}", which is no name`);
+    throw invalid(text, "has an invalid host name");
   }
   return host;
 }
@@ -97,11 +157,11 @@ function parseHost(text: string, host: string): string {
 function parsePort(text: string, port: string): number {
   if (port === "") return 0;
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
-    throw invalid(text, `has the port "${port}"; ports go from 0 to 65535`);
+    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
   }
   return Number(port);
 }
 
 function invalid(text: string, what: string): KvError {
-  return new KvError("invalid", `address "${text}" ${what}; ${FORMS}`);
+  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
 }

@@ -1,16 +1,9 @@
-/** Makes the configuration: flags go before `cfg.yaml`, and `cfg.yaml` before defaults. Describes settings for people. */
+/** Builds the configuration: flags override `cfg.yaml`, which overrides the defaults. Also formats help on settings. */
 
-import { KvError, messageOf } from "./errors.ts";
-import {
-  type Config,
-  type Given,
-  RELATIONS,
-  type Setting,
-  SETTING_NAMES,
-  type SettingName,
-  SETTINGS,
-} from "./settings.ts";
-import { show } from "./text.ts";
+import { KvError } from "./errors.ts";
+import type { Setting } from "./setting_kinds.ts";
+import { type Config, type Given, RELATIONS, SETTING_NAMES, type SettingName, SETTINGS } from "./settings.ts";
+import { excerpt } from "./text.ts";
 export type { Config } from "./settings.ts";
 
 /** The configuration is wrong. The message has a line for each problem. */
@@ -24,56 +17,111 @@ export class ConfigError extends KvError {
 /** Parsed flags by their name without dashes ("session-timeout-ms"). Flags that are no settings are ignored. */
 type Flags = Readonly<Record<string, unknown>>;
 
-/** This file of the working folder is read if no other is named. It may be missing. */
+/** This file in the current directory is read if no other is named. It may be missing. */
 const DEFAULT_FILE = "cfg.yaml";
 
 /**
- * The configuration of a process. A file that `path` names must exist.
+ * The configuration of a process. A file that `path` names must exist. Without `path`, a `cfg.yaml` that belongs to
+ * another program is ignored, and `warn` reports that.
  *
- * @throws ConfigError for every wrong value: where it stands, its bounds, and the way out
+ * @throws ConfigError with the place, the allowed values and the way out for every wrong value
  */
-export async function loadConfig(path: string | undefined, flags: Flags = {}): Promise<Config> {
+export async function loadConfig(
+  path: string | undefined,
+  flags: Flags = {},
+  warn: (message: string) => void = () => {},
+): Promise<Config> {
   const file = path ?? DEFAULT_FILE;
+  // The reader and the parser are loaded only when they are needed: short commands start faster.
+  if (path === undefined && !isFile(file)) return configOf(new Map(), flags);
+  const { readTextFile } = await import("./text_input.ts");
   let text: string;
   try {
-    text = Deno.readTextFileSync(file);
+    text = readTextFile(file);
   } catch (error) {
-    if (path !== undefined || !(error instanceof Deno.errors.NotFound)) {
-      throw new ConfigError([`${file}: cannot be read: ${messageOf(error)}`], { cause: error });
-    }
-    text = "";
+    if (!(error instanceof KvError)) throw error;
+    throw new ConfigError([error.message, ...path === undefined ? [SKIP_HINT] : []], { cause: error });
   }
-  const isEmpty = text.split("\n").every((line) => /^\s*(#|$)/.test(line));
-  if (isEmpty) return configOf(new Map(), flags);
-  // Commands that end soon do without the parser.
-  const { settingsIn } = await import("./config_file.ts");
-  const problems: string[] = [];
-  return configOf(settingsIn(text, file, problems), flags, problems);
+  if (text.split("\n").every((line) => /^\s*(#|$)/.test(line))) return configOf(new Map(), flags);
+  const { given, problems, isForeign } = (await import("./config_file.ts")).parseConfigFile(text, file);
+  if (path !== undefined || !isForeign) return configOf(given, flags, problems);
+  warn(`ignoring ./${file}: it seems to belong to another program. --cfg ${file} shows why`);
+  return configOf(new Map(), flags);
 }
 
-/** The configuration that these settings of a file and these flags make. `problems` are those of the file. */
-export function configOf(fromFile: Given, flags: Flags, problems: string[] = []): Config {
-  const given: Given = new Map([...fromFile, ...fromFlags(flags)]);
+const SKIP_HINT = `If ./${DEFAULT_FILE} is not kv's, name another file, or none with --cfg /dev/null`;
+
+/** An error other than "not found" counts as yes, so that reading the file reports it. */
+function isFile(path: string): boolean {
+  try {
+    return !Deno.statSync(path).isDirectory;
+  } catch (error) {
+    return !(error instanceof Deno.errors.NotFound);
+  }
+}
+
+/**
+ * The configuration from the settings of a file and from flags. `fileProblems` are reported with those of the values.
+ * `base` replaces the defaults.
+ *
+ * @throws ConfigError
+ */
+export function configOf(
+  fromFile: Given,
+  flags: Flags,
+  fileProblems: readonly string[] = [],
+  base?: Config,
+): Config {
+  const typed = fromFlags(flags);
+  const given: Given = new Map([...fromFile, ...typed]);
+  // Both set the replication factor, so a flag for one overrides the other in the file.
+  if (typed.has("replicas") && !typed.has("copies")) given.delete("copies");
+  if (typed.has("copies") && !typed.has("replicas")) given.delete("replicas");
+  const problems = [...fileProblems];
   const values: Partial<Record<SettingName, unknown>> = {};
   for (const name of SETTING_NAMES) {
     const setting: Setting<unknown> = SETTINGS[name];
     const found = given.get(name);
-    values[name] = setting.default;
+    values[name] = base?.[name] ?? setting.default;
     if (found === undefined) continue;
-    const { raw, place, placeOfEntry } = found;
+    const { raw, place, placeOfEntry, isPrivate } = found;
     const read = setting.read(raw);
     if ("value" in read) {
       values[name] = read.value;
     } else {
       const precise = read.entry === undefined ? place : placeOfEntry?.(read.entry) ?? place;
-      problems.push(`${precise}: ${name} ${show(raw)} ${read.problem}`);
+      problems.push(`${precise}: ${name}${isPrivate ? "" : quotedScalar(raw)} ${read.problem}`);
     }
   }
   if (problems.length > 0) throw new ConfigError(problems);
-  const config = values as Config;
+  const config = withReplicas(values as Config, given);
   const broken = brokenRelations(config, given);
   if (broken.length > 0) throw new ConfigError(broken);
   return config;
+}
+
+/** A wrong value for a message, after a space. Lists and mappings are left out: aliases can make them huge. */
+function quotedScalar(raw: unknown): string {
+  if (typeof raw === "string") return ` "${excerpt(raw)}"`;
+  return typeof raw === "object" && raw !== null ? "" : ` ${raw}`;
+}
+
+/** Turns `replicas: N` into `copies: N + 1`. For `replicas: 0`, see {@link replicationFactor}. */
+function withReplicas(config: Config, given: Given): Config {
+  const { replicas, copies } = config;
+  if (replicas === "off" || replicas === 0) return config;
+  if (!given.has("copies") || copies === replicas + 1) return { ...config, copies: replicas + 1 };
+  const place = given.get("copies")!.place;
+  throw new ConfigError([
+    `${place}: copies ${copies} contradicts replicas ${replicas}, which means copies ${
+      replicas + 1
+    }: remove replicas`,
+  ]);
+}
+
+/** The replication factor that the configuration asks for in a cluster with this many standbys. */
+export function replicationFactor({ copies, replicas }: Config, standbys: number): number {
+  return replicas === 0 ? Math.max(copies, standbys + 1) : copies;
 }
 
 /** The configuration without a file and without flags. */
@@ -91,16 +139,9 @@ function fromFlags(flags: Flags): Given {
   for (const name of SETTING_NAMES) {
     const flag = flagName(name);
     if (!Object.hasOwn(flags, flag) || flags[flag] === undefined) continue;
-    layer.set(name, { raw: untyped(flags[flag], SETTINGS[name].default), place: `--${flag}` });
+    layer.set(name, { raw: flags[flag], place: `--${flag}` });
   }
   return layer;
-}
-
-/** Flags are text. The default shows whether the setting is a number or a list. */
-function untyped(raw: unknown, example: unknown): unknown {
-  if (typeof raw !== "string") return raw;
-  if (typeof example === "number" && /^[+-]?\d+$/.test(raw)) return Number(raw);
-  return Array.isArray(example) ? raw.split(",").map((entry) => entry.trim()) : raw;
 }
 
 function brokenRelations(config: Config, given: Given): string[] {
@@ -108,11 +149,10 @@ function brokenRelations(config: Config, given: Given): string[] {
     const bound = least(config);
     if (Number(config[larger]) >= bound) return [];
     const place = [larger, ...smaller].flatMap((name) => given.get(name)?.place ?? [])[0] ?? "defaults";
-    const valueOf = (name: SettingName) =>
-      `${name} ${show(config[name])}${given.has(name) ? "" : " by default"}`;
+    const valueOf = (name: SettingName) => `${name} ${config[name]}${given.has(name) ? "" : " by default"}`;
     const terms = smaller.map(valueOf).join(", ");
     return [
-      `${place}: ${larger} ${show(config[larger])} is below ${bound}, which is ${formula} (${terms}), ` +
+      `${place}: ${larger} ${config[larger]} is below ${bound}, which is ${formula} (${terms}), ` +
       `${why}: raise ${larger} to ${bound} or more, or lower ${smaller.join(" or ")}`,
     ];
   });

@@ -13,6 +13,7 @@ import {
   PROMISE_MS_MIN,
   VALUE_BYTES_MAX,
 } from "./limits.ts";
+import { addresses, choice, integer, orOff, type Setting, text } from "./setting_kinds.ts";
 
 const SERVERS = ["master", "data", "standby", "up"];
 const MASTERS = ["master", "up"];
@@ -41,20 +42,19 @@ const storage = { section: "Data nodes", commands: NODES };
 const client = { section: "Clients", commands: CLIENTS };
 
 export const SETTINGS = {
-  tls: text({
+  tls: orOff(text({
     ...encryption,
     about:
       "The folder with the certificates of this process, as kv cert makes them. Then everything is encrypted, also on the " +
       "way to ZooKeeper, and only those with a certificate or a token may do something.",
-  }, { default: "off", pattern: /^[^\0]+$/, form: "folder, or off" }),
+  }, { default: "off", pattern: /^[^\0]+$/, form: "directory" })),
 
-  zk: list({
+  zk: addresses({
     ...coordinator,
     about: "The ZooKeeper servers. Name all of them: if one fails, kv uses another.",
   }, {
     default: ["127.0.0.1:2181", "127.0.0.1:2281", "127.0.0.1:2381"],
-    accepts: isHostPort,
-    form: "HOST:PORT, the port from 1 to 65535",
+    defaultPort: 2181,
   }),
   root: text(
     { ...coordinator, about: "The path of this cluster in ZooKeeper. Each cluster needs its own." },
@@ -110,6 +110,13 @@ export const SETTINGS = {
       "The number of copies of each key, on as many nodes. Different hosts go first, then standbys, then other data " +
       "nodes. The active master's value counts.",
   }, { default: 3, min: 1, max: 100 }),
+  replicas: orOff(integer({
+    ...copying,
+    commands: MASTERS,
+    about:
+      "The older way to set the replication factor: the number of followers of each slot, so copies minus 1. With 0, " +
+      "the factor rises above copies as far as is needed for the owner and every standby. Prefer copies.",
+  }, { default: 0, min: 0, max: 100 })),
   zone: text({
     ...copying,
     about:
@@ -238,22 +245,12 @@ export const SETTINGS = {
   }, { default: "info", choices: ["debug", "info", "warn", "error"] }),
 } as const;
 
-function isHostPort(entry: string): boolean {
-  const port = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/.exec(entry)?.[1];
-  return port !== undefined && Number(port) >= 1 && Number(port) <= 65_535;
-}
-
 export type SettingName = keyof typeof SETTINGS;
 
 type ValueOf<S> = S extends Setting<infer T> ? T : never;
 
 /** A value for every setting, within its bounds and all {@link RELATIONS}. */
 export type Config = { readonly [N in SettingName]: ValueOf<(typeof SETTINGS)[N]> };
-
-/** Settings of earlier versions, and what a person should write now. */
-export const FORMER_SETTINGS: ReadonlyMap<string, string> = new Map([
-  ["replicas", "this is now copies, which counts the owner's copy too. Write copies: 3 in its place"],
-]);
 
 export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[];
 
@@ -311,118 +308,13 @@ export const RELATIONS: readonly Relation[] = [
   },
 ];
 
-interface Described {
-  /** A sentence or two for `cfg.yaml` and for the help. */
-  readonly about: string;
-  readonly section: string;
-  /** Commands that have it as a flag. */
-  readonly commands: readonly string[];
-}
-
-/** The value, or the problem with it: the rest of a sentence that begins with name and value. */
-type Read<T> = { readonly value: T } | {
-  readonly problem: string;
-  /** The bad entry of a list, from 0. */
-  readonly entry?: number;
-};
-
-export interface Setting<T> extends Described {
-  readonly default: T;
-  /** The allowed values in words: "whole number from 1 to 4". */
-  readonly form: string;
-  /** Checks a value as YAML gave it: a number, text, a list ... */
-  read(raw: unknown): Read<T>;
-}
-
-type Unit = "ms" | "bytes" | "";
-
-/** A whole number of `unit` from `min` to `max`. `rule` may refuse some of them; it returns the problem. */
-function integer(
-  about: Described,
-  range: {
-    default: number;
-    min: number;
-    max: number;
-    unit?: Unit;
-    rule?: (value: number) => string | undefined;
-  },
-): Setting<number> {
-  const { min, max, unit = "", rule } = range;
-  const kind = { ms: "number of milliseconds", bytes: "number of bytes", "": "whole number" }[unit];
-  const form = `${kind} from ${amount(min, unit)} to ${amount(max, unit)}`;
-  const read = (value: unknown): Read<number> => {
-    if (typeof value !== "number" || !Number.isSafeInteger(value)) {
-      return { problem: `is not a whole number: give a ${form}` };
-    }
-    if (value < min) return { problem: `is below ${amount(min, unit)}: give a ${form}` };
-    if (value > max) return { problem: `is above ${amount(max, unit)}: give a ${form}` };
-    const forbidden = rule?.(value);
-    return forbidden === undefined ? { value } : { problem: forbidden };
-  };
-  return { ...about, default: range.default, form, read };
-}
-
-/** Text that matches `pattern`; `form` says the same in words. */
-function text(
-  about: Described,
-  rule: { default: string; pattern: RegExp; form: string },
-): Setting<string> {
-  const { pattern, form } = rule;
-  const read = (raw: unknown): Read<string> =>
-    typeof raw === "string" && pattern.test(raw) ? { value: raw } : { problem: `is not a ${form}` };
-  return { ...about, default: rule.default, form, read };
-}
-
-function choice<C extends string>(
-  about: Described,
-  rule: { default: C; choices: readonly C[] },
-): Setting<C> {
-  const form = `one of ${rule.choices.join(", ")}`;
-  const read = (raw: unknown): Read<C> => {
-    const found = rule.choices.find((name) => name === raw);
-    return found === undefined ? { problem: `is not ${form}` } : { value: found };
-  };
-  return { ...about, default: rule.default, form, read };
-}
-
-/** A list of distinct entries, at least one. A flag has commas between them. */
-function list(
-  about: Described,
-  rule: { default: readonly string[]; accepts: (entry: string) => boolean; form: string },
-): Setting<readonly string[]> {
-  const form = `list of ${rule.form}`;
-  const read = (raw: unknown): Read<readonly string[]> => {
-    if (!Array.isArray(raw) || raw.length === 0) {
-      return { problem: `is not a ${form}: write each on a line of its own, after a dash` };
-    }
-    for (const [entry, value] of raw.entries()) {
-      const shown = `has the entry ${JSON.stringify(value)}, which`;
-      if (typeof value !== "string" || !rule.accepts(value)) {
-        return { problem: `${shown} is not ${rule.form}`, entry };
-      }
-      if (raw.indexOf(value) !== entry) return { problem: `${shown} stands there twice: remove one`, entry };
-    }
-    return { value: raw };
-  };
-  return { ...about, default: rule.default, form, read };
-}
-
-/** `1048576 (1 MiB)` for round sizes, the plain number otherwise. */
-export function amount(value: number, unit: Unit): string {
-  if (unit !== "bytes") return String(value);
-  for (
-    const [name, size] of [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10]] as const
-  ) {
-    if (value >= size && value % size === 0) return `${value} (${value / size} ${name})`;
-  }
-  return String(value);
-}
-
-/** Settings as somebody gave them. */
+/** Settings as a user gave them, before they are checked. */
 export type Given = Map<SettingName, {
   readonly raw: unknown;
   /** "--msn" or "cfg.yaml:12" */
   readonly place: string;
   /** The place of entry `index` of a list. */
   readonly placeOfEntry?: (index: number) => string;
+  /** Messages must not repeat the value: the file may belong to another program. */
+  readonly isPrivate?: boolean;
 }>;

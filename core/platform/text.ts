@@ -1,7 +1,11 @@
-/** The known name that is nearest to a mistyped one; bytes and values as text. */
+/** Text in messages: suggestions for mistyped names, UTF-8 decoding, and escaping of text that users control. */
+
+/** A message repeats at most this much of a word that the user gave. */
+const EXCERPT_CHARACTERS = 80;
 
 /** The name of `known` that the user most likely meant; undefined if none is near. */
 export function closest(typed: string, known: Iterable<string>): string | undefined {
+  if (typed.length > EXCERPT_CHARACTERS) return undefined;
   let best: string | undefined;
   let bestDistance = Math.max(1, Math.floor(plain(typed).length / 3)) + 1;
   for (const name of known) {
@@ -64,9 +68,27 @@ export function jsonField(name: string, bytes: Uint8Array): Record<string, strin
   return text === undefined ? { [`${name}Base64`]: bytes.toBase64() } : { [name]: text };
 }
 
-/** A value as people write it into a file. */
-export function show(value: unknown): string {
-  return typeof value === "number" || value instanceof Date
-    ? String(value)
-    : JSON.stringify(value) ?? String(value);
+/**
+ * Characters that a terminal obeys instead of showing them: C0 and C1 controls, line separators, bidirectional controls,
+ * and lone surrogates. The source of a character class, for a pattern with the `u` flag.
+ */
+export const UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+
+const ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+
+/** The text with each unprintable character as `\uHHHH`, except those in `kept`. Valid JSON keeps its meaning. */
+export function printable(text: string, kept = ""): string {
+  return text.replace(
+    ANY_UNPRINTABLE,
+    (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
+
+/** A user's word for a message: printable, cut if it is long, and without the credentials of a URL. */
+export function excerpt(text: string): string {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
 }

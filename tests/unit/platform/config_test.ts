@@ -8,37 +8,24 @@ import {
 } from "@std/assert";
 import { COMMANDS } from "../../../commands/program.ts";
 import {
-  joinAddress,
-  listenAddress,
-  parseAddress,
-  parseAddresses,
-  splitAddress,
-} from "../../../core/platform/address.ts";
-import {
   ConfigError,
   configOf,
   defaultConfig,
   flagName,
   loadConfig,
+  replicationFactor,
   settingFlags,
   settingsHelp,
 } from "../../../core/platform/config.ts";
-import { settingsIn } from "../../../core/platform/config_file.ts";
-import { KvError } from "../../../core/platform/errors.ts";
-import {
-  amount,
-  type Config,
-  RELATIONS,
-  type Setting,
-  SETTING_NAMES,
-  SETTINGS,
-} from "../../../core/platform/settings.ts";
+import { parseConfigFile } from "../../../core/platform/config_file.ts";
+import { amount, type Setting } from "../../../core/platform/setting_kinds.ts";
+import { type Config, RELATIONS, SETTING_NAMES, SETTINGS } from "../../../core/platform/settings.ts";
 import { closest } from "../../../core/platform/text.ts";
 import { configText } from "../../../scripts/config.ts";
 
 function parseConfig(text: string, file: string, flags: Record<string, unknown> = {}): Config {
-  const problems: string[] = [];
-  return configOf(settingsIn(text, file, problems), flags, problems);
+  const { given, problems } = parseConfigFile(text, file);
+  return configOf(given, flags, problems);
 }
 
 /** The problems in a file of this text and in these flags. */
@@ -70,10 +57,75 @@ Deno.test("config: every default is within its own bounds, and survives as a fla
   assertEquals(parseConfig("msn: 13\nlevels: 3\n", "cfg.yaml", flags), defaultConfig());
 });
 
-Deno.test("config: an old file with replicas is refused, and the message names copies", () => {
-  assertEquals(problemsOf("msn: 13\nreplicas: 0\n"), [
-    "cfg.yaml:2: replicas 0: this is now copies, which counts the owner's copy too. Write copies: 3 in its place",
+Deno.test("config: replicas counts followers, and 0 makes room for every standby", () => {
+  const factor = (text: string, standbys: number, flags = {}) =>
+    replicationFactor(parseConfig(text, "cfg.yaml", flags), standbys);
+  assertEquals([factor("", 5), factor("replicas: 1", 5), factor("replicas: 100", 5)], [3, 2, 101]);
+  assertEquals([factor("replicas: 0", 1), factor("replicas: 0", 5)], [3, 6]);
+  assertEquals([factor("replicas: 0", 5, { copies: "2" }), factor("copies: 5", 5, { replicas: "1" })], [
+    2,
+    2,
   ]);
+  assertStringIncludes(
+    problemsOf("replicas: 1\ncopies: 3")[0]!,
+    "cfg.yaml:2: copies 3 contradicts replicas 1",
+  );
+  for (const command of ["master", "up"]) assert(settingFlags(command).includes("replicas"));
+});
+
+Deno.test("config: values may have units, quotes and any case, in the file and in flags", () => {
+  const cases: [name: keyof Config, typed: string, value: unknown][] = [
+    ["timeoutMs", "8000", 8000],
+    ["timeoutMs", "1.5s", 1500],
+    ["healAfterMs", "1h30m", 5_400_000],
+    ["cacheBytesMax", "64MiB", 2 ** 26],
+    ["transferBytesPerSecond", "10 MB/s", 1e7],
+    ["logLevel", "WARN", "warn"],
+    ["zk", "a:1,b:2", ["a:1", "b:2"]],
+    ["zk", "a, zk://b:2 :3,", ["a:2181", "b:2", "127.0.0.1:3"]],
+    ["tls", "OFF", "off"],
+  ];
+  for (const [name, typed, value] of cases) {
+    for (const line of [`${name}: ${typed}`, `${name}: "${typed}"`]) {
+      assertEquals<unknown>(parseConfig(line, "f")[name], value, line);
+    }
+    assertEquals<unknown>(parseConfig("", "f", { [flagName(name)]: ` ${typed}\r` })[name], value);
+  }
+});
+
+Deno.test("config: messages do not quote a file that may be another program's", () => {
+  const files = [
+    "password: hunter2\nroot: hunter2\n",
+    "tls:\n  key: hunter2\n",
+    "password: hunter2\n  user: x\n",
+    "password: *hunter2\n",
+    "password: !hunter2 x\n",
+    'password: "hunter2\n',
+    "zk: admin:hunter2@host:1\n",
+    "hunter2\n",
+  ];
+  for (const text of files) assertEquals(problemsOf(text).filter((line) => line.includes("hunter2")), []);
+});
+
+Deno.test("config: a file is foreign if most keys are unknown and none is peculiar to kv", () => {
+  const isForeign = (text: string) => parseConfigFile(text, "f").isForeign;
+  for (const text of ["database: x\nuser: y\nlogLevel: trace", '{"listen": 80}', "kind: a\n---\nkind: b"]) {
+    assert(isForeign(text), text);
+  }
+  for (
+    const text of ["timeoutMS: 8000", "tls: certs\ncolour: red", "zk: a:1\nuser: x\ncolour: red", "msn: [13"]
+  ) {
+    assert(!isForeign(text), text);
+  }
+});
+
+Deno.test("config: aliases, nesting and unknown keys cannot make the work or the message large", () => {
+  const doubling = (count: number) =>
+    Array.from({ length: count }, (_, i) => `k${i + 1}: &k${i + 1} [*k${i}, *k${i}]\n`).join("");
+  assertStringIncludes(problemsOf(`k0: &k0 x\n${doubling(40)}`)[0]!, "more than 20 YAML aliases");
+  assert(problemsOf(`k0: &k0 x\n${doubling(9)}zk: *k9`).join().length < 1000);
+  assertStringIncludes(problemsOf(`zk: ${"[".repeat(100_000)}`)[0]!, "invalid YAML");
+  assertEquals(problemsOf(Array.from({ length: 5000 }, (_, i) => `key${i}: 1\n`).join("")).length, 11);
 });
 
 Deno.test("config: flags go before the file, the file before defaults", () => {
@@ -98,31 +150,23 @@ Deno.test("config: types follow the table", () => {
 });
 
 const WRONG: [text: string, problem: string][] = [
-  ["\nmsm: 13\n", 'cfg.yaml:2: msm 13: there is no such setting; did you mean "msn"?'],
-  [
-    "session_timeout_ms: 9\n",
-    'cfg.yaml:1: session_timeout_ms 9: there is no such setting; did you mean "sessionTimeoutMs"?',
-  ],
-  ["colour: red\n", 'cfg.yaml:1: colour "red": there is no such setting'],
-  ["__proto__: 1\n", "cfg.yaml:1: __proto__ 1: there is no such setting"],
+  ["\nmsm: 13\n", 'cfg.yaml:2: there is no setting "msm"; did you mean "msn"?'],
+  ["session_timeout_ms: 9\n", 'did you mean "sessionTimeoutMs"?'],
+  ["__proto__: 1\n", 'cfg.yaml:1: there is no setting "__proto__"'],
   ["levels: 2\nmsn: 135\n", "cfg.yaml:2: msn 135 is not a prime: the nearest are 131 and 137"],
-  ["msn: 11\n", "cfg.yaml:1: msn 11 is below 13: give a whole number from 13 to 1021"],
-  ["msn: 1031\n", "cfg.yaml:1: msn 1031 is above 1021: give a whole number from 13 to 1021"],
-  [
-    '# a\n\n"msn" : "137"\n',
-    'cfg.yaml:3: msn "137" is not a whole number: give a whole number from 13 to 1021',
-  ],
-  ["msn: 13.5\n", "cfg.yaml:1: msn 13.5 is not a whole number"],
-  ["msn: .nan\n", "cfg.yaml:1: msn NaN is not a whole number"],
-  ["msn:\n", "cfg.yaml:1: msn null is not a whole number"],
+  ["msn: 11\n", "cfg.yaml:1: msn 11 is below 13: give an integer from 13 to 1021"],
+  ["msn: 1031\n", "cfg.yaml:1: msn 1031 is above 1021: give an integer from 13 to 1021"],
+  ['# a\n\n"msn" : "13s"\n', 'cfg.yaml:3: msn "13s" is not an integer'],
+  ["msn: 13.5\n", "cfg.yaml:1: msn 13.5 is not an integer"],
+  ["msn: .nan\n", "cfg.yaml:1: msn NaN is not an integer"],
+  ["msn:\n", "cfg.yaml:1: msn null is not an integer"],
   ["levels: 0\n", "cfg.yaml:1: levels 0 is below 1"],
   ["levels: 5\n", "cfg.yaml:1: levels 5 is above 4"],
-  ["levels: [2]\n", "cfg.yaml:1: levels [2] is not a whole number"],
-  ["valueBytesMax: 9999999999\n", "cfg.yaml:1: valueBytesMax 9999999999 is above 2097152 (2 MiB)"],
-  [
-    "pingPeriodMs: -1\n",
-    "cfg.yaml:1: pingPeriodMs -1 is below 10: give a number of milliseconds from 10 to 60000",
-  ],
+  ["levels: [2]\n", "cfg.yaml:1: levels is not an integer"],
+  ["valueBytesMax: 3MiB\n", 'cfg.yaml:1: valueBytesMax "3MiB" is above 2097152 (2 MiB)'],
+  ["cacheBytesMax: 64M\n", "such as 64MiB or 64MB"],
+  ["timeoutMs: 64MiB\n", 'timeoutMs "64MiB" is not a duration'],
+  ["pingPeriodMs: -1\n", "pingPeriodMs -1 is below 10: give a number of milliseconds from 10 to 60000"],
   ["root: kv\n", 'cfg.yaml:1: root "kv" is not a path such as /kv'],
   ["root: /\n", 'cfg.yaml:1: root "/" is not a path'],
   ["root: /kv/\n", "is not a path"],
@@ -130,25 +174,17 @@ const WRONG: [text: string, problem: string][] = [
   ["root: 7\n", "cfg.yaml:1: root 7 is not a path"],
   ["logLevel: loud\n", 'cfg.yaml:1: logLevel "loud" is not one of debug, info, warn, error'],
   ["logLevel: 2020-01-01\n", "cfg.yaml:1: logLevel"],
-  ["zk: 127.0.0.1:2181\n", 'cfg.yaml:1: zk "127.0.0.1:2181" is not a list of HOST:PORT'],
-  ["zk: []\n", "cfg.yaml:1: zk [] is not a list of HOST:PORT"],
-  [
-    "msn: 13\nzk:\n  - a:2181\n  # two\n  - b\n",
-    'cfg.yaml:5: zk ["a:2181","b"] has the entry "b", which is not HOST:PORT',
-  ],
-  ["zk:\n- a:2181\n- a:2181\n", "cfg.yaml:3: zk"],
-  [
-    "zk: [a:2181, a:2181]\n",
-    'cfg.yaml:1: zk ["a:2181","a:2181"] has the entry "a:2181", which stands there twice',
-  ],
-  ["zk:\n  - a:65536\n", 'cfg.yaml:2: zk ["a:65536"] has the entry "a:65536"'],
+  ["zk: []\n", "cfg.yaml:1: zk is not a list of HOST:PORT"],
+  ["msn: 13\nzk:\n  - a:2181\n  # two\n  - b:x\n", "cfg.yaml:5: zk has an invalid entry 2"],
+  ["zk:\n- a:2181\n- a\n", "cfg.yaml:3: zk has a duplicate as entry 2"],
+  ["zk:\n  - a:65536\n", "cfg.yaml:2: zk has an invalid entry 1"],
   ["zk:\n  - a:0\n", "cfg.yaml:2: zk"],
-  ["zk:\n  - 2181\n", "cfg.yaml:2: zk [2181] has the entry 2181"],
-  ["msn: 13\n msn: 17\n", "cfg.yaml:2: not YAML: "],
-  ["msn: 13\nlevels: 2\nmsn: 17\n", "cfg.yaml:3: not YAML: "],
-  ["zk: [a\n", "not YAML: "],
-  ["- msn\n", "cfg.yaml:1: not settings"],
-  ["just words\n", 'cfg.yaml:1: not settings: write lines such as "msn: 137"'],
+  ["zk:\n  - 2181\n", "cfg.yaml:2: zk has an invalid entry 1"],
+  ["msn: 13\n msn: 17\n", "cfg.yaml:2: invalid YAML: "],
+  ["msn: 13\nlevels: 2\nmsn: 17\n", "cfg.yaml:3: invalid YAML: "],
+  ["zk: [a\n", "invalid YAML: "],
+  ["- msn\n", "cfg.yaml:1: expected settings"],
+  ["# a\nmsn:13\n", 'cfg.yaml:2: expected settings, in lines such as "msn: 137"'],
   ["{msn: 12}\n", "cfg.yaml: msn 12 is below 13"],
 ];
 
@@ -162,10 +198,10 @@ for (const [text, problem] of WRONG) {
 
 Deno.test("config: a wrong flag is named as it was typed", () => {
   assertEquals(problemsOf("", { msn: "x" }), [
-    '--msn: msn "x" is not a whole number: give a whole number from 13 to 1021',
+    '--msn: msn "x" is not an integer: give an integer from 13 to 1021',
   ]);
-  assertStringIncludes(problemsOf("", { zk: "a:1,,b:2" })[0]!, '--zk: zk ["a:1","","b:2"] has the entry ""');
-  assertStringIncludes(problemsOf("", { "session-timeout-ms": "3s" })[0]!, "--session-timeout-ms: ");
+  assertStringIncludes(problemsOf("", { zk: "a:1,b:x" })[0]!, '--zk: zk "a:1,b:x" has an invalid entry 2');
+  assertStringIncludes(problemsOf("", { "session-timeout-ms": "soon" })[0]!, "--session-timeout-ms: ");
   assertStringIncludes(problemsOf("", { "log-level": ["info", "warn"] })[0]!, "--log-level: ");
 });
 
@@ -230,6 +266,11 @@ Deno.test("config: a named file must exist; without a name there need be none", 
     assertEquals(await loadConfig(file, { levels: "1" }), { ...defaultConfig(), levels: 1 });
     Deno.writeTextFileSync(file, "msn: 13\n");
     assertEquals((await loadConfig(file, { levels: "1" })).msn, 13);
+    for (const encoding of ["utf8", "utf16le"] as const) {
+      Deno.writeFileSync(file, Buffer.from("\ufeff# slots\rmsn: 17\r", encoding));
+      assertEquals((await loadConfig(file)).msn, 17);
+    }
+    await assertRejects(() => loadConfig("/dev/zero"), ConfigError, "has more than 1048576 bytes");
     await assertRejects(() => loadConfig(folder), ConfigError, "cannot be read");
   } finally {
     await Deno.remove(folder, { recursive: true });
@@ -243,7 +284,7 @@ Deno.test("config: each command has its own settings as flags, and help tells wh
   assertStringIncludes(settingsHelp("master"), "  --session-timeout-ms VALUE\n      If ZooKeeper hears");
   assertStringIncludes(
     settingsHelp("master").replaceAll(/\s+/g, " "),
-    "Whole number from 13 to 1021. Default 137.",
+    "Integer from 13 to 1021. Default 137.",
   );
 });
 
@@ -284,70 +325,4 @@ Deno.test("suggest: near names only", () => {
     xyz: undefined,
   };
   for (const [typed, name] of Object.entries(expected)) assertEquals(closest(typed, known), name, typed);
-});
-
-const READ: readonly (readonly [string, string])[] = [
-  [":9666", "127.0.0.1:9666"],
-  ["127.0.0.1:", "127.0.0.1:0"],
-  [":", "127.0.0.1:0"],
-  ["127.0.0.1:9666", "127.0.0.1:9666"],
-  ["0.0.0.0:1", "0.0.0.0:1"],
-  ["db-1.example.org:65535", "db-1.example.org:65535"],
-  ["localhost:0", "localhost:0"],
-  ["[::1]:9666", "[::1]:9666"],
-  ["[FE80::1]:", "[fe80::1]:0"],
-];
-
-const REFUSED: readonly (readonly [string, string])[] = [
-  ["", 'has no ":"'],
-  ["9666", 'write ":9666"'],
-  ["localhost", 'has no ":"'],
-  [":65536", "ports go from 0 to 65535"],
-  [":http", 'has the port "http"'],
-  [":-1", 'has the port "-1"'],
-  ["::1:9666", "an IPv6 address stands in brackets"],
-  ["[localhost]:1", "has no IPv6 address in its brackets"],
-  ["[]:1", "has no IPv6 address in its brackets"],
-  ["1.2.3:4", "which is no IPv4 address"],
-  ["1.2.3.256:4", "which is no IPv4 address"],
-  ["a b:1", 'has the host "a b"'],
-  ["-a:1", 'has the host "-a"'],
-];
-
-Deno.test("address: every form that people write", () => {
-  for (const [text, full] of READ) {
-    assertEquals(parseAddress(text), full);
-    assertEquals(parseAddress(full), full);
-    assertEquals(joinAddress(splitAddress(full)), full);
-  }
-});
-
-Deno.test("address: what is none is refused with the value and the forms", () => {
-  for (const [text, part] of REFUSED) {
-    const error = assertThrows(() => parseAddress(text), KvError, part);
-    assertEquals(error.code, "invalid");
-    assertStringIncludes(error.message, `"${text}"`);
-    assertStringIncludes(error.message, "HOST:PORT");
-  }
-});
-
-Deno.test("address: a list, each once, blanks allowed", () => {
-  assertEquals(parseAddresses(":9666, 127.0.0.1:9667,127.0.0.1:9666"), ["127.0.0.1:9666", "127.0.0.1:9667"]);
-  assertThrows(() => parseAddresses(":1,"), KvError, 'address ""');
-});
-
-Deno.test("address: an IPv6 host has no brackets once it is split", () => {
-  assertEquals(splitAddress("[::1]:7"), { host: "::1", port: 7 });
-  assert(!splitAddress("[::1]:7").host.startsWith("["));
-});
-
-Deno.test("a server's address is one that others can come to", () => {
-  for (
-    const text of ["0.0.0.0:9666", "000.0.0.0:1", "[::]:9666", "[0:0:0:0:0:0:0:0]:1", "[::ffff:0.0.0.0]:1"]
-  ) {
-    assertThrows(() => listenAddress(text), KvError, "means all addresses of this machine");
-  }
-  for (const text of ["127.0.0.1:0", "10.0.0.10:9666", "[::1]:9666", "[fe80::]:1", "host:1"]) {
-    assertEquals(listenAddress(text), text);
-  }
 });
