@@ -88,11 +88,12 @@ export const benchCommand: Command = {
       "crazyloop: stop after N seconds; speed: measure for N seconds (default 10); check: run for N seconds " +
         "(default 30). N times --rate may be at most " +
         "20000000: the history stays in memory until the end",
-      { min: 1 },
+      { min: 1, unitMs: 1000 },
     ),
     flag("interval-ms MS", "crazyloop: pause between two operations", {
       min: 0,
       max: 60_000,
+      unitMs: 1,
       default: "100",
     }),
     ...checkFlags,

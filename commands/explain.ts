@@ -1,8 +1,9 @@
 /** `kv explain`: where a key is. */
 
 import { clientFlags, type Command, ExitCode, outputFlag, printResult } from "./framework/command.ts";
-import { oneLine } from "./framework/io.ts";
+import { bytesOf, oneLine } from "./framework/io.ts";
 import { nameOf } from "../core/client/insight/cluster_view.ts";
+import { jsonField } from "../core/platform/text.ts";
 import { filePath, fnv1a32, slotOf } from "../core/ring/keys.ts";
 import { followersOf, placementOf } from "../core/ring/placement.ts";
 import { membersOf, NO_LABEL, type Ring, sameRef } from "../core/ring/ring.ts";
@@ -24,22 +25,22 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
   isBrief: true,
   flags: [...clientFlags, outputFlag],
   async run(context) {
-    const key = context.args[0]!;
+    const key = bytesOf(context.args[0]!);
     const client = await context.connect();
     const ring = await client.ring();
     // The ring may still change while the key is read: everything printed belongs to this one.
     const [read] = await Promise.allSettled([client.get(key)]);
     const wasRead = read.status === "fulfilled";
     const explanation = explain(ring, key, wasRead ? read.value?.version : undefined);
-    printResult(context, explanation, explanationText(explanation, wasRead));
+    printResult(context, explanation, explanationText(key, explanation, wasRead));
     if (!wasRead) throw read.reason;
     return ExitCode.done;
   },
 };
 
 /** The JSON document: everything that the ring says of a key, and the version of its value. */
-function explain(ring: Ring, key: string, version: number | undefined) {
-  const hash = fnv1a32(new TextEncoder().encode(key));
+function explain(ring: Ring, key: Uint8Array, version: number | undefined) {
+  const hash = fnv1a32(key);
   const slot = slotOf(hash, ring.settings.msn);
   const { owner, epoch, isr } = ring.slots[slot]!;
   const node = membersOf(ring).find(({ ref }) => sameRef(ref, owner));
@@ -47,7 +48,9 @@ function explain(ring: Ring, key: string, version: number | undefined) {
   const wanted = placement.wanted[slot];
   const holders = [...(owner === undefined ? [] : [owner]), ...followersOf(ring, slot, placement)];
   return {
-    ...{ key, hash, slot },
+    ...jsonField("key", key),
+    hash,
+    slot,
     owner: node?.address ?? null,
     label: node === undefined || node.label === NO_LABEL ? null : node.label,
     epoch,
@@ -65,10 +68,10 @@ function explain(ring: Ring, key: string, version: number | undefined) {
   };
 }
 
-function explanationText(explanation: ReturnType<typeof explain>, wasRead: boolean): string {
-  const { key, hash, slot, owner, label, epoch, copies, movesTo, file, version, ringVersion } = explanation;
+function explanationText(key: Uint8Array, explanation: ReturnType<typeof explain>, wasRead: boolean): string {
+  const { hash, slot, owner, label, epoch, copies, movesTo, file, version, ringVersion } = explanation;
   const lines = [
-    `key ${oneLine(new TextEncoder().encode(key))}`,
+    `key ${oneLine(key)}`,
     `hash ${hash}`,
     `slot ${slot}`,
     `owner ${owner ?? "none"}`,

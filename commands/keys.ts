@@ -11,11 +11,12 @@ import {
   printResult,
   UsageError,
 } from "./framework/command.ts";
-import { bytesOf, jsonLine, oneLine, readValue } from "./framework/io.ts";
+import { bytesOf, jsonLine, oneLine, quoted, readValue } from "./framework/io.ts";
+import { warnOfWildcard } from "./lists.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, Versioned, WriteOptions, WriteResult } from "../core/client/api.ts";
 import { messageOf } from "../core/platform/errors.ts";
-import { jsonField } from "../core/platform/text.ts";
+import { excerpt, jsonField } from "../core/platform/text.ts";
 
 const ttlFlag = flag("ttl TIME", "the value goes by itself after this time, such as 30s, 10m or 2d");
 
@@ -26,6 +27,7 @@ const ifVersionFlag = flag(
 );
 
 const LINE_END = 10;
+const NOT_FOUND = "not found";
 
 export const getCommand: Command = {
   summary: "print the value of a key",
@@ -46,7 +48,7 @@ several keys it prints each that has a value, with its name before.`,
   flags: [...clientFlags, outputFlag, flag("raw", "print the value alone, without a line end")],
   async run(context) {
     const { args } = context;
-    const found = await context.getMany(args.map(bytesOf));
+    const found = await (await context.connect()).getMany(args.map(bytesOf));
     for (const [i, key] of args.entries()) showFound(context, key, found[i]);
     return found.includes(undefined) ? ExitCode.notFound : ExitCode.done;
   },
@@ -60,11 +62,15 @@ function showFound({ io, args, flags }: Context, key: string, found: Versioned |
       jsonLine({ ...keyField(key), found: isFound, ...value && jsonField("value", value), version, ttlMs }),
     );
   } else if (found === undefined) {
-    io.err(args.length === 1 ? "not found" : `${oneLine(bytesOf(key))}: not found`);
+    const message = args.length === 1 ? NOT_FOUND : `${oneLine(bytesOf(key))}: ${NOT_FOUND}`;
+    // In the shell every key gets one line of output, so that a script can pair keys and results.
+    if (io.isLineByLine) io.out(`${message}\n`);
+    else io.err(message);
   } else if (args.length > 1) {
     io.out(`${oneLine(bytesOf(key))}\t${oneLine(found.value)}\n`);
   } else if (io.isLineByLine) {
-    io.out(`${oneLine(found.value)}\n`);
+    const line = oneLine(found.value);
+    io.out(`${line === NOT_FOUND ? quoted(found.value) : line}\n`);
   } else {
     // Written at once: only then the exit code tells that all of it was.
     io.out(flags.boolean("raw") ? found.value : withLineEnd(found.value));
@@ -87,7 +93,7 @@ export const putCommand: Command = {
   description:
     `Stores the value, and prints "created" or "updated". With - it reads the value from standard input,
 byte for byte. If the condition of --if-absent or --if-version does not hold, it writes nothing, and
-the exit code is 1. If a word begins with a dash, write -- before it: kv put -- temperature -5`,
+the exit code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v`,
   examples: [
     "kv put a 1",
     "kv put picture - < picture.png",
@@ -119,7 +125,7 @@ export const addCommand: Command = {
   usage: "add KEY [NUMBER] [flags]",
   description:
     `Adds the number, or 1, to the value of the key, in one step, and prints the sum. A key without a
-value counts as 0. To take away, write: kv add -- stock -3
+value counts as 0. A negative number subtracts: kv add stock -3
 The time of --ttl counts from the first add.`,
   examples: ["kv add visits", "kv add visits 10", "kv add calls:7 --ttl 60s"],
   arity: [1, 2],
@@ -127,13 +133,23 @@ The time of --ttl counts from the first add.`,
   flags: [...clientFlags, outputFlag, ttlFlag],
   async run(context) {
     const [key, by = "1"] = context.args;
-    const options = ttlOptions(context.flags);
+    const [amount, options] = [amountOf(by), ttlOptions(context.flags)];
     const client = await context.connect();
-    const { sum, version } = await client.add(bytesOf(key!), Number(by), options);
+    const { sum, version } = await client.add(bytesOf(key!), amount, options);
     printResult(context, { ...keyField(key!), sum, version }, `${sum}\n`);
     return ExitCode.done;
   },
 };
+
+/** Also takes `5.0`, `1e3` and `0x10`. It refuses `1.000`, which is a thousand in much of the world. */
+function amountOf(typed: string): number {
+  const isInteger = /^[+-]?\d+(\.00?|(\.\d+)?e\+?\d+)?$|^0x[\da-f]+$/i.test(typed.trim());
+  if (isInteger && Number.isSafeInteger(Number(typed))) return Number(typed);
+  const most = Number.MAX_SAFE_INTEGER;
+  throw new UsageError(
+    `"${excerpt(typed)}" cannot be added: give an integer from -${most} to ${most}, without separators`,
+  );
+}
 
 export const delCommand: Command = {
   summary: "delete a key, or all with a prefix",
@@ -158,6 +174,9 @@ all keys that begin so, one by one, and prints how many. It asks before.`,
     if ((prefix === undefined) === (args.length === 0)) {
       throw new UsageError("give either a KEY or --prefix TEXT");
     }
+    if (prefix !== undefined && flags.text("if-version") !== undefined) {
+      throw new UsageError("--prefix and --if-version cannot be combined: a version belongs to one key");
+    }
     if (prefix !== undefined) return await deleteAll(context, prefix);
     const key = args[0]!;
     const options = writeOptions(flags);
@@ -169,7 +188,8 @@ all keys that begin so, one by one, and prints how many. It asks before.`,
 async function deleteAll(context: Context, prefix: string): Promise<number> {
   const client = await context.connect();
   const count = await client.count(bytesOf(prefix));
-  const explanation = `Keys that begin with "${prefix}" and will be deleted: ${count}.`;
+  const explanation = `Keys that begin with ${quoted(bytesOf(prefix))} and will be deleted: ${count}.`;
+  if (count === 0) warnOfWildcard(context.io, prefix);
   if (count > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
   const deleted = await client.deleteAll(bytesOf(prefix));
   printResult(context, { prefix, deleted }, `${deleted} deleted\n`);
@@ -193,9 +213,12 @@ function writeOptions(flags: FlagValues): WriteOptions {
 /** Prints the result of a write; returns the exit code. */
 function report(context: Context, key: string, result: WriteResult): number {
   const { outcome, version } = result;
+  if (outcome === "condition-failed") context.io.conditionFailed?.();
   try {
     printResult(context, { ...keyField(key), outcome, version }, outcomeText(result) + "\n");
   } catch (error) {
+    // A script must stop here. A single write keeps its own exit code.
+    if (context.io.isLineByLine) throw error;
     context.io.err(`${outcomeText(result)}, but standard output takes nothing: ${messageOf(error)}`);
   }
   return outcome === "not-found" || outcome === "condition-failed" ? ExitCode.notFound : ExitCode.done;
@@ -203,7 +226,7 @@ function report(context: Context, key: string, result: WriteResult): number {
 
 /** `created`, `updated`, `deleted`, `not found`, or why the condition does not hold. */
 export function outcomeText({ outcome, version }: WriteResult): string {
-  if (outcome === "not-found") return "not found";
+  if (outcome === "not-found") return NOT_FOUND;
   if (outcome !== "condition-failed") return outcome;
   return version === 0
     ? "not written: the key has no value"

@@ -1,7 +1,7 @@
 /** `kv list`, `kv count` and `kv watch`: all keys that begin so. */
 
 import { clientFlags, type Command, ExitCode, flag, outputFlag, printResult } from "./framework/command.ts";
-import { bytesOf, jsonLine, oneLine, stopSignal } from "./framework/io.ts";
+import { bytesOf, type Io, jsonLine, oneLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
 import type { Change, ListOptions } from "../core/client/api.ts";
 import { jsonField } from "../core/platform/text.ts";
 
@@ -32,14 +32,29 @@ document for each key.`,
     };
     const json = flags.required("output") === "json";
     const client = await connect();
-    for await (const { key, value, version } of client.list(bytesOf(args[0] ?? ""), options)) {
+    const [prefix = ""] = args;
+    let isEmpty = true;
+    for await (const { key, value, version } of client.list(bytesOf(prefix), options)) {
+      isEmpty = false;
       const shown = keysOnly ? {} : jsonField("value", value);
       if (json) io.out(jsonLine({ ...jsonField("key", key), ...shown, version }));
       else io.out(keysOnly ? `${oneLine(key)}\n` : `${oneLine(key)}\t${oneLine(value)}\n`);
     }
+    if (isEmpty && prefix !== "" && after === undefined) io.err(noKeyMessage(prefix));
     return ExitCode.done;
   },
 };
+
+/** The message for a prefix that matches no key. */
+export function noKeyMessage(prefix: string): string {
+  const hint = prefix.includes("*") ? ". A prefix is not a pattern: leave the * out" : "";
+  return `no key begins with ${quoted(bytesOf(prefix))}${hint}`;
+}
+
+/** For a prefix that matches no key: explains why, if the user seems to have typed a pattern. */
+export function warnOfWildcard(io: Io, prefix = ""): void {
+  if (prefix.includes("*")) io.err(noKeyMessage(prefix));
+}
 
 export const countCommand: Command = {
   summary: "count the keys that begin with a prefix",
@@ -52,6 +67,7 @@ export const countCommand: Command = {
   async run(context) {
     const client = await context.connect();
     const keys = await client.count(bytesOf(context.args[0] ?? ""));
+    if (keys === 0) warnOfWildcard(context.io, context.args[0]);
     printResult(context, { keys }, `${keys}\n`);
     return ExitCode.done;
   },
@@ -73,7 +89,10 @@ over. "gap" says that changes may be missing; the last one of each key follows.`
     void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => changes.return?.());
     const json = flags.required("output") === "json";
     let left = flags.integer("limit") ?? Infinity;
+    let isEmpty = true;
     for await (const change of changes) {
+      if (change.type === "ready" && isEmpty) warnOfWildcard(io, args[0]);
+      isEmpty = false;
       if (change.type === "ready") continue;
       io.out(json ? jsonLine(changeJson(change)) : changeText(change));
       if (--left === 0) break;
@@ -84,8 +103,8 @@ over. "gap" says that changes may be missing; the last one of each key follows.`
 
 function changeText(change: Exclude<Change, { readonly type: "ready" }>): string {
   if (change.type === "gap") return "gap\n";
-  const key = oneLine(change.key);
-  if (change.type === "put") return `put ${key} ${oneLine(change.value)}\n`;
+  const key = oneWord(change.key);
+  if (change.type === "put") return `put ${key} ${oneWord(change.value)}\n`;
   return `${change.expired ? "expired" : "del"} ${key}\n`;
 }
 

@@ -1,23 +1,31 @@
 /** Runs a command line: finds the command, reads its flags, and makes the exit code. Has the table of all commands. */
 
-import { parseArgs } from "@std/cli";
 import {
   type Command,
+  type Commands,
   type Context,
   ExitCode,
   exitCodeOf,
   type Flag,
-  flag,
-  FlagValues,
+  type Session,
   UsageError,
-  whichName,
 } from "./framework/command.ts";
+import { isFlag, parseCommandLine, splitCommandLine } from "./framework/command_line.ts";
 import type { Io } from "./framework/io.ts";
-import type { Client, Versioned } from "../core/client/api.ts";
-import { type Config, loadConfig, settingFlags, settingsHelp, WIDTH, wrap } from "../core/platform/config.ts";
+import { findName, unknownCommand } from "./framework/names.ts";
+import type { Client } from "../core/client/api.ts";
+import {
+  type Config,
+  configOf,
+  loadConfig,
+  settingFlags,
+  settingsHelp,
+  WIDTH,
+  wrap,
+} from "../core/platform/config.ts";
 import { messageOf } from "../core/platform/errors.ts";
 import { briefClock, environment, stderrLog } from "../core/platform/system.ts";
-import { closest, didYouMean } from "../core/platform/text.ts";
+import { didYouMean, excerpt } from "../core/platform/text.ts";
 
 /**
  * Each is loaded alone, so that it starts fast. To add a command, write its file and add it here. In the order of
@@ -71,98 +79,102 @@ const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, a
   );
 };
 
-/** More than a few are sooner there when a client asks each owner for its share. */
-const KEYS_AT_ONCE_MAX = 16;
-/** The first server has so long to answer, and at most half of the time limit: the rest is for a client. */
-const AT_ONCE_MS = 500;
+const NAMES = [...COMMANDS.keys()];
+/** These are typed like commands, but have no entry in the table. */
+const BUILT_IN = ["help", "version"];
 
 /**
- * Gets a few values without a client, which would take longer to open than this. Undefined if the first server does not
- * tell them now: a client tries others, and can say what is wrong.
+ * Runs kv with the words after its name on the command line. Resolves with the exit code, and never rejects. Tests pass
+ * a `connect` of their own.
  */
-async function getAtOnce(
-  { timeoutMs, tls }: Config,
-  addresses: string | undefined,
-  keys: readonly Uint8Array[],
-): Promise<readonly (Versioned | undefined)[] | undefined> {
-  if (tls !== "off" || environment("KV_TOKEN") !== undefined || keys.length > KEYS_AT_ONCE_MAX) {
-    return undefined;
-  }
-  const [{ getThrough }, { CliTransport }, { clusterAddresses }] = await Promise.all([
-    import("../core/client/single.ts"),
-    import("../core/rpc/cli_transport.ts"),
-    import("../core/platform/address.ts"),
-  ]);
-  const server = clusterAddresses(addresses)[0]!;
-  const transport = new CliTransport(briefClock);
-  const withinMs = Math.min(timeoutMs / 2, AT_ONCE_MS);
-  const get = (key: Uint8Array) => getThrough(transport, server, { key }, withinMs);
-  return await Promise.all(keys.map(get)).catch(() => undefined).finally(() => transport.close());
-}
-
-/**
- * Runs kv with the words behind its name on the command line. Resolves with the exit code, never rejects. Tests give a
- * client of their own.
- */
-export async function program(words: readonly string[], io: Io, connect?: Connect): Promise<number> {
-  const [first, ...rest] = words;
-  const clients: Client[] = [];
-  const open: Connect = async (...where) => {
-    const client = await (connect ?? realClient)(...where);
-    clients.push(client);
-    return client;
-  };
+export async function program(
+  words: readonly string[],
+  io: Io,
+  connect: Connect = realClient,
+): Promise<number> {
+  let help = "kv help";
   try {
-    // Stands for bytes that are no text. Keys that differ only there would be the same.
+    // Deno has replaced invalid bytes with U+FFFD. Keys that differ only in those bytes would be the same.
     if (words.some((word) => word.includes("\ufffd"))) {
       throw new UsageError(
-        'a word is not UTF-8 text. In kv shell, "\\xHH" is any byte; kv put KEY - reads any value from standard input',
+        'an argument is not UTF-8. In kv shell, "\\xHH" is any byte; kv put KEY - reads any value from standard input',
       );
     }
-    if (first === undefined) {
+    if (words.length === 0) {
       io.err((await overview()).trimEnd());
       return ExitCode.usage;
     }
-    if (first === "--version" || first === "version") {
+    const { name, before, after } = await locateCommand(words);
+    if (name === "version") {
       const { VERSION } = await import("../core/cluster/rings.ts");
       io.out(`kv ${VERSION}\n`);
       return ExitCode.done;
     }
-    if (first === "help" || first === "--help" || first === "-h") {
-      const [name] = rest;
-      io.out(name === undefined ? await overview() : await commandHelp(name));
+    if (name === "help") {
+      const topic = after.find((word) => !isFlag(word) && !BUILT_IN.includes(word));
+      io.out(topic === undefined ? await overview() : await commandHelp(topic));
       return ExitCode.done;
     }
-    return await runCommand(first, rest, io, open, connect === undefined ? getAtOnce : undefined);
+    help = `kv help ${name}`;
+    return await runCommand(name, [...before, ...after], io, connect);
   } catch (error) {
     // The reader has seen enough, as in `kv dump | head -1`.
     if (error instanceof Deno.errors.BrokenPipe) return ExitCode.other;
     io.err(`kv: ${messageOf(error)}`);
-    if (error instanceof UsageError) {
-      io.err(first !== undefined && COMMANDS.has(first) ? `Help: kv help ${first}` : "Help: kv help");
-    }
+    if (error instanceof UsageError) io.err(`Help: ${help}`);
     return exitCodeOf(error);
-  } finally {
-    for (const client of clients) client.close();
   }
 }
 
-const NAMES = [...COMMANDS.keys()];
-
-function commandNamed(name: string): Promise<Command> {
-  const load = COMMANDS.get(name);
-  if (load !== undefined) return load();
-  throw new UsageError(`there is no command "${name}"${whichName(name, NAMES)}`);
+/**
+ * Finds the command among the words. Flags may come before it, and a flag's value may look like a command, as in
+ * `kv --dir data up`. So the command is the first name before which stand only flags of that command.
+ */
+async function locateCommand(
+  words: readonly string[],
+): Promise<{ name: string; before: readonly string[]; after: readonly string[] }> {
+  const builtIn = { "--help": "help", "-h": "help", "--version": "version" } as Record<string, string>;
+  let problem: unknown;
+  for (const [i, word] of words.entries()) {
+    const [before, after] = [words.slice(0, i), words.slice(i + 1)];
+    const name = isFlag(word) ? builtIn[word] : findName(word, [...NAMES, ...BUILT_IN]);
+    const mayBeValue = /^--?[^=]+$/.test(before.at(-1) ?? "");
+    if (name === undefined) {
+      if (isFlag(word) || mayBeValue) continue;
+      throw problem ?? unknownCommand(word, NAMES);
+    }
+    if (BUILT_IN.includes(name)) return { name, before, after };
+    try {
+      const [stray] = splitCommandLine(before, (await loadCommand(name)).flags, settingFlags(name)).args;
+      if (stray === undefined) return { name, before, after };
+      problem = unknownCommand(stray, NAMES);
+    } catch (error) {
+      problem = error;
+    }
+    if (!mayBeValue) break;
+  }
+  throw problem ?? new UsageError("the command is missing. Usage: kv COMMAND [arguments] [flags]");
 }
 
+function commandName(typed: string): string {
+  const name = findName(typed, NAMES);
+  if (name === undefined) throw unknownCommand(typed, NAMES);
+  return name;
+}
+
+async function loadCommand(typed: string): Promise<Command> {
+  return await COMMANDS.get(commandName(typed))!();
+}
+
+/** Runs a command, and closes the clients that it opened. `session` is given for the commands of a shell. */
 async function runCommand(
   name: string,
   words: readonly string[],
   io: Io,
   connect: Connect,
-  getFirst?: typeof getAtOnce,
+  session?: Session,
 ): Promise<number> {
-  const command = await commandNamed(name);
+  const command = await loadCommand(name);
   const settings = settingFlags(name);
   const { args, flags, typed } = parseCommandLine(words, command, settings);
   if (flags.boolean("help")) {
@@ -170,40 +182,39 @@ async function runCommand(
     return ExitCode.done;
   }
   if (command.choices !== undefined) checkChoice(name, args[0]!, command.choices);
-  const given: Context["typed"] = { tls: environment("KV_TLS"), ...typed };
-  const config = await loadConfig(
-    flags.text("cfg"),
-    Object.fromEntries(settings.map((flag) => [flag, given[flag]])),
-  );
-  const open: Context["connect"] = (addresses = flags.text("addr"), tls = config.tls) =>
-    connect({ ...config, tls }, addresses, command.isBrief);
-  return await command.run({
-    io,
-    args,
-    flags,
-    typed,
-    config,
-    connect: open,
-    getMany: async (keys) => {
-      const startMs = briefClock.monotonicMs();
-      const found = await getFirst?.(config, flags.text("addr"), keys);
-      if (found !== undefined) return found;
-      const restMs = Math.ceil(config.timeoutMs - (briefClock.monotonicMs() - startMs));
-      return await (await open()).getMany(keys, { timeoutMs: Math.max(1, restMs) });
-    },
-    commands: {
-      names: NAMES,
-      load: commandNamed,
-      run: (name, words, io, client) => runCommand(name, words, io, () => Promise.resolve(client)),
-      help: commandHelp,
-    },
-  });
+  const given: Context["typed"] = { tls: session?.config.tls ?? environment("KV_TLS"), ...typed };
+  const overrides = Object.fromEntries(settings.map((flag) => [flag, given[flag]]));
+  const shared = ["addr", "cfg", ...settings].some((flag) => flag in typed) ? undefined : session;
+  const config = session === undefined || "cfg" in typed
+    ? await loadConfig(flags.text("cfg"), overrides, (warning) => io.err(`kv: ${warning}`))
+    : shared?.config ?? configOf(new Map(), overrides, [], session.config);
+  const clients: Client[] = [];
+  const open: Context["connect"] = async (
+    addresses = flags.text("addr") ?? session?.addresses,
+    tls = config.tls,
+  ) => {
+    if (shared !== undefined) return shared.client;
+    const client = await connect({ ...config, tls }, addresses, command.isBrief);
+    clients.push(client);
+    return client;
+  };
+  const commands: Commands = {
+    names: NAMES,
+    load: loadCommand,
+    run: (name, words, io, session) => runCommand(name, words, io, connect, session),
+    help: commandHelp,
+  };
+  try {
+    return await command.run({ io, args, flags, typed, config, connect: open, commands });
+  } finally {
+    for (const client of clients) client.close();
+  }
 }
 
 function checkChoice(command: string, word: string, choices: readonly string[]): void {
   if (choices.includes(word)) return;
   const hint = didYouMean(word, choices);
-  throw new UsageError(`there is no kv ${command} ${word}${hint}: choose ${choices.join(", ")}`);
+  throw new UsageError(`there is no kv ${command} ${excerpt(word)}${hint}: choose ${choices.join(", ")}`);
 }
 
 /** The text of `kv help`. Loads every command for its example. */
@@ -234,8 +245,9 @@ Exit codes:
 }
 
 /** The text of `kv help NAME`. */
-async function commandHelp(name: string): Promise<string> {
-  const { summary, usage, description, examples, flags } = await commandNamed(name);
+async function commandHelp(typed: string): Promise<string> {
+  const name = commandName(typed);
+  const { summary, usage, description, examples, flags } = await loadCommand(name);
   const settings = settingsHelp(name);
   return [
     `kv ${name}: ${summary}\n`,
@@ -252,91 +264,4 @@ function flagHelp(flag: Flag): string {
   const fallback = flag.default === undefined ? "" : ` (default ${flag.default})`;
   const lines = wrap(`${flag.description}${fallback}`, WIDTH - 6, "      ");
   return `  --${flag.name}${value}\n${lines.join("\n")}\n`;
-}
-
-/** Every command has it. */
-const HELP = flag("help", "show this help");
-
-/**
- * Reads the words behind the command's name. `settings` are the names of flags that are settings; `loadConfig` checks
- * their values. Throws {@link UsageError}.
- */
-export function parseCommandLine(
-  words: readonly string[],
-  command: Pick<Command, "flags" | "arity" | "usage">,
-  settings: readonly string[],
-): Pick<Context, "args" | "flags" | "typed"> {
-  const flags = [...command.flags, HELP];
-  const known = [...flags.map((flag) => flag.name), ...settings];
-  const switches = flags.filter((flag) => flag.value === undefined).map((flag) => flag.name);
-  const { _: args, ...typed } = parseArgs(spelledOut(words, switches, known), {
-    boolean: switches,
-    string: ["_", ...known.filter((name) => !switches.includes(name))],
-    unknown: (word, key) => key === undefined ? true : rejectFlag(word, known),
-  });
-  for (const [name, value] of Object.entries(typed)) {
-    if (value === "") throw new UsageError(`--${name} needs a value, as in --${name} VALUE`);
-  }
-  const values = new FlagValues(flags, typed);
-  if (!values.boolean("help")) {
-    flags.forEach((flag) => checkFlag(flag, typed[flag.name]));
-    checkArity(args.map(String), command);
-  }
-  return { args: args.map(String), flags: values, typed };
-}
-
-/**
- * Writes every switch `--name` as `--name=true`. Otherwise the parser would take a word `true` or `false` behind it for
- * its value.
- */
-function spelledOut(
-  words: readonly string[],
-  switches: readonly string[],
-  known: readonly string[],
-): string[] {
-  const end = words.includes("--") ? words.indexOf("--") : words.length;
-  return words.map((word, place) => {
-    const [, name, value = "true"] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
-    if (place >= end || name === undefined) return word;
-    if (name.startsWith("no-") && !known.includes(name)) rejectFlag(word, known);
-    if (!switches.includes(name)) return word;
-    // The parser takes a first "no-" of a word with a value away.
-    if (value === "true" || value === "false") return `--${name.replace(/^no-/, "$&$&")}=${value}`;
-    throw new UsageError(`--${name} takes no value "${value}": write --${name}, or leave it out`);
-  });
-}
-
-function checkFlag(flag: Flag, value: unknown): void {
-  if (typeof value !== "string") return;
-  const choices = flag.value?.split("|") ?? [];
-  if (choices.length > 1 && !choices.includes(value)) {
-    const hint = didYouMean(value, choices);
-    throw new UsageError(`--${flag.name} must be ${choices.join(" or ")}, not "${value}"${hint}`);
-  }
-  const { min, max = Number.MAX_SAFE_INTEGER } = flag;
-  if (min === undefined) return;
-  const number = /^\d+$/.test(value) ? Number(value) : NaN;
-  if (!(number >= min && number <= max)) {
-    const bounds = max === Number.MAX_SAFE_INTEGER ? `from ${min} on` : `from ${min} to ${max}`;
-    throw new UsageError(`--${flag.name} must be a whole number ${bounds}, not "${value}"`);
-  }
-}
-
-function checkArity(
-  args: readonly string[],
-  { arity: [least, most] = [0, 0], usage }: Pick<Command, "arity" | "usage">,
-) {
-  if (args.length < least) throw new UsageError(`a word is missing. Type it as in: kv ${usage}`);
-  if (args.length <= most) return;
-  const first = JSON.stringify(args[most]);
-  throw new UsageError(
-    `${first} is one word too many. Type it as in: kv ${usage} (a word with blanks needs quotes)`,
-  );
-}
-
-function rejectFlag(word: string, known: readonly string[]): never {
-  const typed = word.split("=")[0]!;
-  const nearest = closest(typed.replace(/^-+/, ""), known);
-  if (nearest !== undefined) throw new UsageError(`there is no flag ${typed}; did you mean --${nearest}?`);
-  throw new UsageError(`there is no flag ${typed}. If it is no flag, write -- before it`);
 }

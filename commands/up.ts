@@ -13,7 +13,11 @@ import { stopSignal, unheeded } from "./framework/io.ts";
 import type { Monitored } from "./monitor/http.ts";
 import { openMonitor } from "./servers.ts";
 import { checkFlags, folderOf, holdFolder, howToReach, planOf, Started } from "./up/cluster.ts";
+import { Shell } from "./shell/lines.ts";
+import { pendingScript, runScript } from "./shell/script.ts";
 import type { Address } from "../core/platform/ports.ts";
+import { systemClock } from "../core/platform/system.ts";
+import type { Line } from "../core/platform/text_input.ts";
 
 const count = (name: string, what: string, min = 1) =>
   flag(`${name} N`, `number of ${what}`, { min, max: 100, default: "2" });
@@ -21,16 +25,16 @@ const count = (name: string, what: string, min = 1) =>
 export const upCommand: Command = {
   summary: "start a cluster on this machine",
   usage: "up [flags]",
-  description:
-    `Starts a cluster on this machine, and keeps its data in a folder for the next time. At a terminal
-it opens a shell on the cluster; when you leave the shell, the cluster stops. Otherwise it runs until
-SIGINT, SIGTERM or SIGHUP. It starts every data node and standby that the folder has, even if the
-flags ask for fewer.
+  description: `Starts a cluster on this machine, and keeps its data in a directory for the next start.
+  at a terminal      opens a shell on the cluster, and stops when you leave the shell
+  commands on stdin  runs them as kv shell does, and stops at the end of the input
+  otherwise          runs until SIGINT, SIGTERM or SIGHUP
+It starts every data node and standby in the directory, even if the flags ask for fewer.
 
-All servers run in this process. With --zookeeper each has a process of its own, and ZooKeeper
-coordinates them, as on several machines. If no ZooKeeper runs, kv starts one in FOLDER/zookeeper;
-this needs Java and ZooKeeper. If kv up is killed, that ZooKeeper goes on:
-scripts/zk stop --dir FOLDER/zookeeper ends it.`,
+All servers run in this process. With --zookeeper each has its own process, and ZooKeeper
+coordinates them, as on several machines. If no ZooKeeper is running, kv starts one in
+DIR/zookeeper; that needs Java and ZooKeeper. If kv up is killed, that ZooKeeper keeps running:
+scripts/zk stop --dir DIR/zookeeper stops it.`,
   examples: ["kv up", "kv up --data 3 --dir /var/tmp/kv --addr :7000 --auto-port", "kv up --zookeeper"],
   flags: [
     cfgFlag,
@@ -57,17 +61,26 @@ scripts/zk stop --dir FOLDER/zookeeper ends it.`,
     checkFlags(context);
     const release = holdFolder(folderOf(context.flags));
     try {
-      return await open({ ...context, io: unheeded(context.io) });
+      return await open(context);
     } finally {
       release();
     }
   },
 };
 
+/** Commands that arrive on standard input within this time make the servers start quietly. Later ones run too. */
+const SCRIPT_WAIT_MS = 50;
+
+/** The commands on standard input; undefined if there are none. */
+type Script = Promise<AsyncIterable<Line> | undefined>;
+
 /** Resolves with the exit code when the cluster has stopped again. */
 async function open(context: Context): Promise<number> {
-  const { io, flags } = context;
-  const plan = planOf(context);
+  const { flags } = context;
+  const io = unheeded(context.io);
+  const script: Script = io.stdinIsTerminal ? Promise.resolve(undefined) : pendingScript(io);
+  const hasScript = await Promise.race([script, systemClock.sleep(SCRIPT_WAIT_MS)]) !== undefined;
+  const plan = planOf({ ...context, io: { ...io, stdinIsTerminal: io.stdinIsTerminal || hasScript } });
   // SIGHUP comes when the terminal is closed.
   const signal = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const say = (line: string) => io.stdinIsTerminal && io.err(line);
@@ -81,7 +94,7 @@ async function open(context: Context): Promise<number> {
     if (typeof masters === "string") return ExitCode.done;
     const running = { ...context, config: plan.config };
     started.add(await openPage(running, started.servers, masters));
-    return await Promise.race([run(running, masters, signal), started.failed]);
+    return await Promise.race([run(running, masters, signal, script), started.failed]);
   } finally {
     say(`stopping the cluster; its data stays in ${plan.folder}`);
     await started.stop();
@@ -108,16 +121,22 @@ async function run(
   context: Context,
   masters: readonly Address[],
   signal: Promise<unknown>,
+  script: Script,
 ): Promise<number> {
-  const { io, connect, config: { tls } } = context;
-  io.err(howToReach(masters, tls));
+  const { io, connect, config, commands } = context;
+  io.err(howToReach(masters, config.tls));
   const done = signal.then(() => ExitCode.done);
-  if (!io.stdinIsTerminal) return await done;
-  const client = await connect(masters.join(","), tls);
-  const code = await Promise.race([
-    done,
-    import("./shell.ts").then(({ runShell }) => runShell(client, context)),
-  ]);
-  client.close();
-  return code;
+  const lines = await Promise.race([script, signal.then(() => undefined)]);
+  if (lines === undefined && !io.stdinIsTerminal) return await done;
+  const addresses = masters.join(",");
+  const client = await connect(addresses, config.tls);
+  const shell = new Shell({ client, config, addresses }, commands);
+  try {
+    if (lines !== undefined) return await Promise.race([done, runScript(shell, lines, io)]);
+    io.err("Type help to see all commands.");
+    const { runTerminal } = await import("./shell/terminal.ts");
+    return await Promise.race([done, runTerminal(shell, unheeded(io))]);
+  } finally {
+    client.close();
+  }
 }

@@ -25,7 +25,8 @@ kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers")
 
 # True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {
-  [ "${1:-}" = up ] || return 1
+  # Flags may come before the command.
+  [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1
   local argument
   for argument in "$@"; do
     case $argument in --zookeeper | --zookeeper=*) return 0 ;; esac

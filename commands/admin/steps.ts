@@ -1,8 +1,9 @@
 /** The steps that several actions of `kv admin` share: ask before, and wait after. */
 
 import { type Context, UnfinishedError, UsageError } from "../framework/command.ts";
-import { type Io, linesOf } from "../framework/io.ts";
+import { type Io, quietly } from "../framework/io.ts";
 import { messageOf } from "../../core/platform/errors.ts";
+import { readLines } from "../../core/platform/text_input.ts";
 
 /** Says what will happen, and asks for a `yes` unless --yes was given. False: nothing is to be done. */
 export async function confirmed({ io, flags }: Context, explanation: string): Promise<boolean> {
@@ -10,8 +11,8 @@ export async function confirmed({ io, flags }: Context, explanation: string): Pr
   if (flags.boolean("yes")) return true;
   if (!io.stdinIsTerminal) throw new UsageError("there is no terminal to ask you: add --yes to go on");
   io.err('Type "yes" to go on:');
-  for await (const line of linesOf(io.stdin())) {
-    if (new TextDecoder().decode(line).trim() === "yes") return true;
+  for await (const line of readLines(io.stdin(), "standard input")) {
+    if (quietly(() => line.text().trim().toLowerCase()) === "yes") return true;
     break;
   }
   io.err("nothing was done");

@@ -2,7 +2,7 @@
 
 import { type CheckedRun, parseMix, runCheck, type RunOptions } from "./load.ts";
 import { type Context, ExitCode, printResult, UsageError } from "../framework/command.ts";
-import { linesOf, stopSignal } from "../framework/io.ts";
+import { stopSignal } from "../framework/io.ts";
 import { describe } from "../../core/check/history.ts";
 import { lineOf, recordOf, Records } from "../../core/check/records.ts";
 import { lineOfTold, type Told, toldOf } from "../../core/check/told.ts";
@@ -15,10 +15,9 @@ import {
   type RunVerdict,
 } from "../../core/check/verdict.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
-import { KvError } from "../../core/platform/errors.ts";
 import type { DiskFile } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
-import { utf8 } from "../../core/platform/text.ts";
+import { fileLines } from "../../core/platform/text_input.ts";
 
 /** The history is in memory until the verdict. So many operations take a few GB. */
 const OPERATIONS_MAX = 20_000_000;
@@ -30,7 +29,7 @@ export async function runBenchCheck(context: Context): Promise<number> {
   if (path !== undefined && flags.text("history") !== undefined) {
     throw new UsageError("--verify reads a history, --history writes one: give one of them");
   }
-  const { records, watched } = path === undefined ? await load(context) : await readHistory(path);
+  const { records, watched } = path === undefined ? await load(context) : readHistory(path);
   io.err(`checking ${records.size} operations`);
   const verdict = judge(records, watched);
   printResult(context, verdictJson(verdict), verdictText(verdict));
@@ -229,18 +228,13 @@ class HistoryWriter {
 }
 
 /** Throws `KvError` `invalid` for a line that makes no sense. */
-async function readHistory(path: string): Promise<Partial<CheckedRun> & Pick<CheckedRun, "records">> {
+function readHistory(path: string): Partial<CheckedRun> & Pick<CheckedRun, "records"> {
   const records = new Records();
   const byKey = new Map<string, readonly Told[]>();
-  let [number, readyAt] = [0, 0];
-  using file = await Deno.open(path);
-  for await (const line of linesOf(file.readable)) {
-    const place = `${path}:${++number}`;
-    const text = utf8(line);
-    if (text === undefined) {
-      throw new KvError("invalid", `${place}: the line is no operation: it is not UTF-8`);
-    }
-    if (text === "") continue;
+  let readyAt = 0;
+  for (const line of fileLines(path)) {
+    const [text, place] = [line.text(), `${path}:${line.number}`];
+    if (text.trim() === "") continue;
     const told = toldOf(text, place);
     if (told === undefined) {
       records.add(recordOf(text, place));

@@ -1,11 +1,12 @@
 /** The form of a subcommand, its context when it runs, and the exit codes. Imports no library: main.ts needs it. */
 
 import { type Io, jsonLine } from "./io.ts";
-import type { Client, Versioned } from "../../core/client/api.ts";
+import type { Client } from "../../core/client/api.ts";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import type { Config } from "../../core/platform/config.ts";
 import { type ErrorCode, KvError } from "../../core/platform/errors.ts";
-import { didYouMean } from "../../core/platform/text.ts";
+import { parseDuration } from "../../core/platform/quantities.ts";
+import { excerpt } from "../../core/platform/text.ts";
 
 export interface Command {
   /** A line for `kv help`. */
@@ -42,8 +43,6 @@ export interface Context {
    * environment variable KV_ADDR, then port 9666 of this machine. `tls` is as in the settings. It is closed after the run.
    */
   connect(addresses?: string, tls?: string): Promise<Client>;
-  /** As {@link Client.getMany}. A few values are there sooner than a client could be opened. */
-  getMany(keys: readonly Uint8Array[]): Promise<readonly (Versioned | undefined)[]>;
   readonly commands: Commands;
 }
 
@@ -52,40 +51,24 @@ export interface Commands {
   readonly names: readonly string[];
   /** Rejects with {@link UsageError} if there is no such command. */
   load(name: string): Promise<Command>;
-  /** Runs one with a client that stays open. */
-  run(name: string, words: readonly string[], io: Io, client: Client): Promise<number>;
+  /** Runs a command of a shell. If its flags change the connection, it gets a client of its own. */
+  run(name: string, words: readonly string[], io: Io, session: Session): Promise<number>;
   /** The text of `kv help NAME`. */
   help(name: string): Promise<string>;
 }
 
-/** Other programs call it so. */
-const MEANT: Readonly<Record<string, string>> = {
-  "?": "help",
-  ...{ cat: "get", read: "get", set: "put", write: "put", store: "put", incr: "add", incrby: "add" },
-  ...{ delete: "del", remove: "del", rm: "del", unset: "del", keys: "list", ls: "list", scan: "list" },
-  ...{ subscribe: "watch", quit: "exit", bye: "exit", start: "up", info: "status" },
-};
-
-/** `; did you mean "NAME"?`, or nothing. */
-export function whichName(typed: string, names: readonly string[]): string {
-  const meant = MEANT[typed.toLowerCase()];
-  return meant !== undefined && names.includes(meant)
-    ? `; did you mean "${meant}"?`
-    : didYouMean(typed, names);
+/** The connection of a shell. Its client stays open between commands. */
+export interface Session {
+  readonly client: Client;
+  readonly config: Config;
+  /** As --addr has them. */
+  readonly addresses: string | undefined;
 }
 
 /** Prints the result: `document` as JSON if --output json was given, else `text`. */
 export function printResult({ io, flags }: Context, document: unknown, text: string): void {
   io.out(flags.text("output") === "json" ? jsonLine(document) : text);
 }
-
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 24 * 3_600_000,
-};
 
 /** The flags of one run, checked. An absent flag has its default, or is undefined. */
 export class FlagValues {
@@ -112,9 +95,13 @@ export class FlagValues {
   duration(name: string): number | undefined {
     const value = this.text(name);
     if (value === undefined) return undefined;
-    const [, count, unit] = /^(\d+)(ms|s|m|h|d)$/.exec(value) ?? [];
-    if (count !== undefined) return Number(count) * UNIT_MS[unit!]!;
-    throw new UsageError(`--${name} ${value} is no time: give a number with ms, s, m, h or d, as in 30s`);
+    const ms = parseDuration(value);
+    if (ms !== undefined) return ms;
+    throw new UsageError(
+      `--${name} "${
+        excerpt(value)
+      }" is not a duration: give numbers with ms, s, m, h, d, w or y, as in 30s or 1h30m`,
+    );
   }
 
   boolean(name: string): boolean {
@@ -134,13 +121,15 @@ export interface Flag {
   /** Bounds of a whole number, inclusive. Other values have no `min`. */
   readonly min?: number;
   readonly max?: number;
+  /** The integer counts units of this many milliseconds, so the flag also takes a duration. */
+  readonly unitMs?: number;
 }
 
 /** `form` is as in the help: `addr ADDR` takes a value, `raw` is a switch. */
 export function flag(
   form: string,
   description: string,
-  more: Pick<Flag, "default" | "min" | "max"> = {},
+  more: Pick<Flag, "default" | "min" | "max" | "unitMs"> = {},
 ): Flag {
   const [name, value] = form.split(" ");
   return { name: name!, value, description, ...more };
@@ -204,7 +193,6 @@ export function refuseTyped(
   why: (flag: string) => string,
 ): void {
   for (const name of names) {
-    // A switch that was not typed is false.
     if (typed[name] !== undefined && typed[name] !== false) throw new UsageError(why(`--${name}`));
   }
 }

@@ -5,7 +5,8 @@
 
 import { KvError } from "../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
-import { utf8 } from "../../core/platform/text.ts";
+import { printable } from "../../core/platform/text.ts";
+export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "./escapes.ts";
 
 export interface Io {
   readonly stdinIsTerminal: boolean;
@@ -17,9 +18,11 @@ export interface Io {
   progress?(text: string): void;
   /** Resolves when the user types Ctrl-C; absent: that is a signal. */
   interrupted?(): Promise<void>;
+  /** Reports that a conditional write did not happen. A script fails then, even if later commands succeed. */
+  conditionFailed?(): void;
   /** Writes to standard output. Throws if that cannot be done: a full disk, or a reader that has gone away. */
   out(text: string | Uint8Array): void;
-  /** Writes a line to standard error. */
+  /** Writes a message and a line end to standard error. Characters that a terminal would obey are escaped. */
   err(line: string): void;
   /** Standard input, piece by piece. */
   stdin(): AsyncIterable<Uint8Array>;
@@ -34,7 +37,7 @@ export function systemIo(): Io {
     ...Deno.stdout.isTerminal() ? { columns: Deno.consoleSize().columns } : {},
     ...Deno.stderr.isTerminal() ? { progress: show } : {},
     out: (text) => writeAll(Deno.stdout, typeof text === "string" ? encoder.encode(text) : text),
-    err: (line) => quietly(() => writeAll(Deno.stderr, encoder.encode(line + "\n"))),
+    err: (line) => quietly(() => writeAll(Deno.stderr, encoder.encode(printable(line, "\n\t") + "\n"))),
     stdin: () => Deno.stdin.readable,
   };
 }
@@ -143,59 +146,6 @@ const COLORS = { red: 31, green: 32, yellow: 33 } as const;
 /** The text in a colour, if a terminal shows it and the user has not set NO_COLOR. */
 export function painted({ columns }: Io, color: keyof typeof COLORS, text: string): string {
   return columns === undefined || Deno.noColor ? text : `\x1b[${COLORS[color]}m${text}\x1b[0m`;
-}
-
-/** Words of a command line are text. Bytes that are none stand there as characters that no text has, one for each. */
-const FIRST_BYTE = 0xdc00;
-
-/** The word for the bytes. */
-export function wordOf(bytes: Uint8Array): string {
-  return utf8(bytes) ?? Array.from(bytes, (byte) => String.fromCharCode(FIRST_BYTE + byte)).join("");
-}
-
-/** The key or value that a word stands for. */
-export function bytesOf(word: string): Uint8Array {
-  return /^[\udc00-\udcff]/.test(word)
-    ? Uint8Array.from(word, (character) => character.charCodeAt(0) - FIRST_BYTE)
-    : new TextEncoder().encode(word);
-}
-
-/** A JSON document on one line. */
-export function jsonLine(value: unknown): string {
-  return JSON.stringify(value) + "\n";
-}
-
-/**
- * The bytes on one line. Plain text stays as it is. Text with control characters, and bytes that are no
- * UTF-8, stand in double quotes with escapes that the shell reads.
- */
-export function oneLine(bytes: Uint8Array): string {
-  const text = utf8(bytes);
-  if (text === undefined) return `"${Array.from(bytes, escapeByte).join("")}"`;
-  return /[\p{Cc}\u2028\u2029]/u.test(text)
-    ? `"${text.replaceAll(/[\p{Cc}\u2028\u2029"\\]/gu, escapeCharacter)}"`
-    : text;
-}
-
-const NAMED: Readonly<Record<string, string>> = {
-  "\n": "\\n",
-  "\t": "\\t",
-  "\r": "\\r",
-  '"': '\\"',
-  "\\": "\\\\",
-};
-
-function escapeCharacter(character: string): string {
-  return NAMED[character] ?? Array.from(new TextEncoder().encode(character), hexEscape).join("");
-}
-
-function escapeByte(byte: number): string {
-  const character = String.fromCharCode(byte);
-  return NAMED[character] ?? (byte >= 0x20 && byte < 0x7f ? character : hexEscape(byte));
-}
-
-function hexEscape(byte: number): string {
-  return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
 /** In the largest unit that leaves a number of at least 1: `12 s`, `3 h`. */

@@ -3,10 +3,12 @@
 import process from "node:process";
 import { createInterface, type Interface } from "node:readline";
 import { ExitCode } from "../framework/command.ts";
-import { type Io, oneLine, quietly } from "../framework/io.ts";
+import { type Io, oneWord, quietly } from "../framework/io.ts";
 import type { Shell } from "./lines.ts";
+import { settingFlags } from "../../core/platform/config.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { environment } from "../../core/platform/system.ts";
+import { fileLines } from "../../core/platform/text_input.ts";
 
 export const OPENING = `This is a distributed key value system.
 Supported operations include get, put, del, dump(only for debugging).
@@ -14,7 +16,7 @@ Supported operations include get, put, del, dump(only for debugging).
 export const PROMPT = "kv@ds$ ";
 
 /** Runs until `exit` or Ctrl-D; resolves with the exit code. */
-export async function atTerminal(shell: Shell, io: Io): Promise<number> {
+export async function runTerminal(shell: Shell, io: Io): Promise<number> {
   const history = new History(historyPath(environment));
   const lines = history.load();
   /** Ends the command that runs; undefined: none does, or it ends by itself. */
@@ -41,7 +43,7 @@ export async function atTerminal(shell: Shell, io: Io): Promise<number> {
     if (line.trim() !== "") lines.push(line);
     history.append(line);
     try {
-      if (!await shell.carryOut(line, { ...io, interrupted, stdin })) break;
+      if (await shell.run(line, { ...io, interrupted, stdin }) === "exit") break;
     } catch (error) {
       io.err(messageOf(error));
     }
@@ -91,7 +93,10 @@ const KEYS_SHOWN_MAX = 50;
 const KEYS_WAIT_MS = 1000;
 
 /** All that the last word of the line may become, and that word. */
-async function complete({ names, commands, client }: Shell, line: string): Promise<[string[], string]> {
+async function complete(
+  { names, commands, session: { client } }: Shell,
+  line: string,
+): Promise<[string[], string]> {
   const last = /\S*$/.exec(line)![0];
   const [name, ...rest] = line.trimStart().split(/\s+/);
   const beginningSo = (words: readonly string[]) =>
@@ -99,13 +104,14 @@ async function complete({ names, commands, client }: Shell, line: string): Promi
   if (rest.length === 0) return [beginningSo(names), last];
   if (name === "help") return [beginningSo(names), last];
   const { flags, choices, usage } = await commands.load(name!);
-  if (last.startsWith("--")) return [beginningSo(flags.map((flag) => `--${flag.name}`)), last];
+  const flagNames = [...flags.map((flag) => flag.name), ...settingFlags(name!)];
+  if (last.startsWith("--")) return [beginningSo(flagNames.map((flag) => `--${flag}`)), last];
   if (choices !== undefined && rest.length === 1) return [beginningSo(choices), last];
   if (!/KEY|PREFIX/.test(usage) || rest.length > 1 && name === "put") return [[], last];
   const keys: string[] = [];
   const options = { keysOnly: true, limit: KEYS_SHOWN_MAX, timeoutMs: KEYS_WAIT_MS };
-  for await (const { key } of client.list(last, options)) keys.push(oneLine(key));
-  return [keys.filter((key) => !/\s|"/.test(key)), last];
+  for await (const { key } of client.list(last, options)) keys.push(oneWord(key));
+  return [keys.filter((key) => !key.startsWith('"')), last];
 }
 
 /**
@@ -180,7 +186,8 @@ export class History {
   /** The last lines, the oldest first. Shortens a file that is twice as long. */
   load(): string[] {
     return this.#quietly((path) => {
-      const all = Deno.readTextFileSync(path).split("\n").filter((line) => line !== "");
+      const texts = Array.from(fileLines(path), (line) => quietly(() => line.text()) ?? "");
+      const all = texts.filter((line) => line !== "");
       const kept = all.slice(-LINES_MAX);
       if (all.length > 2 * LINES_MAX) Deno.writeTextFileSync(path, kept.join("\n") + "\n");
       return kept;

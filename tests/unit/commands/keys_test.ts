@@ -2,9 +2,8 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { program } from "../../../commands/program.ts";
 import type { ServerStatus } from "../../../core/client/api.ts";
 import { UnreachableError } from "../../../core/platform/errors.ts";
-import { kv as methods } from "../../../core/rpc/messages.ts";
+import { fnv1a32 } from "../../../core/ring/keys.ts";
 import { ref, REPLY, Told } from "../client/insight_world.ts";
-import { newTransport } from "../rpc/fixture.ts";
 import { bytes, FakeClient, kv, node, recordingIo } from "./fake.ts";
 
 async function run(client: FakeClient, words: string[], input: string | Uint8Array = "") {
@@ -259,16 +258,8 @@ Deno.test("status: the verdict comes first, and unavailable slots make the exit 
   ]);
 });
 
-Deno.test("get asks any server once, and opens no client if that answers", async () => {
-  const transport = newTransport();
-  const listener = await transport.listen("127.0.0.1:0", (services) =>
-    // Without a ring no client gets anything.
-    services.unary(methods.get, ({ key }) => {
-      const found = new TextDecoder().decode(key) === "a";
-      return Promise.resolve({ found, value: bytes(found ? "1" : ""), version: found ? 7 : 0, ttlMs: 0 });
-    }));
-  const io = recordingIo();
-  assertEquals(await program(["get", "a", "b", "--addr", listener.address], io), 1);
-  assertEquals([io.stdout(), io.stderr()], ["a\t1\n", "b: not found\n"]);
-  await listener.close();
+Deno.test("explain: a key that is not UTF-8 is hashed by its bytes", async () => {
+  const { stdout } = await kv(new FakeClient(), ["shell"], 'put "\\xff" 1\nexplain "\\xff" --output json');
+  const { keyBase64, hash, version } = JSON.parse(stdout.split("\n")[1]!);
+  assertEquals([keyBase64, hash, version], ["/w==", fnv1a32(new Uint8Array([255])), 1]);
 });

@@ -30,6 +30,18 @@ Deno.test("list and count: keys that begin so, in order, and where they go on", 
   assertEquals(await run(client, "count", "b:"), [0, "3\n", ""]);
 });
 
+Deno.test("a prefix without keys is reported, with a hint if it looks like a pattern", async () => {
+  const client = await withKeys("job:1");
+  assertEquals(await run(client, "list", "x\x1b"), [0, "", 'no key begins with "x\\x1b"\n']);
+  assertEquals(await run(client, "list", "job:", "--after", "job:1"), [0, "", ""]);
+  for (const words of [["list", "job*"], ["count", "job*"], ["del", "--prefix", "job*"]]) {
+    assertStringIncludes(
+      (await kv(client, words)).stderr,
+      'no key begins with "job*". A prefix is not a pattern',
+    );
+  }
+});
+
 Deno.test("get: several keys, each with its name", async () => {
   const client = await withKeys("a", "c");
   assertEquals(await run(client, "get", "a", "b", "c"), [1, "a\tof a\nc\tof c\n", "b: not found\n"]);
@@ -42,7 +54,7 @@ Deno.test("add: the sum, also of what is taken away; a time that is none is refu
   assertEquals(await run(client, "add", "--", "n", "-3"), [0, "-2\n", ""]);
   const [code, , stderr] = await run(client, "add", "n", "--ttl", "soon");
   assertEquals(code, 2);
-  assertStringIncludes(String(stderr), "--ttl soon is no time: give a number with ms, s, m, h or d");
+  assertStringIncludes(String(stderr), '--ttl "soon" is not a duration');
 });
 
 Deno.test("del --prefix: says how many, and needs a yes", async () => {
@@ -62,7 +74,7 @@ Deno.test("watch: keys that are there, and changes", async () => {
   await client.put("a:2", "two");
   await client.put("b", "not watched");
   await client.put("a:2", "three");
-  assertEquals(await watching, [0, "put a:1 of a:1\ndel a:1\nput a:2 two\nput a:2 three\n", ""]);
+  assertEquals(await watching, [0, 'put a:1 "of a:1"\ndel a:1\nput a:2 two\nput a:2 three\n', ""]);
 });
 
 Deno.test("export and import: all comes back, whatever the bytes; a wrong line is named", async () => {
@@ -84,7 +96,9 @@ for (const shell of ["bash", "zsh", "fish"]) {
   Deno.test(`completion: a script for ${shell} that knows commands, words and flags`, async () => {
     const { code, stdout } = await kv(new FakeClient(), ["completion", shell]);
     assertEquals(code, 0);
-    for (const word of ["explain", "can-stop", "if-absent"]) assertStringIncludes(stdout, word);
+    for (const word of ["explain", "can-stop", "if-absent", "timeout-ms", "tls", "help"]) {
+      assertStringIncludes(stdout, word);
+    }
   });
 }
 

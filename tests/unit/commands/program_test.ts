@@ -1,8 +1,9 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { exitCodeOf, UnfinishedError, UsageError } from "../../../commands/framework/command.ts";
-import { bytesOf, duration, oneLine } from "../../../commands/framework/io.ts";
-import { COMMANDS, parseCommandLine } from "../../../commands/program.ts";
-import { splitWords } from "../../../commands/shell/lines.ts";
+import { bytesOf, duration, jsonLine, oneLine, oneWord } from "../../../commands/framework/io.ts";
+import { parseCommandLine } from "../../../commands/framework/command_line.ts";
+import { COMMANDS } from "../../../commands/program.ts";
+import { splitWords } from "../../../commands/shell/words.ts";
 import { CoordinatorError } from "../../../core/coordination/coordinator.ts";
 import { ConfigError, settingFlags } from "../../../core/platform/config.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../../../core/platform/errors.ts";
@@ -78,23 +79,63 @@ Deno.test("an unknown flag: the nearest name and exit code 2, nothing done", asy
   assertEquals(fresh.entries.size, 0);
 });
 
-Deno.test("a negative value is told the way round", async () => {
+Deno.test("a negative number is an argument, or the value of a flag", async () => {
   const fresh = new FakeClient();
-  const { code, stderr } = await kv(fresh, ["put", "t", "-5"]);
-  assertEquals(code, 2);
-  assertStringIncludes(stderr, "write -- before it");
-  assertEquals((await kv(fresh, ["put", "--", "t", "-5"])).stdout, "created\n");
-  assertEquals((await kv(fresh, ["get", "t"])).stdout, "-5\n");
+  assertEquals((await kv(fresh, ["put", "-1", "-.5"])).stdout, "created\n");
+  assertEquals((await kv(fresh, ["add", "-2", "-3"])).stdout, "-3\n");
+  assertEquals((await kv(fresh, ["list", "--after", "-0"])).stdout, "-1\t-.5\n-2\t-3\n");
+  assertStringIncludes((await kv(fresh, ["put", "t", "-v"])).stderr, "write -- before it");
+  assertEquals((await kv(fresh, ["put", "--", "t", "-v"])).stdout, "created\n");
+});
+
+Deno.test("flags may come before the command, even with a value that names a command", async () => {
+  const fresh = new FakeClient();
+  assertEquals((await kv(fresh, ["--addr", ":1", "--if-absent", "put", "get", "1"])).stdout, "created\n");
+  assertEquals((await kv(fresh, ["--timeout-ms=2s", "--raw", "get", "get"])).stdout, "1");
+  assertEquals((await kv(fresh, ["--after", "data", "list"])).stdout, "get\t1\n");
+  assertEquals(
+    (await kv(fresh, ["--addr", ":1", "help", "get"])).stdout,
+    (await kv(fresh, ["get", "-h"])).stdout,
+  );
+});
+
+Deno.test("commands and choices may be typed in any case, and by common aliases", async () => {
+  const fresh = new FakeClient();
+  assertEquals((await kv(fresh, ["SET", "a", "1"])).stdout, "created\n");
+  assertEquals(JSON.parse((await kv(fresh, ["Get", "a", "--output", "JSON"])).stdout).value, "1");
+});
+
+Deno.test("a flag that counts time also takes a duration", async () => {
+  const words = ["crazyloop", "--seconds", "1m30s", "--interval-ms", "1.5s", "--count", " +7 "];
+  const { flags } = parseCommandLine(words, await COMMANDS.get("bench")!(), []);
+  assertEquals(["seconds", "interval-ms", "count"].map((name) => flags.integer(name)), [90, 1500, 7]);
 });
 
 for (
   const [words, message] of [
-    [["get"], "a word is missing. Type it as in: kv get KEY"],
-    [["put", "a", "1", "2"], '"2" is one word too many'],
+    [["get"], "an argument is missing. Usage: kv get KEY"],
+    [["put", "a", "1", "2"], "too many arguments (3, at most 2)"],
+    [["--addr", ":1"], "the command is missing"],
+    [["--addr", ":1", "gte", "get"], 'there is no command "gte"'],
+    [["--raw", "x", "get", "a"], 'there is no command "x"'],
+    [["--adr", ":1", "get", "a"], "did you mean --addr?"],
+    [["exists", "a"], 'did you mean "get"?'],
+    [["constructor"], 'there is no command "constructor"'],
+    [["add", "n", ""], '"" cannot be added'],
+    [["add", "n", "1,000"], '"1,000" cannot be added'],
+    [["add", "n", "1.000"], '"1.000" cannot be added'],
+    [["add", "n", "9007199254740992"], "cannot be added"],
+    [["put", "a", "1", "--ttl", "30"], '--ttl "30" is not a duration'],
+    [["del", "--prefix", "a", "--if-version", "1"], "cannot be combined"],
+    [["del", "--prefix", "--yes"], "--prefix needs a value"],
+    [["bench", "speed", "--seconds", "1.5s"], "or a duration that equals one"],
     [["get", "a", "--output", "jsno"], '--output must be simple or json, not "jsno"; did you mean "json"?'],
-    [["put", "a", "1", "--if-version", "x"], '--if-version must be a whole number from 1 on, not "x"'],
-    [["put", "a", "1", "--if-version", "0"], '--if-version must be a whole number from 1 on, not "0"'],
-    [["up", "--masters", "101"], '--masters must be a whole number from 1 to 100, not "101"'],
+    [["put", "a", "1", "--if-version", "x"], "--if-version must be an integer from 1 to"],
+    [
+      ["put", "a", "1", "--if-version", "0"],
+      '--if-version must be an integer from 1 to 9007199254740991, not "0"',
+    ],
+    [["up", "--masters", "101"], '--masters must be an integer from 1 to 100, not "101"'],
     [["put", "a", "1", "--addr"], "--addr needs a value"],
     [["put", "a", "1", "--if-absent", "--if-version", "3"], "cannot be combined"],
     [["put", "a", "1", "--if-absent=no"], '--if-absent takes no value "no"'],
@@ -183,6 +224,19 @@ Deno.test("text of several lines, and bytes that are no text, are quoted so that
   ) {
     assertEquals(splitWords(oneLine(value)).map(({ text }) => bytesOf(text)), [value]);
   }
+});
+
+Deno.test("output is unambiguous, and has nothing that a terminal obeys", () => {
+  assertEquals(oneLine(bytes('"a\\nb"')), String.raw`"\"a\\nb\""`);
+  assertEquals(oneLine(bytes("a\u202eb")), String.raw`"a\xe2\x80\xaeb"`);
+  assertEquals(["a", "a b", "", "'a", "it's"].map((text) => oneWord(bytes(text))), [
+    "a",
+    '"a b"',
+    '""',
+    `"'a"`,
+    "it's",
+  ]);
+  assertEquals(jsonLine("\x9b\u202e😀"), String.raw`"\u009b\u202e😀"` + "\n");
 });
 
 Deno.test("JSON has bytes as text where they are UTF-8, else in base 64", () => {

@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
-import { parseCommandLine } from "../../../commands/program.ts";
+import { parseCommandLine } from "../../../commands/framework/command_line.ts";
 import { upCommand } from "../../../commands/up.ts";
 import { holdFolder, isFree, masterAddresses, planOf, Started } from "../../../commands/up/cluster.ts";
 import { openEnsemble } from "../../../commands/up/processes.ts";

@@ -1,0 +1,108 @@
+/** Parses the words of a command line into arguments and checked flags. */
+
+import { type Command, type Context, type Flag, flag, FlagValues, UsageError } from "./command.ts";
+import { parseDuration, parseInteger } from "../../core/platform/quantities.ts";
+import { closest, didYouMean, excerpt } from "../../core/platform/text.ts";
+
+/** Every command has it. */
+const HELP = flag("help", "show this help");
+
+/** Whether the word is a flag, or the `--` that ends the flags. `-` alone and negative numbers are not. */
+export function isFlag(word: string): boolean {
+  return /^-(?!\.?\d|$)/.test(word);
+}
+
+/**
+ * Parses the words after the command's name. `settings` are the flags that are settings; `loadConfig` checks their values.
+ * If a flag is repeated, the last one counts. Throws {@link UsageError}.
+ */
+export function parseCommandLine(
+  words: readonly string[],
+  command: Pick<Command, "flags" | "arity" | "usage">,
+  settings: readonly string[],
+): Pick<Context, "args" | "flags" | "typed"> {
+  const { args, typed } = splitCommandLine(words, command.flags, settings);
+  if (typed["help"] !== true) {
+    for (const flag of command.flags) {
+      const value = typed[flag.name];
+      if (typeof value === "string") typed[flag.name] = canonicalValue(flag, value);
+    }
+    checkArity(args, command);
+  }
+  return { args, flags: new FlagValues(command.flags, typed), typed };
+}
+
+/** As {@link parseCommandLine}, without checks of values or of the number of arguments. */
+export function splitCommandLine(
+  words: readonly string[],
+  flags: readonly Flag[],
+  settings: readonly string[],
+): { args: string[]; typed: Record<string, string | boolean> } {
+  const switches = [...flags, HELP].filter(({ value }) => value === undefined).map(({ name }) => name);
+  const known = [...flags.map(({ name }) => name), HELP.name, ...settings];
+  const args: string[] = [];
+  const typed: Record<string, string | boolean> = {};
+  for (let i = 0; i < words.length; i++) {
+    const word = words[i]!;
+    if (word === "--") return { args: args.concat(words.slice(i + 1)), typed };
+    if (!isFlag(word)) {
+      args.push(word);
+      continue;
+    }
+    const [, name = "", attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word === "-h" ? "--help" : word) ?? [];
+    if (!known.includes(name)) throw unknownFlag(word, known);
+    if (switches.includes(name)) {
+      typed[name] = switchValue(name, attached);
+      continue;
+    }
+    const value = attached ?? (isFlag(words[i + 1] ?? "") ? undefined : words[++i]);
+    // An empty value is most often an unset variable of the user's shell.
+    if (!value) throw new UsageError(`--${name} needs a value, as in --${name} VALUE or --${name}=VALUE`);
+    typed[name] = value;
+  }
+  return { args, typed };
+}
+
+function switchValue(name: string, attached = "true"): boolean {
+  if (attached === "true" || attached === "false") return attached === "true";
+  throw new UsageError(`--${name} takes no value "${excerpt(attached)}": write --${name}, or leave it out`);
+}
+
+/** The message leaves out an attached value, which may be a secret. */
+function unknownFlag(word: string, known: readonly string[]): UsageError {
+  const typed = word.split("=", 1)[0]!;
+  const nearest = closest(typed.replace(/^-+/, ""), known);
+  const hint = nearest === undefined
+    ? ". If it is an argument, write -- before it"
+    : `; did you mean --${nearest}?`;
+  return new UsageError(`there is no flag ${excerpt(typed)}${hint}`);
+}
+
+/** A choice in lower case, or a number in plain digits. Other values stay as they are. */
+function canonicalValue({ name, value: form, min, max, unitMs }: Flag, typed: string): string {
+  const choices = form?.split("|") ?? [];
+  if (choices.length > 1) {
+    const chosen = choices.find((choice) => choice.toLowerCase() === typed.trim().toLowerCase());
+    if (chosen !== undefined) return chosen;
+    const hint = didYouMean(typed, choices);
+    throw new UsageError(`--${name} must be ${choices.join(" or ")}, not "${excerpt(typed)}"${hint}`);
+  }
+  if (min === undefined) return typed;
+  const number = parseInteger(typed) ?? (parseDuration(typed) ?? NaN) / (unitMs ?? NaN);
+  if (Number.isSafeInteger(number) && number >= min && number <= (max ?? Infinity)) return String(number);
+  const bounds = `from ${min} to ${max ?? Number.MAX_SAFE_INTEGER}`;
+  const duration = unitMs === undefined ? "" : ", or a duration that equals one";
+  throw new UsageError(`--${name} must be an integer ${bounds}${duration}, not "${excerpt(typed)}"`);
+}
+
+function checkArity(
+  args: readonly string[],
+  { arity: [least, most] = [0, 0], usage }: Pick<Command, "arity" | "usage">,
+): void {
+  if (args.length < least) throw new UsageError(`an argument is missing. Usage: kv ${usage}`);
+  if (args.length <= most) return;
+  // The surplus may be part of a secret value, so the message only counts it.
+  throw new UsageError(
+    `too many arguments (${args.length}, at most ${most}); an argument with spaces needs quotes. Usage: kv ${usage}`,
+  );
+}
