@@ -41,7 +41,10 @@ when it has become the active one. SIGINT, SIGTERM or SIGHUP ends it.`,
   async run(context) {
     const { Master } = await import("../core/master/master.ts");
     const master = new Master(await serverOptions(context, "master"));
-    return await serve(master, context, () => announceMaster(master, unheeded(context.io)));
+    return await serve(master, context, async () => {
+      await master.start();
+      announceMaster(master, unheeded(context.io));
+    });
   },
 };
 
@@ -93,9 +96,16 @@ To remove it from the cluster, use "kv admin drain": it waits until no data node
 async function runNode(context: Context, role: NodeRole): Promise<number> {
   const folder = context.flags.required("data");
   const { DataNode } = await import("../core/node/data_node.ts");
-  const node = new DataNode({ ...await serverOptions(context, role), folder, role });
+  const { Directories } = await import("./directories.ts");
+  const options = await serverOptions(context, role);
+  const { world } = options;
+  const node = new DataNode({ ...options, folder, role });
   announceNode(node, unheeded(context.io));
-  return await serve(node, context, () => {});
+  return await serve(node, context, async () => {
+    using directories = await Directories.check(world, context.config, [folder]);
+    await directories.join(await zookeeper(context.config, world));
+    await node.start();
+  });
 }
 
 interface EncryptedWorld extends World {
@@ -130,7 +140,9 @@ async function serverOptions({ flags, config }: Context, name: string) {
   const text = flags.text("advertise");
   const advertised = text === undefined ? undefined : listenAddress(text);
   const world = await realWorld(config, name);
-  return { world, coordinator: await zookeeper(config, world), config, address, advertised };
+  const { withMigratedRing } = await import("../core/migration/ring.ts");
+  const coordinator = withMigratedRing(await zookeeper(config, world), config.root, world.log);
+  return { world, coordinator, config, address, advertised };
 }
 
 /** @throws KvError if others would reach a server that nobody has to log in to */
@@ -147,7 +159,6 @@ export function serverAddress(text: string, flags: FlagValues, { tls }: Pick<Con
 
 /** The common part of `Master` and `DataNode`. */
 interface Server extends Monitored {
-  start(): Promise<void>;
   /** Resolves when it has ended, with the reason if nobody asked for it. */
   readonly stopped: Promise<Error | undefined>;
   stop(): Promise<void>;
@@ -155,18 +166,15 @@ interface Server extends Monitored {
 
 /**
  * Runs the server until a signal, or until it ends by itself. Supervisors and reboots send signals too, so a signal never
- * removes data. With --end-with-stdin the end of standard input counts as a signal. `started` is called when the server has
- * started. Resolves with the exit code, rejects when the server cannot start.
+ * removes data. With --end-with-stdin the end of standard input counts as a signal. `start` starts the server.
+ * Resolves with the exit code, rejects when the server cannot start.
  */
-async function serve(server: Server, context: Context, started: () => void): Promise<number> {
+async function serve(server: Server, context: Context, start: () => Promise<void>): Promise<number> {
   const { io, flags } = context;
   const monitor = await openMonitor(context, [server], () => [server.address]);
   const signals = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const signal = flags.boolean("end-with-stdin") ? Promise.race([signals, endOfInput(io)]) : signals;
-  const running = server.start().then(() => {
-    started();
-    return server.stopped;
-  });
+  const running = start().then(() => server.stopped);
   // Rejects when the start fails, but not when it fails because a signal came first.
   const ended = await Promise.race([signal, running]);
   running.catch(() => {});

@@ -4,14 +4,16 @@ import type { NodeRole } from "../../core/cluster/registry.ts";
 import { type Context, type FlagValues, refuseTyped } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { ensureCertificates } from "../cert.ts";
+import type { Directories } from "../directories.ts";
 import type { Monitored } from "../monitor/http.ts";
-import { serverAddress } from "../servers.ts";
+import { realWorld, serverAddress } from "../servers.ts";
 import { resolve } from "node:path";
 import { joinAddress, listenAddress, splitAddress } from "../../core/platform/address.ts";
 import type { Config } from "../../core/platform/config.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Address, type Cancel, DiskError } from "../../core/platform/ports.ts";
+import type { Ring } from "../../core/ring/ring.ts";
 import { environment } from "../../core/platform/system.ts";
 
 export interface Plan {
@@ -23,6 +25,8 @@ export interface Plan {
   /** Everything is kept below it. */
   readonly folder: string;
   readonly config: Config;
+  /** Whether the certificates in `config.tls` are created if they are missing. */
+  readonly makesCertificates: boolean;
   /** The flags of `kv up` as typed: processes get the same settings. */
   readonly typed: Readonly<Record<string, unknown>>;
   readonly io: Io;
@@ -68,7 +72,7 @@ export function planOf(
   { io, flags, config: given, typed }: Pick<Context, "io" | "flags" | "config" | "typed">,
 ): Plan {
   const folder = folderOf(flags);
-  const config = flags.boolean("tls") ? { ...given, tls: ensureCertificates(`${folder}/certs`) } : given;
+  const config = flags.boolean("tls") ? { ...given, tls: `${folder}/certs/node` } : given;
   const nodes = [
     ...nodesOf("data", "data", Number(flags.required("data")), folder, io),
     ...nodesOf("standby", "sb", Number(flags.required("standbys")), folder, io),
@@ -84,6 +88,7 @@ export function planOf(
     present: nodes.filter(({ isNew }) => !isNew),
     fresh: nodes.filter(({ isNew }) => isNew),
     folder,
+    makesCertificates: flags.boolean("tls"),
     ...(io.stdinIsTerminal ? quiet(io, config, typed) : { io, config }),
     typed,
   };
@@ -194,6 +199,23 @@ export function holdFolder(folder: string): Cancel {
       `kv up already runs on the folder ${folder}. Use it with kv shell, stop it, or give another folder with --dir`,
     );
   }
+}
+
+/**
+ * Checks the directories of all nodes, against the ring if that is known already. Only if nothing is refused, it makes
+ * the first change in the cluster's directory: it creates the certificates.
+ */
+export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directories> {
+  const { Directories } = await import("../directories.ts");
+  const world = await realWorld({ ...plan.config, tls: "off" }, "up");
+  using onError = new DisposableStack();
+  const directories = onError.use(
+    await Directories.check(world, plan.config, plan.present.map(({ folder }) => folder)),
+  );
+  if (ring !== undefined) directories.checkRing(ring);
+  if (plan.makesCertificates) ensureCertificates(`${plan.folder}/certs`);
+  onError.move();
+  return directories;
 }
 
 /**

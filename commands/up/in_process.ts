@@ -1,70 +1,95 @@
 /** `kv up` without ZooKeeper: all servers in this process, with real ports and real files. */
 
+import { parseRing } from "../directories.ts";
 import { announceMaster, announceNode, realWorld } from "../servers.ts";
-import { type Plan, type Started, startNodes } from "./cluster.ts";
+import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
+import { pathsBelow } from "../../core/cluster/registry.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
-import { EmbeddedCoordinator } from "../../core/coordination/embedded.ts";
+import { EmbeddedCoordinator, readSavedNode } from "../../core/coordination/embedded.ts";
 import { Master } from "../../core/master/master.ts";
+import { withMigratedRing } from "../../core/migration/ring.ts";
 import { DataNode } from "../../core/node/data_node.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import type { Address, World } from "../../core/platform/ports.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { membersOf, type Ring } from "../../core/ring/ring.ts";
+import { routing } from "../../core/rpc/messages.ts";
 
-const COPIED =
-  "this cluster runs already: one of the two folders is a copy of the other. Stop it, or name an empty one with --dir";
+const PING_TIMEOUT_MS = 1000;
 
-/** Resolves when a master is active and all nodes are ready; rejects when one cannot be. */
+/** Resolves with the masters' addresses when one is active and all nodes are ready; rejects if a server cannot start. */
 export async function startInProcess(plan: Plan, started: Started): Promise<Address[]> {
-  const { disk, log } = await realWorld(plan.config, "coordinator");
   const folder = `${plan.folder}/coordinator`;
+  const saved = readSavedNode(systemDisk, folder, pathsBelow(plan.config.root).ring);
+  const ring = saved && parseRing(saved.data);
+  using directories = await checkDirectories(plan, ring);
+  if (ring !== undefined) await refuseRunningCopy(plan, ring);
+  const { disk, log } = await realWorld(plan.config, "coordinator");
   const coordinator = new EmbeddedCoordinator({ disk, log, folder, failed: started.fail });
   started.add(() => coordinator.close());
-  const worldOf = (name: string) => realWorld(plan.config, name);
-  const masters = await startMasters(plan, worldOf, coordinator, started);
+  await directories.join(coordinator);
+  const masters = await startMasters(plan, withMigratedRing(coordinator, plan.config.root, log), started);
   await startNodes(plan, async (node) => {
-    const options = {
-      world: await worldOf(node.name),
-      coordinator,
-      config: plan.config,
-      address: "127.0.0.1:0",
-      ...node,
-    };
-    const program = new DataNode(options);
-    announceNode(program, plan.io);
-    await start(program, started);
+    const world = await realWorld(plan.config, node.name);
+    const server = new DataNode({ world, coordinator, config: plan.config, address: "127.0.0.1:0", ...node });
+    announceNode(server, plan.io);
+    await start(server, started);
   });
-  // Masters stop first. Otherwise they would replace the nodes, which end one after the other.
+  // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
   started.add(async () => void await Promise.all(masters.map((master) => master.stop())));
   return masters.map(({ address }) => address);
 }
 
+/** This process holds the directories of all nodes. So if one of them answers, it runs on a copy. */
+async function refuseRunningCopy(plan: Plan, ring: Ring): Promise<void> {
+  const { transport } = await realWorld({ ...plan.config, logLevel: "error" }, "up");
+  const answers = await Promise.all(
+    membersOf(ring).map(({ address, ref }) =>
+      transport.call(address, routing.ping, {}, PING_TIMEOUT_MS).then(
+        ({ node }) => node?.id === ref.id,
+        () => false,
+      )
+    ),
+  );
+  transport.close();
+  if (answers.includes(true)) throw runningCopy();
+}
+
+function runningCopy(): KvError {
+  return new KvError(
+    "refused",
+    "this cluster is already running: one of the two directories is a copy of the other. " +
+      "Stop the other one, or give an empty directory with --dir",
+  );
+}
+
 async function startMasters(
   plan: Plan,
-  worldOf: (name: string) => Promise<World>,
   coordinator: Coordinator,
   started: Started,
 ): Promise<Master[]> {
   const masters: Master[] = [];
   for (const [index, address] of plan.masters.entries()) {
-    const world = await worldOf(`master${index + 1}`);
+    const world = await realWorld(plan.config, `master${index + 1}`);
     const master = new Master({ world, coordinator, config: plan.config, address });
     await start(master, started);
     announceMaster(master, plan.io);
     masters.push(master);
-    // So the first one is always the active one.
+    // Waiting here makes the first master the active one.
     while (index === 0 && !master.active) {
-      // None of the nodes was started yet. But somebody has answered at their addresses, and knows more.
-      if (master.halted !== undefined) throw new KvError("refused", COPIED);
+      // No node of this directory has started yet, so the nodes that halt the master are those of a copy.
+      if (master.halted !== undefined) throw runningCopy();
       await world.clock.sleep(5);
     }
   }
   return masters;
 }
 
-async function start(role: Master | DataNode, started: Started): Promise<void> {
-  started.add(() => role.stop());
-  started.servers.push(role);
-  await role.start();
-  role.stopped.then((error) => {
+async function start(server: Master | DataNode, started: Started): Promise<void> {
+  started.add(() => server.stop());
+  started.servers.push(server);
+  await server.start();
+  server.stopped.then((error) => {
     if (error !== undefined) started.fail(error);
   });
 }

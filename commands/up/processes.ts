@@ -2,7 +2,7 @@
 
 import { type Io, linesOf, quietly } from "../framework/io.ts";
 import { realWorld, zookeeper } from "../servers.ts";
-import { type Plan, type Started, startNodes } from "./cluster.ts";
+import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -11,9 +11,11 @@ import { environment } from "../../core/platform/system.ts";
 
 /** Resolves when a master is active and all nodes are ready; rejects when one cannot be. */
 export async function startProcesses(plan: Plan, started: Started): Promise<Address[]> {
+  using directories = await checkDirectories(plan);
   const ensemble = openEnsemble(plan);
   started.add(() => ensemble.then((stop) => stop(), () => {}));
   await ensemble;
+  await directories.join(await zookeeper(plan.config, await realWorld(plan.config, "up")));
   const children: Child[] = [];
   const masters: Address[] = [];
   for (const [index, address] of plan.masters.entries()) {

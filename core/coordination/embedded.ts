@@ -134,6 +134,15 @@ export class EmbeddedCoordinator implements Coordinator {
   }
 }
 
+/**
+ * Reads a persistent node from a coordinator's directory, without changing the directory.
+ *
+ * @throws KvError `damaged`
+ */
+export function readSavedNode(disk: Disk, directory: string, path: string): NodeData | undefined {
+  return new Tree(new TreeFile(disk, directory).load()?.nodes ?? []).read(path);
+}
+
 class EmbeddedSession extends SessionBase {
   readonly #watches = new Watches();
 

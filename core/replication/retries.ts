@@ -37,7 +37,7 @@ export class Retries {
     const { clientId, sequence, retry } = request;
     const record = this.pending.ofWrite(clientId, sequence);
     if (record !== undefined) {
-      if (record.requestHash === requestHash(request)) this.pending.join(record, waiter);
+      if (isRetryOf(record, request)) this.pending.join(record, waiter);
       else waiter.failed(this.#idTaken(clientId));
       return true;
     }
@@ -50,7 +50,7 @@ export class Retries {
     }
     const result = client.result(sequence);
     if (result !== undefined) {
-      if (result.requestHash !== requestHash(request)) waiter.failed(this.#idTaken(clientId));
+      if (!isRetryOf(result, request)) waiter.failed(this.#idTaken(clientId));
       else waiter.done(result.outcome, result.lsn, result.epoch, toldAgain(result));
       return true;
     }
@@ -144,4 +144,9 @@ export function chooseForgotten(
   idle.sort(([, a], [, b]) => a.lastLsn - b.lastLsn);
   const excess = sessions.size - Math.floor(clientsMax / 2);
   return idle.slice(0, Math.max(0, Math.min(excess, FORGOTTEN_MAX))).map(([id]) => id);
+}
+
+/** Whether the request repeats the stored write. A write that was migrated from an older format has no hash: 0. */
+function isRetryOf(stored: { readonly requestHash: number }, request: WriteRequest): boolean {
+  return stored.requestHash === 0 || stored.requestHash === requestHash(request);
 }

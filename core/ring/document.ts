@@ -57,8 +57,7 @@ function parseRing(text: string): Ring {
   }
   if (isContainer(parsed) && Object.hasOwn(parsed, "version") && !Object.hasOwn(parsed, "copies")) {
     refuse(
-      "an earlier version of kv wrote it, which this version cannot read. To keep the data, run that version, and save " +
-        "them with its kv dump. Then start a new cluster: new data folders, and another root in cfg.yaml",
+      "it has the format of release 0fc5017. Stop all servers of that release and restart this one, which migrates it",
     );
   }
   if (message.level > LEVEL) {

@@ -415,14 +415,7 @@ function encodeSlot(slot: ManifestSlot, out: ByteWriter): void {
 export function decodeManifest(content: Uint8Array): Manifest {
   const from = new ByteReader(bodyOf(content));
   const format = from.u32();
-  if (format !== FORMAT && format !== FORMER_FORMAT) {
-    throw new KvError(
-      "refused",
-      `the folder was made by another version of kv: it has format ${format}, and this version reads ${FORMAT}. ` +
-        "Nothing was changed in it. To keep its keys, start that version on it, print them with `kv dump`, and put " +
-        "them into a new cluster. To begin anew, name an empty folder",
-    );
-  }
+  if (format !== FORMAT && format !== FORMER_FORMAT) throw otherFormat(format);
   const decodeFile = () => ({ index: from.u32(), generation: from.u32(), size: from.f64() });
   return {
     incarnation: from.f64(),
@@ -432,6 +425,15 @@ export function decodeManifest(content: Uint8Array): Manifest {
     files: from.times(from.u32(), decodeFile),
     slots: from.times(from.u32(), () => decodeSlot(from)),
   };
+}
+
+function otherFormat(format: number): KvError {
+  const wayOut = format > FORMAT
+    ? "Start a newer version of kv on it"
+    : "To keep its keys, start the version that wrote it, save them with `kv dump --output json | " +
+      "jq -c '.entries[] | del(.version, .slot)' > keys.jsonl`, and `kv import` that file into a new cluster";
+  const problem = `the data directory has format ${format}, which this version of kv does not read`;
+  return new KvError("refused", `${problem}. Nothing in it was changed. ${wayOut}`);
 }
 
 function decodeSlot(from: ByteReader): ManifestSlot {

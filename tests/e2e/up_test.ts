@@ -93,7 +93,7 @@ Deno.test("kv up: on a copy of a folder whose cluster runs it ends, and that clu
   const refused = async () => {
     const copy = await runKv(argsFor("copy"));
     assertEquals(copy.code, 6, copy.err);
-    assertMatch(copy.err, /one of the two folders is a copy of the other/);
+    assertMatch(copy.err, /one of the two directories is a copy of the other/);
   };
   await refused();
   // Now the original has a ring that the copy does not know.

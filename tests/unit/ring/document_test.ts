@@ -296,11 +296,11 @@ for (const [what, spoil, message] of SPOILS) {
   });
 }
 
-Deno.test("document: a ring of an earlier version of kv is refused, and the message says how to keep the data", () => {
+Deno.test("document: a ring of release 0fc5017 is refused until it is migrated", () => {
   const { copies: _, ...former } = JSON.parse(ringToJson(ruleRing(3)));
   for (const replicas of [{}, { replicas: 2 }]) {
     const text = JSON.stringify({ ...former, ...replicas });
-    assertThrows(() => ringFromJson(text), KvError, "an earlier version of kv wrote it");
+    assertThrows(() => ringFromJson(text), KvError, "format of release 0fc5017");
   }
 });
 

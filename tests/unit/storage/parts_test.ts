@@ -32,7 +32,6 @@ import { scanSegment } from "../../../core/storage/log/scan.ts";
 import { type Choose, SimDisk } from "../../sim/world/disk.ts";
 import { Sectors } from "../../sim/world/sectors.ts";
 import { bugOf } from "../platform/bugs.ts";
-import formerFolder from "./former_folder.json" with { type: "json" };
 import { EveryChoice } from "./script.ts";
 import { bytesOf, FOLDER, openOn, put, seeded, TestClock, written } from "./world.ts";
 
@@ -285,22 +284,6 @@ Deno.test("manifest: a folder from before logs could skip LSNs is read", async (
   const engine = await openOn(disk);
   assertEquals(engine.versionOf(1, "a"), 1);
   await engine.close();
-});
-
-Deno.test("manifest: a folder that an earlier version of kv has made is refused with the way out, and left as it is", async () => {
-  const disk = new SimDisk(new TestClock(), seeded(1));
-  for (const [path, packed] of Object.entries(formerFolder)) {
-    // The size of the file, and its content without the zeros at the end.
-    const [size, content] = packed.split(":") as [string, string];
-    disk.makeFolder(path.slice(0, path.lastIndexOf("/")));
-    const file = disk.open(path, "new");
-    file.write(bytesOf(atob(content)), 0);
-    file.truncate(Number(size));
-  }
-  const contents = () => disk.paths().map((each) => [each, disk.content(each)]);
-  const before = contents();
-  const error = await assertRejects(() => openOn(disk), KvError, "print them with `kv dump`");
-  assertEquals([error.code, contents().filter(([path]) => path !== `${FOLDER}/lock`)], ["refused", before]);
 });
 
 const newest: Choose = (count) => count - 1;

@@ -12,6 +12,7 @@ export const FUNCTION_LINES_MAX = 70;
 export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "main.ts": ["commands", "core/platform"],
   "commands": [
+    "core/migration",
     "core/node",
     "core/master",
     "core/client",
@@ -23,6 +24,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "core/platform",
     "proto",
   ],
+  "core/migration": ["core/cluster", "core/storage", "core/coordination", "core/ring", "core/platform"],
   "core/node": [
     "core/cluster",
     "core/replication",
