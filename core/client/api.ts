@@ -23,6 +23,8 @@ export type Value = string | Uint8Array;
 export interface CallOptions {
   /** How long the call may take with all its retries; default: `timeoutMs` of the client. */
   readonly timeoutMs?: number;
+  /** Ends the call. A write that was already sent rejects with "outcome-unknown"; a watch ends without an error. */
+  readonly signal?: AbortSignal;
 }
 
 export interface GetOptions extends CallOptions {
@@ -78,6 +80,8 @@ export interface LockOptions extends CallOptions {
   readonly ttlMs?: number;
   /** The call fails if others hold the lock for so long; default: it waits for ever. */
   readonly waitMs?: number;
+  /** Receives a promise for the call's cleanup, which may outlast it. A client that is closed earlier leaves that to TTLs. */
+  readonly onBackgroundWork?: (work: Promise<void>) => void;
 }
 
 /** A lock that is held until `release`, or the end of an `await using`. */

@@ -1,5 +1,6 @@
-/** Checks the calls of a program and makes operations of them. */
+/** The internal client: checks the ranges of a call's arguments, and turns it into operations, lists, watches or locks. */
 
+import { abortable, abortedError, closedError, onAbort, Scope } from "./abort.ts";
 import type {
   CallOptions,
   Change,
@@ -19,40 +20,42 @@ import type {
   WriteOptions,
   WriteResult,
 } from "./api.ts";
+import { deleteAll, putAll } from "./bulk.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { count, list, type ListContext } from "./lists.ts";
-import { lock } from "./lock.ts";
+import { Locks } from "./lock.ts";
+import type { LockStore } from "./lock/store.ts";
+import { isTicket } from "./lock/ticket.ts";
 import { Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
-import { getThrough } from "./single.ts";
 import { Snapshot } from "./snapshot.ts";
 import { Watch } from "./watch.ts";
 import { bytesFromText, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { fnv1a32, rangeOf, slotOf } from "../ring/keys.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
+import { fnv1a32, type Range, rangeOf, slotOf } from "../ring/keys.ts";
 import { addressOf, type Ring } from "../ring/ring.ts";
-import { MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
+import { kv, MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
 import { type Condition, OperationKind } from "../../proto/gen/kv/v1/kv.ts";
 
 const TIMEOUT_MS = 5000;
-/** 25 days. A timer with a longer delay fires at once. */
+/** Almost 25 days: the longest deadline that the gRPC library can time. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-const TTL_MS_MAX = 100 * 366 * 24 * 3_600_000;
-/** Room for the rest of a message beside key and value. */
+/** Space for the rest of a message, beside key and value. */
 const MESSAGE_OVERHEAD_BYTES = 1024;
+/** An outage hits all watches at once. The client reports it at most this often. */
+const WATCH_WARNING_PERIOD_MS = 60_000;
 
 const NO_VALUE = new Uint8Array(0);
 const ZERO = new Uint8Array(1);
-/** More at once would wait for each other. */
-const DELETED_AT_ONCE = 256;
-/** Shared by all calls that are refused: a program that asks for too much has no time to make errors. */
+/** All refused calls share this error: an overloaded process has no time to build stack traces. */
 const OVERLOADED = new KvError(
   "overloaded",
-  "this client has too much under way already: wait for answers before you ask for more. Nothing was done",
+  "too many requests in flight (limit: 10,000 or 64 MiB per client). Wait for replies before you send more. Nothing was done",
 );
 
-/** A client on these ports; programs call `connect` of `connect.ts`. Does not wait for a connection: calls do. */
+/** A client on these ports; `connect` of `connect.ts` supplies the real ones. Calls wait for a connection, this does not. */
 export function createClient(options: ClientOptions): Client {
   return new KvClient(options);
 }
@@ -60,25 +63,29 @@ export function createClient(options: ClientOptions): Client {
 class KvClient implements Client {
   readonly #source: RingSource;
   readonly #dispatcher: Dispatcher;
+  readonly #locks: Locks;
   readonly admin: Servers;
   readonly #timeoutMs: number;
   readonly #closing = new AbortController();
+  #watchWarningMs = -Infinity;
 
   constructor(private readonly options: ClientOptions) {
+    const { clock, random, log } = options;
     this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
     this.#source = new RingSource(options);
     this.#dispatcher = new Dispatcher(options, this.#source);
+    this.#locks = new Locks({ clock, random, log, store: this.#lockStore(), closing: this.#closing.signal });
     this.admin = new Servers(options, this.#source, this.#timeoutMs);
     this.#source.start(this.#dispatcher);
   }
 
   get(key: Key, options?: GetOptions): Promise<Versioned | undefined> {
-    if (options?.ring !== undefined) return this.#getLate(bytesOf(key), options.ring);
+    if (options?.ring !== undefined) return this.#getByOldRing(key, options.ring);
     return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE, options));
   }
 
   put(key: Key, value: Value, options?: WriteOptions & TtlOptions): Promise<WriteResult> {
-    return this.#unlessFull(() => this.#run(OperationKind.PUT, key, bytesOf(value), options));
+    return this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options));
   }
 
   delete(key: Key, options?: WriteOptions): Promise<WriteResult> {
@@ -87,9 +94,12 @@ class KvClient implements Client {
 
   async add(key: Key, by = 1, options?: TtlOptions): Promise<Sum> {
     if (!Number.isSafeInteger(by)) {
-      throw new KvError("invalid", `${by} cannot be added: it is no whole number`);
+      throw new KvError(
+        "invalid",
+        `${by} cannot be added: it is not an integer between -(2^53 - 1) and 2^53 - 1`,
+      );
     }
-    const run = () => this.#run<Versioned>(OperationKind.ADD_NUMBER, key, bytesOf(String(by)), options);
+    const run = () => this.#run<Versioned>(OperationKind.ADD_NUMBER, key, String(by), options);
     const { value, version } = await this.#unlessFull(run);
     return { sum: Number(readBinary(value)), version };
   }
@@ -101,65 +111,68 @@ class KvClient implements Client {
 
   putMany(entries: readonly (readonly [Key, Value])[], options?: WriteOptions): Promise<WriteResult[]> {
     const put = ([key, value]: readonly [Key, Value]) =>
-      this.#run<WriteResult>(OperationKind.PUT, key, bytesOf(value), options);
-    return this.#unlessFull(() => allSettled(entries.map(put)));
+      this.#run<WriteResult>(OperationKind.PUT, key, value, options);
+    return this.#unlessFull(() => putAll(entries.map(put)));
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {
     const { after, limit = Infinity, keysOnly = false, partial = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
-    const range = rangeOf(bytesOf(prefix));
-    const behind = after === undefined ? range.from : Buffer.concat([bytesOf(after), ZERO]);
-    const from = Buffer.compare(behind, range.from) > 0 ? behind : range.from;
-    return list(this.#listContext(options), { ...range, from }, { limit, keysOnly, partial });
+    const range = rangeOfPrefix(prefix);
+    const next = after === undefined ? range.from : Buffer.concat([boundOf(after, "after"), ZERO]);
+    const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
+    const settings = { limit: Math.floor(limit), keysOnly, partial, hides: isTicket };
+    return list(this.#context(options), { ...range, from }, settings, options.signal);
   }
 
   count(prefix: Key, options?: CallOptions): Promise<number> {
-    return count(this.#listContext(options), rangeOf(bytesOf(prefix)));
+    return this.#scoped(options, (context) => count(context, rangeOfPrefix(prefix)));
   }
 
-  async deleteAll(prefix: Key, options?: CallOptions): Promise<number> {
-    let deleted = 0;
-    let keys: Uint8Array[] = [];
-    const deleteThem = async () => {
-      const results = await allSettled(keys.map((key) => this.delete(key, options)));
-      deleted += results.filter(({ outcome }) => outcome === "deleted").length;
-      keys = [];
+  deleteAll(prefix: Key, options?: CallOptions): Promise<number> {
+    const deleteThem = ({ clock, signal, timeoutMs }: ListContext) => {
+      const entries = this.list(prefix, { signal, timeoutMs, keysOnly: true });
+      const deleteKey = (key: Uint8Array, signal: AbortSignal) =>
+        this.#run<WriteResult>(OperationKind.DELETE, key, NO_VALUE, { signal, timeoutMs });
+      return deleteAll(entries, deleteKey, clock, signal);
     };
-    for await (const { key } of this.list(prefix, { ...options, keysOnly: true })) {
-      if (keys.push(key) === DELETED_AT_ONCE) await deleteThem();
-    }
-    await deleteThem();
-    return deleted;
+    return this.#unlessFull(() => this.#scoped(options, deleteThem));
   }
 
-  snapshot(slot: number, options?: CallOptions): Promise<Listed[]> {
-    return new Snapshot(this.#listContext(options), slot).read();
+  async snapshot(slot: number, options?: CallOptions): Promise<Listed[]> {
+    const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
+    return entries.filter(({ key }) => !isTicket(key));
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {
-    const context = this.#listContext(options);
+    const context = { ...this.#context(options), stalled: (error: KvError) => this.#warnOfStall(error) };
     if (typeof what === "object" && "prefix" in what) {
-      return new Watch(context, rangeOf(bytesOf(what.prefix)), ({ slots }) => slots.keys());
+      const slotsOf = ({ slots }: Ring) => slots.keys();
+      return new Watch(
+        context,
+        { range: rangeOfPrefix(what.prefix), slotsOf, hides: isTicket },
+        options?.signal,
+      );
     }
-    const key = bytesOf(what);
+    const key = boundOf(what, "the key");
     checkSizes(key, NO_VALUE);
     const range = { from: key, until: Buffer.concat([key, ZERO]) };
-    return new Watch(context, range, ({ settings }) => [slotOf(fnv1a32(key), settings.msn)]);
+    const slotsOf = ({ settings }: Ring) => [slotOf(fnv1a32(key), settings.msn)];
+    return new Watch(context, { range, slotsOf, hides: () => false }, options?.signal);
   }
 
-  lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return lock(this, this.options, name, options);
-  }
-
-  #listContext(options: CallOptions | undefined): ListContext {
-    const { clock, random, transport } = this.options;
-    const timeoutMs = this.#timeoutOf(options);
-    return { clock, random, transport, source: this.#source, signal: this.#closing.signal, timeoutMs };
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    checkSizes(bytesOf(name), NO_VALUE);
+    checkedTtlMs(options.ttlMs);
+    if (Number.isNaN(options.waitMs)) {
+      throw new KvError("invalid", "waitMs NaN is not a number of milliseconds");
+    }
+    return await this.#locks.acquire(name, { ...options, timeoutMs: this.#timeoutOf(options) });
   }
 
   ring(options?: CallOptions): Promise<Ring> {
-    return this.#source.wait(this.#timeoutOf(options));
+    const ring = this.#source.wait(this.#timeoutOf(options));
+    return options?.signal === undefined ? ring : abortable(ring, options.signal);
   }
 
   status(): Promise<ClusterStatus> {
@@ -168,45 +181,108 @@ class KvClient implements Client {
 
   close(): void {
     if (this.#closing.signal.aborted) return;
-    this.#closing.abort();
+    this.#closing.abort(closedError());
     this.#source.close();
     this.#dispatcher.close();
     this.options.closed?.();
   }
 
-  /** A call is taken or refused as a whole, however many keys it has. */
+  /** A lock's operations bypass the in-flight limit: a busy client must still renew and release. */
+  #lockStore(): LockStore {
+    return {
+      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE, options),
+      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options),
+      delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE, options),
+      watch: (what, options) => this.watch(what, options),
+      ring: (options) => this.ring(options),
+      listSlot: async (prefix, slot, options) => {
+        const settings = { limit: Infinity, keysOnly: false, partial: false, slots: [slot] };
+        const entries: Listed[] = [];
+        const all = list(this.#context(options), rangeOfPrefix(prefix), settings, options.signal);
+        for await (const entry of all) entries.push(entry);
+        return entries;
+      },
+    };
+  }
+
+  #context(options: CallOptions | undefined, signal = this.#closing.signal): ListContext {
+    const { clock, random, transport } = this.options;
+    return { clock, random, transport, source: this.#source, signal, timeoutMs: this.#timeoutOf(options) };
+  }
+
+  /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
+  async #scoped<T>(options: CallOptions | undefined, work: (context: ListContext) => Promise<T>): Promise<T> {
+    const scope = new Scope(this.#closing.signal, options?.signal);
+    try {
+      return await work(this.#context(options, scope.signal));
+    } finally {
+      scope.close();
+    }
+  }
+
+  #warnOfStall(error: KvError): void {
+    const nowMs = this.options.clock.monotonicMs();
+    if (nowMs - this.#watchWarningMs < WATCH_WARNING_PERIOD_MS) return;
+    this.#watchWarningMs = nowMs;
+    this.options.log("warn", "a watch is interrupted, and keeps trying to resume", { error: error.message });
+  }
+
+  /** A call is admitted or refused as a whole, however many keys it has. */
   #unlessFull<T>(call: () => Promise<T>): Promise<T> {
     return this.#dispatcher.isFull ? Promise.reject(OVERLOADED) : call();
   }
 
-  /** Asks as a client does that has not heard of a newer ring. */
-  async #getLate(key: Uint8Array, ring: Ring): Promise<Versioned | undefined> {
+  /** Reads as a client would that has not seen a newer ring. */
+  async #getByOldRing(name: Key, ring: Ring): Promise<Versioned | undefined> {
+    const key = bytesOf(name);
     const { owner } = ring.slots[slotOf(fnv1a32(key), ring.settings.msn)]!;
     const address = owner && addressOf(ring, owner);
     if (address === undefined) throw new KvError("unavailable", "the ring names no owner of the key");
-    return await getThrough(this.options.transport, address, { key, passedOn: true }, this.#timeoutMs);
+    const request = { key, passedOn: true };
+    const reply = await this.options.transport.call(address, kv.get, request, this.#timeoutMs);
+    const { found, value, version, ttlMs } = reply;
+    if (!found) return undefined;
+    return ttlMs === 0 ? { value, version } : { value, version, ttlMs };
   }
 
-  /** `T`: the answer to this kind of operation. */
+  /** `T` is the result of this kind of operation. */
   #run<T extends Versioned | WriteResult | undefined>(
     kind: OperationKind,
     key: Key,
-    value: Uint8Array,
+    value: Value,
     options: (WriteOptions & TtlOptions) | undefined,
   ): Promise<T> {
-    return new Promise<Versioned | WriteResult | undefined>((resolve, reject) => {
+    const signal = options?.signal;
+    let operation: Operation | undefined;
+    const result = new Promise<Versioned | WriteResult | undefined>((resolve, reject) => {
       if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if (signal?.aborted) throw abortedError(signal);
       const keyBytes = bytesOf(key);
-      checkSizes(keyBytes, value);
+      const bytes = value === NO_VALUE ? NO_VALUE : bytesOf(value);
+      checkSizes(keyBytes, bytes);
       const timeoutMs = this.#timeoutOf(options);
       const condition = options && conditionOf(options);
       const ttlMs = checkedTtlMs(options?.ttlMs);
       const deadlineMs = this.options.clock.monotonicMs() + timeoutMs;
       const ids = kind === OperationKind.GET ? undefined : this.#dispatcher.ids;
-      this.#dispatcher.start(
-        new Operation(kind, keyBytes, value, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject),
+      operation = new Operation(
+        kind,
+        keyBytes,
+        bytes,
+        condition,
+        ttlMs,
+        timeoutMs,
+        deadlineMs,
+        ids,
+        resolve,
+        reject,
       );
+      this.#dispatcher.start(operation);
     }) as Promise<T>;
+    if (signal === undefined) return result;
+    return result.finally(
+      onAbort(signal, () => operation && this.#dispatcher.abort(operation, abortedError(signal))),
+    );
   }
 
   #timeoutOf(options: CallOptions | undefined): number {
@@ -214,7 +290,7 @@ class KvClient implements Client {
   }
 }
 
-/** Servers have limits of their own. But a message that the transport refuses would break the stream for all. */
+/** Servers have their own limits. But a message that the transport refuses would break the stream for all calls. */
 function checkSizes(key: Uint8Array, value: Uint8Array): void {
   if (key.length === 0) throw new KvError("invalid", "the key is empty: a key has at least 1 byte");
   const bytes = key.length + value.length;
@@ -224,17 +300,30 @@ function checkSizes(key: Uint8Array, value: Uint8Array): void {
   throw new KvError("too-large", what);
 }
 
-function bytesOf(text: string | Uint8Array): Uint8Array {
-  // The caller may use its bytes again before they are sent.
-  return typeof text === "string" ? bytesFromText(text) : copyOf(text);
+/** A copy: the caller may reuse its bytes before they are sent. */
+function bytesOf(data: string | Uint8Array): Uint8Array {
+  if (typeof data === "string") return bytesFromText(data);
+  if (ArrayBuffer.isView(data) && data.BYTES_PER_ELEMENT === 1) return copyOf(data);
+  throw new KvError("invalid", "a key or value must be a string or a Uint8Array");
+}
+
+/** The bytes of a key or prefix that bounds a list or watch. */
+function boundOf(key: Key, what: string): Uint8Array {
+  const bytes = bytesOf(key);
+  if (bytes.length <= KEY_BYTES_MAX) return bytes;
+  throw new KvError("too-large", `${what} has ${bytes.length} bytes: a key has at most ${KEY_BYTES_MAX}`);
+}
+
+function rangeOfPrefix(prefix: Key): Range {
+  return rangeOf(boundOf(prefix, "the prefix"));
 }
 
 function checkedTimeoutMs(timeoutMs: number): number {
-  if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(timeoutMs, TIMEOUT_MS_MAX);
-  throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a number of milliseconds above 0`);
+  if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
+  throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
 }
 
-/** 0: for ever. */
+/** Returns 0 for no TTL. */
 function checkedTtlMs(ttlMs: number | undefined): number {
   if (ttlMs === undefined) return 0;
   if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
@@ -247,13 +336,13 @@ function conditionOf({ ifAbsent, ifVersion }: WriteOptions): Condition | undefin
   if (!Number.isSafeInteger(ifVersion) || ifVersion < 1) {
     throw new KvError(
       "invalid",
-      `ifVersion ${ifVersion} is not a version: versions are whole numbers from 1 on (for a key without a value: ifAbsent)`,
+      `ifVersion ${ifVersion} is not a version: versions are integers from 1 (for a key without a value, use ifAbsent)`,
     );
   }
   return { kind: { $case: "version", version: ifVersion } };
 }
 
-/** Like Promise.all, but nothing is still under way when it rejects. */
+/** Like `Promise.all`, but nothing is still in flight when it rejects. */
 export async function allSettled<T>(promises: Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(promises);
   return Promise.all(promises);

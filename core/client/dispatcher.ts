@@ -3,6 +3,7 @@
  * passes. Until then it is sent again wherever that makes sense.
  */
 
+import { closedError } from "./abort.ts";
 import { Connection, type ConnectionListener, type ConnectionPorts } from "./connection.ts";
 import { answerOf, changedNothing, type Operation, WriteIds } from "./operation.ts";
 import type { RingListener, RingSource } from "./ring_source.ts";
@@ -125,8 +126,13 @@ export class Dispatcher implements ConnectionListener, RingListener {
     this.#route(operation);
   }
 
+  /** The operation is not sent again. An attempt that is in flight may still take effect. */
+  abort(operation: Operation, reason: KvError): void {
+    if (operation.state !== "done") this.#fail(operation, reason);
+  }
+
   close(): void {
-    const closed = new KvError("unavailable", "the client was closed");
+    const closed = closedError();
     for (const operation of this.#operations.values()) this.#fail(operation, closed);
     for (const connection of this.#connections.values()) connection.close();
     this.#connections.clear();

@@ -1,9 +1,11 @@
 /** Lists and counts keys: asks each slot's owner, and merges the pages in byte order. */
 
+import { abortable, abortedError, deferred, onAbort, Scope } from "./abort.ts";
 import type { Listed } from "./api.ts";
+import { isPermanent } from "./operation.ts";
 import type { RingSource } from "./ring_source.ts";
 import { known } from "../platform/assert.ts";
-import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Method, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import type { Range } from "../ring/keys.ts";
@@ -16,14 +18,12 @@ export interface ListContext extends Pick<World, "clock" | "random" | "transport
   readonly source: RingSource;
   /** The timeout of a count, or of one page of a list. Time that the caller spends between entries does not count. */
   readonly timeoutMs: number;
-  /** Aborted when the client is closed. */
+  /** Aborts with a `KvError` when the client is closed, or when the call is aborted. */
   readonly signal: AbortSignal;
 }
 
 /** While an owner has not replied, the client checks this often whether the ring has replaced it. */
 const OWNER_CHECK_MS = 500;
-/** A retry cannot help after these errors. */
-const PERMANENT: readonly ErrorCode[] = ["forbidden", "invalid", "too-large"];
 const UINT32_MAX = 2 ** 32 - 1;
 
 /** The position in a set of slots that one node listed together. */
@@ -40,20 +40,48 @@ interface ListSettings {
   readonly keysOnly: boolean;
   /** Continue without the slots that cannot be read, and throw at the end. */
   readonly partial: boolean;
+  /** Default: all. */
+  readonly slots?: readonly number[];
+  /** These keys are left out, and do not count against the limit. */
+  readonly hides?: (key: Uint8Array) => boolean;
 }
 
 /** The fields of a request that are the same for all owners and attempts. */
 type Query = Omit<ListRequest, "slots">;
 
-/** See `Client.list`. A key is yielded once it is below the next page of every cursor. */
+/** See `Client.list`. */
 export async function* list(
   context: ListContext,
   range: Range,
   settings: ListSettings,
+  signal?: AbortSignal,
 ): AsyncGenerator<Listed> {
+  const scope = new Scope(context.signal, signal);
+  try {
+    for await (const entries of mergedPages({ ...context, signal: scope.signal }, range, settings)) {
+      for (const entry of entries) {
+        if (signal?.aborted) scope.signal.throwIfAborted();
+        yield entry;
+      }
+    }
+  } finally {
+    scope.close();
+  }
+}
+
+/** A key is yielded once it is below the next page of every cursor. */
+async function* mergedPages(
+  context: ListContext,
+  range: Range,
+  settings: ListSettings,
+): AsyncGenerator<Listed[]> {
   let deadlineMs = deadlineOf(context);
-  const ring = await context.source.wait(context.timeoutMs);
-  let cursors: Cursor[] = [{ slots: [...ring.slots.keys()], entries: [], next: range.from }];
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
+  let cursors: Cursor[] = [{
+    slots: settings.slots ?? [...ring.slots.keys()],
+    entries: [],
+    next: range.from,
+  }];
   let failure: KvError | undefined;
   for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
     const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === undefined);
@@ -66,9 +94,11 @@ export async function* list(
     cursors = [...filled, ...pages.flatMap((page) => page.cursors)];
     const [end] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
     const isReady = ({ key }: Listed) => end === undefined || Buffer.compare(key, end) < 0;
-    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady));
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) =>
+      !settings.hides?.(key)
+    );
     cursors = cursors.map((each) => ({ ...each, entries: each.entries.filter((entry) => !isReady(entry)) }));
-    yield* ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
+    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
     left -= ready.length;
     if (end === undefined) break;
   }
@@ -96,7 +126,7 @@ async function nextPages(
 /** See `Client.count`. */
 export async function count(context: ListContext, range: Range): Promise<number> {
   const deadlineMs = deadlineOf(context);
-  const ring = await context.source.wait(context.timeoutMs);
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
   const query = { ...range, limit: 0, keysOnly: true };
   const { parts, failure } = await askOwners(context, kv.count, query, [...ring.slots.keys()], deadlineMs);
   if (failure !== undefined) throw failure;
@@ -140,7 +170,7 @@ async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>
       for (const slot of covered) missing.delete(slot);
       if (covered.length > 0) parts.push({ slots: covered, reply });
     } catch (cause) {
-      if (cause instanceof KvError && PERMANENT.includes(cause.code)) throw cause;
+      if (isPermanent(cause)) throw cause;
       const error = cause instanceof KvError
         ? cause
         : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, { cause });
@@ -157,9 +187,7 @@ async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>
     if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
     if (remainingMs() <= 0 && !signal.aborted) return { parts, failure: timeoutError([...missing], reasons) };
   }
-  throw signal.reason instanceof KvError
-    ? signal.reason
-    : new KvError("unavailable", "the client was closed");
+  throw abortedError(signal);
 }
 
 function timeoutError(missing: number[], reasons: ReadonlyMap<number | undefined, KvError>): KvError {
@@ -169,7 +197,7 @@ function timeoutError(missing: number[], reasons: ReadonlyMap<number | undefined
 }
 
 /**
- * Calls one owner. It stops waiting when the client is closed, or when the ring gives one of the slots to another node:
+ * Calls one owner. It stops waiting when the signal aborts, or when the ring gives one of the slots to another node:
  * otherwise a frozen owner would use up the whole timeout, although its successor could reply.
  */
 async function callOwner<R>(
@@ -180,7 +208,7 @@ async function callOwner<R>(
   timeoutMs: number,
 ): Promise<R> {
   const { clock, signal, source, transport } = context;
-  const abandoned = Promise.withResolvers<never>();
+  const abandoned = deferred<never>();
   const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
   const check = () => {
     const owned = byOwner(ringOf(context), request.slots).get(address) ?? [];
@@ -189,7 +217,7 @@ async function callOwner<R>(
     cancel = clock.after(OWNER_CHECK_MS, check);
   };
   let cancel = clock.after(OWNER_CHECK_MS, check);
-  signal.addEventListener("abort", abandon);
+  const unsubscribe = onAbort(signal, abandon);
   try {
     return await Promise.race([
       transport.call(address, method, request, timeoutMs),
@@ -197,7 +225,7 @@ async function callOwner<R>(
     ]);
   } finally {
     cancel();
-    signal.removeEventListener("abort", abandon);
+    unsubscribe();
   }
 }
 
@@ -219,16 +247,13 @@ function byOwner(ring: Ring, slots: Iterable<number>): Map<string, number[]> {
   return found;
 }
 
-/** Sleeps, but ends early when the client is closed. */
-export function pause({ clock, signal }: ListContext, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      cancel();
-      signal.removeEventListener("abort", done);
-      resolve();
-    };
-    const cancel = clock.after(delayMs, done);
-    signal.addEventListener("abort", done);
-    if (signal.aborted) done();
-  });
+/** Sleeps, but ends early when the signal aborts. */
+export async function pause(
+  { clock, signal }: Pick<ListContext, "clock" | "signal">,
+  delayMs: number,
+): Promise<void> {
+  const { promise, resolve } = deferred();
+  const cancels = [clock.after(delayMs, resolve), onAbort(signal, resolve)];
+  await promise;
+  for (const cancel of cancels) cancel();
 }

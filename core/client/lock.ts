@@ -1,153 +1,183 @@
-/** Locks, made of conditional puts, values with a time, and watches. */
+/**
+ * Waits for locks, and grants them in the order of arrival.
+ *
+ * Mutual exclusion rests on the lock's key alone: a put with `ifAbsent` takes it, and its version is the fencing token.
+ * The queue (`lock/ticket.ts`) only decides who tries next. So a client that knows no queue is still excluded, and an expired
+ * ticket costs fairness, never safety. Each waiter waits for the ticket ahead of its own, and only the first watches the
+ * lock's key: a release wakes one waiter. An uncontended lock writes no ticket.
+ */
 
-import type { Client, Lock, LockOptions, TtlOptions } from "./api.ts";
+import { abortable, deferred, Scope } from "./abort.ts";
+import type { Key, Lock, LockOptions } from "./api.ts";
+import { pause } from "./lists.ts";
+import { giveBack, HeldLock, NO_VERSION } from "./lock/held.ts";
+import type { Claim, LockContext } from "./lock/store.ts";
+import { Ticket, TICKET_EXTRA_BYTES } from "./lock/ticket.ts";
+import { bytesFromText } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Cancel, World } from "../platform/ports.ts";
-import { readBinary } from "../platform/bytes.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
 
-const TTL_MS = 10_000;
-/** A lock is renewed so often within its time. */
-const RENEWALS = 3;
-/** The holder counts on this share of the time: its clock and the slot's run at different rates. */
-const SURE_SHARE = 0.9;
+const DEFAULT_TTL_MS = 10_000;
+/** A waiter polls this often if the server has no room for another watch. */
+const POLL_MS = 250;
 
-type LockClient = Pick<Client, "get" | "put" | "delete" | "watch">;
-type LockPorts = Pick<World, "clock" | "random">;
+/** The locks of one client. */
+export class Locks {
+  /** By lock name, in the order of the calls. No set is empty. */
+  readonly #waiters = new Map<string, Set<Waiter>>();
 
-/** See `Client.lock`. */
-export async function lock(
-  client: LockClient,
-  ports: LockPorts,
-  name: string,
-  { ttlMs = TTL_MS, waitMs = Infinity, ...callOptions }: LockOptions,
-): Promise<Lock> {
-  const { clock, random } = ports;
-  const holder = random.uuid();
-  const untilMs = clock.monotonicMs() + waitMs;
-  for (;;) {
-    const startMs = clock.monotonicMs();
-    const leftMs = untilMs - startMs;
-    if (leftMs <= 0) {
-      throw new KvError("unavailable", `somebody else held the lock "${name}" for all of ${waitMs} ms`);
-    }
-    const version = await take(client, name, holder, { ...callOptions, ttlMs });
-    if (version !== undefined) return new HeldLock(client, ports, name, holder, ttlMs, version, startMs);
-    await untilFree(client, ports, name, leftMs);
-  }
-}
+  constructor(private readonly context: LockContext) {}
 
-/** Returns the version if the lock is this holder's now. */
-async function take(
-  client: LockClient,
-  name: string,
-  holder: string,
-  options: TtlOptions,
-): Promise<number | undefined> {
-  try {
-    const { outcome, version } = await client.put(name, holder, { ...options, ifAbsent: true });
-    return outcome === "condition-failed" ? undefined : version;
-  } catch (error) {
-    if (!(error instanceof KvError && error.code === "outcome-unknown")) throw error;
-    const found = await client.get(name);
-    return found !== undefined && readBinary(found.value) === holder ? found.version : undefined;
-  }
-}
-
-/** Resolves when the lock has no holder, or when the time has passed. */
-async function untilFree(
-  client: LockClient,
-  { clock }: LockPorts,
-  name: string,
-  timeoutMs: number,
-): Promise<void> {
-  const changes = client.watch(name);
-  const cancel = timeoutMs === Infinity ? () => {} : clock.after(timeoutMs, () => void changes.return?.());
-  let isHeld = false;
-  for await (const { type } of changes) {
-    if (type === "put") isHeld = true;
-    else if (type === "delete" || !isHeld) break;
-  }
-  cancel();
-}
-
-/** A lock that this process holds, as far as it can know. */
-class HeldLock implements Lock {
-  readonly token: number;
-  readonly #lost = new AbortController();
-  readonly lost = this.#lost.signal;
-  /** The lock's key has it since the last renewal. */
-  #version: number;
-  #cancelRenewal: Cancel = () => {};
-  #cancelEnd: Cancel = () => {};
-  #isReleased = false;
-
-  /** @param startMs when the holder asked for it: its time may have begun then */
-  constructor(
-    private readonly client: LockClient,
-    private readonly ports: LockPorts,
-    private readonly name: string,
-    private readonly holder: string,
-    private readonly ttlMs: number,
-    version: number,
-    startMs: number,
-  ) {
-    this.token = this.#version = version;
-    this.#hold(startMs);
-  }
-
-  async release(): Promise<void> {
-    if (this.#isReleased) return;
-    this.#end();
-    if (this.lost.aborted) return;
-    // Without an answer it goes when its time is over.
-    await this.client.delete(this.name, { ifVersion: this.#version }).catch(() => {});
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.release();
-  }
-
-  #end(): void {
-    this.#isReleased = true;
-    this.#cancelRenewal();
-    this.#cancelEnd();
-  }
-
-  /** It is held from then on for its time. */
-  #hold(startMs: number): void {
-    const { clock } = this.ports;
-    const leftMs = startMs + SURE_SHARE * this.ttlMs - clock.monotonicMs();
-    this.#cancelEnd();
-    this.#cancelEnd = clock.after(Math.max(0, leftMs), () => this.#lose());
-    this.#cancelRenewal();
-    this.#cancelRenewal = clock.after(this.ttlMs / RENEWALS, () => void this.#renew());
-  }
-
-  async #renew(): Promise<void> {
-    const startMs = this.ports.clock.monotonicMs();
-    const options = { ifVersion: this.#version, ttlMs: this.ttlMs, timeoutMs: this.ttlMs };
+  /** See `Client.lock`. */
+  async acquire(name: string, options: LockOptions & { readonly timeoutMs: number }): Promise<Lock> {
+    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork } = options;
+    const claim = { name, holder: this.context.random.uuid(), ttlMs, timeoutMs };
+    const local = this.#waiters.get(name) ?? new Set();
+    const waiter = new Waiter(this.context, claim, waitMs, signal);
+    this.#waiters.set(name, local.add(waiter));
+    onBackgroundWork?.(waiter.finished);
     try {
-      const { outcome, version, present } = await this.client.put(this.name, this.holder, options);
-      if (this.#isReleased) return;
-      // An earlier renewal without an answer may have taken effect.
-      const isOurs = present !== undefined && readBinary(present.value) === this.holder;
-      if (outcome === "condition-failed" && !isOurs) return this.#lose();
-      this.#version = version;
-      if (outcome === "condition-failed") return void this.#renew();
-      this.#hold(startMs);
-    } catch {
-      // Its time goes on, and the next try may come through before it is over.
-      if (!this.#isReleased) {
-        this.#cancelRenewal = this.ports.clock.after(this.ttlMs / 10, () => void this.#renew());
-      }
+      return await waiter.run(local);
+    } finally {
+      local.delete(waiter);
+      if (local.size === 0) this.#waiters.delete(name);
+    }
+  }
+}
+
+/** One call of `lock`, until it has the lock or gives up. */
+class Waiter {
+  readonly #ticket: Ticket;
+  /** Ends with the caller's abort, or when the client is closed. */
+  readonly #call: Scope;
+  /** Also ends after `waitMs`. An attempt to take the lock is not bound by it, so even `waitMs: 0` gets a free lock. */
+  readonly #waiting: Scope;
+  /** Resolves when later calls of this client may enter the queue without overtaking this one. */
+  readonly #placed = deferred();
+  readonly #finished = deferred();
+  /** Resolves when the waiter has removed its ticket, and any lock that it won too late. */
+  readonly finished = this.#finished.promise;
+  /** The last attempt to take the lock has an unknown outcome. */
+  #mayHold = false;
+  /** False if the name leaves no room for a ticket within the key limit. The waiter then competes with the first in line. */
+  #canQueue: boolean;
+
+  constructor(
+    private readonly context: LockContext,
+    private readonly claim: Claim,
+    private readonly waitMs: number,
+    signal: AbortSignal | undefined,
+  ) {
+    this.#ticket = new Ticket(context, claim);
+    this.#call = new Scope(context.closing, signal);
+    this.#waiting = new Scope(this.#call.signal);
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= KEY_BYTES_MAX;
+  }
+
+  /** @param local this client's waiters for the same lock, this one included */
+  async run(local: ReadonlySet<Waiter>): Promise<Lock> {
+    const { claim, context, waitMs } = this;
+    const giveUp = () => {
+      const what = `gave up on the lock ${JSON.stringify(claim.name)} after ${waitMs} ms`;
+      this.#waiting.abort(
+        new KvError("unavailable", `${what}: another client holds it, or is ahead in line`),
+      );
+    };
+    const cancelTimer = waitMs > 0 && waitMs < Infinity ? context.clock.after(waitMs, giveUp) : undefined;
+    if (waitMs <= 0) giveUp();
+    try {
+      const first = local.values().next().value ?? this;
+      if (first !== this) await abortable(first.#placed.promise, this.#waiting.signal);
+      return (first === this ? await this.#takeIfNobodyWaits() : undefined) ?? await this.#waitInLine(local);
+    } catch (error) {
+      if (this.#mayHold || !(error instanceof KvError)) throw error;
+      // Only the ticket was in doubt, and that is removed below.
+      if (error.code !== "outcome-unknown") throw error;
+      throw error.cause instanceof KvError ? error.cause : error;
+    } finally {
+      cancelTimer?.();
+      this.#call.close();
+      this.#placed.resolve();
+      const undone = this.#mayHold ? giveBack(context, claim, NO_VERSION) : undefined;
+      void Promise.all([undone, this.#ticket.leave()]).then(() => this.#finished.resolve());
     }
   }
 
-  #lose(): void {
-    if (this.#isReleased) return;
-    this.#end();
-    this.#lost.abort(
-      new KvError("refused", `the lock "${this.name}" is lost, or nobody can know that it is held`),
-    );
+  async #takeIfNobodyWaits(): Promise<Lock | undefined> {
+    const ahead = await this.#queueing(() => this.#ticket.predecessor(this.#call.signal));
+    return ahead === undefined ? await this.#take() : undefined;
+  }
+
+  async #waitInLine(local: ReadonlySet<Waiter>): Promise<Lock> {
+    const { signal } = this.#waiting;
+    signal.throwIfAborted();
+    const entered = this.#queueing(() => this.#ticket.enter(signal, (error) => this.#call.abort(error)));
+    this.#placed.resolve();
+    await entered;
+    for (;;) {
+      // Behind a waiter of the same client there is nothing to watch: a client needs one stream per lock.
+      const neighbour = this.#nearestAhead(local);
+      if (neighbour !== undefined) {
+        await abortable(neighbour.finished, signal);
+        continue;
+      }
+      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
+      const lock = ahead === undefined ? await this.#take() : undefined;
+      if (lock !== undefined) return lock;
+      await this.#untilAbsent(ahead ?? this.claim.name);
+    }
+  }
+
+  #nearestAhead(local: ReadonlySet<Waiter>): Waiter | undefined {
+    let nearest: Waiter | undefined;
+    for (const other of local) {
+      const { number } = other.#ticket;
+      if (number >= this.#ticket.number) continue;
+      if (nearest === undefined || number > nearest.#ticket.number) nearest = other;
+    }
+    return nearest;
+  }
+
+  /** Runs a step on the queue, unless tickets are too long for this cluster's key limit. */
+  async #queueing<T>(step: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return this.#canQueue ? await step() : undefined;
+    } catch (error) {
+      if (!(error instanceof KvError && error.code === "too-large")) throw error;
+      this.#canQueue = false;
+      return undefined;
+    }
+  }
+
+  async #take(): Promise<Lock | undefined> {
+    const { claim, context } = this;
+    const { name, holder, ttlMs, timeoutMs } = claim;
+    const options = { ifAbsent: true, ttlMs, timeoutMs, signal: this.#call.signal };
+    const startMs = context.clock.monotonicMs();
+    try {
+      const { outcome, version } = await context.store.put(name, holder, options);
+      if (outcome === "condition-failed") return undefined;
+      return new HeldLock(context, claim, version, startMs, this.finished);
+    } catch (error) {
+      this.#mayHold = error instanceof KvError && error.code === "outcome-unknown";
+      throw error;
+    }
+  }
+
+  /** Resolves when the key may have no value. */
+  async #untilAbsent(key: Key): Promise<void> {
+    const { clock, store } = this.context;
+    const { signal } = this.#waiting;
+    let isPresent = false;
+    try {
+      for await (const { type } of store.watch(key, { signal, timeoutMs: this.claim.timeoutMs })) {
+        if (type === "put") isPresent = true;
+        if (type === "delete" || type === "ready" && !isPresent) break;
+      }
+    } catch (error) {
+      if (!(error instanceof KvError && error.code === "overloaded")) throw error;
+      await pause({ clock, signal }, POLL_MS);
+    }
+    signal.throwIfAborted();
   }
 }

@@ -59,6 +59,13 @@ type NextStep = "fail" | "ring" | "backoff" | "new-id";
 /** After these errors the same owner, or the next one, may answer otherwise. */
 const PASSING: ReadonlySet<ErrorCode> = new Set(["unavailable", "unreachable", "outcome-unknown", "damaged"]);
 
+const PERMANENT = ["forbidden", "invalid", "too-large"] as const;
+
+/** Whether a retry would fail in the same way. */
+export function isPermanent(error: unknown): error is KvError & { code: typeof PERMANENT[number] } {
+  return error instanceof KvError && PERMANENT.some((code) => code === error.code);
+}
+
 /** By `OperationKind`. */
 const NAMES: readonly string[] = ["", "get", "put", "delete", "add"];
 

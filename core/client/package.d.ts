@@ -1,82 +1,103 @@
+/// <reference lib="esnext.disposable" />
+
 /**
- * The client that programs install, for Node, Deno and Bun.
+ * The kv client for Node, Deno and Bun. README.md, in this package, is the full reference.
  *
  * @example
  * ```ts
  * import { connect } from "kv-client";
  *
- * const kv = connect(); // the servers in KV_ADDR, or this machine
+ * const kv = connect(); // the servers in KV_ADDR, or 127.0.0.1:9666
  * await kv.put("user:7", { name: "Ada" }, { ttlMs: 60_000 });
  * const user = await kv.get("user:7");
- * console.log(user.json().name); // Ada
+ * console.log(user?.json()); // { name: "Ada" }
  * ```
  */
 
 /**
- * Opens a client; waits for nothing. Addresses are those of some servers, such as "10.0.0.1:9666". Without them the
- * environment variable KV_ADDR counts, and without that port 9666 of this machine.
+ * Creates a client. It connects at the first call.
+ *
+ * @param addresses some servers of the cluster, such as "10.0.0.1:9666". Default: KV_ADDR, or 127.0.0.1:9666
  */
 export function connect(addresses?: string | readonly string[], options?: ConnectOptions): Kv;
 
 export interface ConnectOptions {
-  /** How long a call may take with all its retries; default 5000. If no server listens, it fails at once. */
+  /** The default timeout of a call, retries included. Default: 5000. */
   readonly timeoutMs?: number;
-  /** Stands before each key, and is taken off again: several programs can share a cluster. */
+  /** Prepended to every key and removed from results, so that applications can share a cluster. */
   readonly prefix?: string;
-  /** The folder with your certificate, as `kv cert user` makes it. Default: the environment variable KV_TLS. */
+  /** The directory with your certificate, as `kv cert user` writes it. Default: the environment variable KV_TLS. */
   readonly tls?: string;
-  /** In place of a certificate; `tls` then needs only ca.crt. Default: the environment variable KV_TOKEN. */
+  /** Authenticates in place of a certificate; `tls` then needs only ca.crt. Default: the environment variable KV_TOKEN. */
   readonly token?: string;
+  /** The least severe messages that the client writes to standard error. Default: "warn". */
+  readonly logLevel?: "debug" | "info" | "warn" | "error";
 }
 
+/** 1 to 4096 bytes. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
-/** Text is kept as UTF-8, bytes as they are, all else as JSON. `undefined`, functions and the like are refused. */
-export type Value = string | Uint8Array | number | boolean | null | object;
+
+/**
+ * A string is stored as UTF-8; an `ArrayBuffer` or a view of one as its bytes; anything else as JSON. A value that JSON
+ * would change, at any depth, is refused: for example a `Map`, a `Promise` or `NaN`.
+ */
+export type Value = string | Uint8Array | ArrayBuffer | ArrayBufferView | number | boolean | null | object;
 
 export interface Call {
+  /** The timeout, retries included. For `list`, `deleteAll` and `lock` it applies to each step. Default: the client's. */
   readonly timeoutMs?: number;
+  /** Ends the call and its retries. The call rejects with the code "aborted". */
   readonly signal?: AbortSignal;
 }
 
 export interface Write extends Call {
-  /** Write only if the key has this version; 0: only if it has no value. */
+  /** Write only if the key has this version. 0 is the same as `ifAbsent`. */
   readonly ifVersion?: number;
+  /** Write only if the key has no value. */
+  readonly ifAbsent?: boolean;
 }
 
 export interface Put extends Write {
-  /** The value goes by itself after this time. Without it, it stays. */
+  /** The key expires after this duration: at most 100 years. A put without it removes an earlier TTL. */
   readonly ttlMs?: number;
 }
 
 export interface List extends Call {
-  /** Only keys behind this one. */
-  readonly after?: string;
-  /** At most so many. */
+  /** Start after this key. */
+  readonly after?: Key;
+  /** The maximum number of entries. */
   readonly limit?: number;
-  /** Leave the values out. */
+  /** Leave the values empty. */
   readonly keysOnly?: boolean;
 }
 
 /** A key with its value. */
 export interface Entry {
+  /** Every method accepts it as a key. In a binary key, each byte that is not UTF-8 appears as U+DC00 + byte. */
   readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The value. It has a buffer of its own, which you may change or transfer. */
   readonly bytes: Uint8Array;
-  /** Rises with every write of the key, also over a delete. */
+  /** Increases with every write of the key, also across a delete. */
   readonly version: number;
-  /** After this time the value goes by itself; absent: it stays. */
+  /** The remaining TTL when the entry was read. Absent if the key does not expire. */
   readonly ttlMs?: number;
+  /** The value, decoded as UTF-8. Bytes that are not UTF-8 become U+FFFD. */
   text(): string;
+  /** The value, parsed as JSON. Throws a `SyntaxError` if it is not JSON. */
   json<T = unknown>(): T;
+  /** The same as `text()`. */
+  toString(): string;
 }
 
-/** `ok: false`: the condition did not hold, and nothing was written. `current` is the present value, if there is one. */
+/** With `ok: false` the condition did not hold, and nothing was written. `current` is the key's entry, if it has one. */
 export type Written =
   | { readonly ok: true; readonly version: number }
   | { readonly ok: false; readonly current?: Entry };
 
 /**
- * News of a watch. "ready": all that was there has been told, and changes follow. "gap": changes may be missing; of each key
- * that has changed meanwhile, the last one follows.
+ * An event of a watch. "ready": all existing entries have been reported, and changes follow. "gap": changes may be
+ * missing; for each key that changed meanwhile, its latest state follows.
  */
 export type Change =
   | { readonly type: "ready" }
@@ -84,63 +105,79 @@ export type Change =
   | { readonly type: "put"; readonly entry: Entry }
   | {
     readonly type: "delete";
+    /** As in {@link Entry}. */
     readonly key: string;
+    readonly keyBytes: Uint8Array;
     readonly version: number;
-    /** Nobody deleted it: its time was over. */
+    /** The key's TTL ran out. */
     readonly expired: boolean;
   };
 
 /** A lock that is held until `release`, or the end of an `await using`. */
 export interface Lock extends AsyncDisposable {
-  /** Rises with every holder. What the lock protects should refuse lower ones: a paused holder does not know that it lost. */
+  /**
+   * Fencing token: increases with every acquisition. The protected resource should refuse a token below the highest that it
+   * has seen, because a paused holder does not know that it has lost the lock.
+   */
   readonly token: number;
-  /** Aborted when the lock is lost, or when nobody can know any more that it is held. */
+  /** Aborts when the lock is lost or could not be renewed in time, and when the client is closed. */
   readonly lost: AbortSignal;
+  /** Never rejects. If the cluster cannot be reached, it logs a warning, and the lock expires with its TTL. */
   release(): Promise<void>;
 }
 
-/** Each answer is linearizable. A write takes effect once, however often the client has to send it. */
+/** Each operation on a key is linearizable. A write is applied at most once, however often the client retries it. */
 export interface Kv extends AsyncDisposable {
+  /** Resolves with undefined if the key has no value. */
   get(key: Key, options?: Call): Promise<Entry | undefined>;
-  /** In the order of the keys. The answers have no common moment. */
+  /** Resolves in the order of the keys. Each read is linearizable; together they are not a snapshot. */
   getMany(keys: readonly Key[], options?: Call): Promise<(Entry | undefined)[]>;
   put(key: Key, value: Value, options?: Put): Promise<Written>;
-  /** To delete what is not there is `ok`. */
+  /** Deleting a key that has no value is `ok`. */
   delete(key: Key, options?: Write): Promise<Written>;
 
   /**
-   * Adds to a whole number in one step, and resolves with the sum. A key without a value counts as 0. `ttlMs` counts from
+   * Atomically adds an integer (default: 1), and resolves with the sum. A key without a value counts as 0. `ttlMs` runs from
    * the first add.
    */
   add(key: Key, by?: number, options?: Call & Pick<Put, "ttlMs">): Promise<number>;
 
-  /** The keys that begin so, in the order of their bytes. They come page by page, so there is no common moment. */
-  list(prefix: string, options?: List): AsyncIterable<Entry>;
-  /** How many keys begin so. */
-  count(prefix: string, options?: Call): Promise<number>;
-  /** Deletes key by key: no transaction. Resolves with how many there were. */
-  deleteAll(prefix: string, options?: Call): Promise<number>;
-
-  /** First the present value of a key, or of all that begin so, then each change. For each key they come in order. */
-  watch(what: Key | { readonly prefix: string }, options?: Pick<Call, "signal">): AsyncIterable<Change>;
+  /** The entries whose keys start with the prefix, in byte order. They are read page by page: a list is not a snapshot. */
+  list(prefix: Key, options?: List): AsyncIterable<Entry>;
+  /** The number of keys that start with the prefix. */
+  count(prefix: Key, options?: Call): Promise<number>;
+  /** Deletes key by key, not atomically, and resolves with the number deleted. See {@link KvError.deleted}. */
+  deleteAll(prefix: Key, options?: Call): Promise<number>;
 
   /**
-   * Waits until nobody else holds the lock, `waitMs` at most, and holds it. If the holder is silent for `ttlMs` (10,000), the
-   * next one gets it.
+   * Reports the current entries of a key or prefix, then every change, in order for each key. It resumes after failovers and
+   * restarts, and throws if it cannot go on. `signal` ends it without an error.
+   */
+  watch(what: Key | { readonly prefix: Key }, options?: Pick<Call, "signal">): AsyncIterable<Change>;
+
+  /**
+   * Waits for the lock, and renews it until the release. Waiters get it in the order of arrival. If the holder stops renewing,
+   * the lock expires after `ttlMs` (default: 10,000). After `waitMs` (default: no limit; 0: try once) the call rejects with
+   * the code "unavailable".
    */
   lock(name: string, options?: Call & Pick<Put, "ttlMs"> & { readonly waitMs?: number }): Promise<Lock>;
 
-  /** Rejects all that is under way. Without it, a program can end a second after its last call. */
+  /**
+   * Rejects all calls in flight. Held locks are no longer renewed, and expire. Without `close`, the process can exit one
+   * second after its last call.
+   */
   close(): Promise<void>;
 }
 
-/** Every call rejects with it. */
+/** The error with which every call rejects. */
 export class KvError extends Error {
   /**
-   * "not done": it had no effect, and will have none, so you can try again. "unknown": a write may have taken effect, or
-   * still may. So read before you write again.
+   * "not done": the call had no effect and will have none, so you can retry it. "unknown": a write may have taken effect, or
+   * still may. Read before you write again.
    */
   readonly outcome: "not done" | "unknown";
-  /** Such as "unavailable", "too-large", "invalid", "disk-full", "overloaded" or "aborted". */
+  /** Such as "unavailable", "outcome-unknown", "invalid", "too-large", "forbidden", "overloaded" or "aborted". */
   readonly code: string;
+  /** Set when `deleteAll` fails halfway: the number of keys that it is known to have deleted. */
+  readonly deleted?: number;
 }

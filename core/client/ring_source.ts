@@ -7,6 +7,7 @@
  * and writes go on with it.
  */
 
+import { closedError } from "./abort.ts";
 import type { ClientOptions } from "./api.ts";
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
@@ -85,6 +86,12 @@ export class RingSource {
     return this.#current;
   }
 
+  /** Defined while no server of the client's cluster answers, and a server of another cluster does. */
+  get replacement(): KvError | undefined {
+    if (this.stranger === "" || this.#failures <= this.#servers().length) return undefined;
+    return new KvError("unavailable", `no server of the cluster answers${this.stranger}`);
+  }
+
   /** For messages: why there is no ring. */
   get trouble(): string {
     const names = this.options.masters.join(", ");
@@ -97,7 +104,7 @@ export class RingSource {
   /** The newest ring, or the first to come. Rejects with `unavailable` when the time limit passes. */
   async wait(timeoutMs: number): Promise<Ring> {
     if (this.#current !== undefined) return this.#current;
-    if (this.#closed) throw new KvError("unavailable", "the client was closed");
+    if (this.#closed) throw closedError();
     let end = () => {};
     try {
       return await new Promise((resolve, reject) => {
@@ -145,7 +152,7 @@ export class RingSource {
     this.#closed = true;
     this.#checks?.();
     this.#leave();
-    this.#rejectAll(new KvError("unavailable", "the client was closed"));
+    this.#rejectAll(closedError());
   }
 
   #offer(message: RingMessage, from: Address): void {

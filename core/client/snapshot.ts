@@ -1,7 +1,9 @@
 /** All keys of a slot as they were at one moment, for backups. */
 
+import { abortable, deferred } from "./abort.ts";
 import type { Listed } from "./api.ts";
 import { type ListContext, pause } from "./lists.ts";
+import { isPermanent } from "./operation.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { UNTAKEN_MAX } from "../platform/limits.ts";
@@ -33,13 +35,13 @@ export class Snapshot {
   /** See `Client.snapshot`. */
   async read(): Promise<Listed[]> {
     const { random, source, signal, timeoutMs } = this.context;
-    await source.wait(timeoutMs);
+    await abortable(source.wait(timeoutMs), signal);
     for (let round = 1;; round++) {
       const address = this.#owner;
       const failure = address === undefined ? new Error("it has no owner") : await this.#watch(address);
       if (failure === undefined) break;
-      if (failure instanceof KvError && failure.code === "forbidden") throw failure;
-      if (signal.aborted) throw new KvError("unavailable", "the client was closed");
+      if (isPermanent(failure)) throw failure;
+      signal.throwIfAborted();
       if (this.#isSilent) {
         const what = `slot ${this.slot} cannot be read now (${messageOf(failure)}): see kv status`;
         throw new KvError("unavailable", what, { slot: this.slot });
@@ -65,7 +67,7 @@ export class Snapshot {
   /** Resolves with the reason why not all was told; undefined: all was. */
   async #watch(address: Address): Promise<Error | undefined> {
     const { clock, signal, transport } = this.context;
-    const { promise: ended, resolve: end } = Promise.withResolvers<Error | undefined>();
+    const { promise: ended, resolve: end } = deferred<Error | undefined>();
     let isOver = false;
     const message = ({ number, news }: WatchReply) => {
       for (const each of news) {

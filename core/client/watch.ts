@@ -1,64 +1,114 @@
-/** Watches of keys: what they are, and then each change, from whoever owns them. */
+/**
+ * A watch of a key range: first the current entries, then every change, from the owners of the slots.
+ *
+ * The watch resumes by itself after a failover or a restart, however long that takes. It throws when a retry cannot help:
+ * after a permanent error, when the server has no room for it, or when another cluster has replaced its own.
+ */
 
+import { onAbort } from "./abort.ts";
 import type { Change } from "./api.ts";
 import type { ListContext } from "./lists.ts";
+import { isPermanent } from "./operation.ts";
 import type { Range } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
-import { KvError } from "../platform/errors.ts";
+import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import { UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
 import { addressOf, type Ring } from "../ring/ring.ts";
+import { errorFromDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { SlotNews, Stretch, WatchPlace, WatchReply, WatchRequest } from "../../proto/gen/kv/v1/kv.ts";
 
-/** Between two looks whether slots have other owners. */
-const LOOK_PERIOD_MS = 100;
+/** The watch checks this often whether slots have new owners, and retries those that failed. */
+const CHECK_PERIOD_MS = 100;
+/** These errors mean an outage, which ends when the servers return. */
+const OUTAGES: readonly ErrorCode[] = ["unavailable", "unreachable", "wrong-owner"];
+/** An outage is reported when it has lasted this long. Any other error is then thrown. */
+const LASTING_MS = 5000;
+/** Failures that are further apart are not the same trouble. It is longer than an attempt to open a stream. */
+const STREAK_GAP_MS = 4000;
+/** A finished watch waits this long for the server to end the stream, and then cancels it. */
+const END_TIMEOUT_MS = 1000;
 
-/** A slot that is watched. */
-interface Watched {
+export interface WatchContext extends ListContext {
+  /** Called repeatedly while an outage lasts. */
+  readonly stalled: (error: KvError) => void;
+}
+
+/** The keys that a watch reports. */
+export interface WatchTarget {
+  readonly range: Range;
+  /** The slots that can have keys of the range. */
+  readonly slotsOf: (ring: Ring) => Iterable<number>;
+  readonly hides: (key: Uint8Array) => boolean;
+}
+
+interface WatchedSlot {
   place: WatchPlace;
-  /** Its present owner, if that tells its news. */
-  teller: Teller | undefined;
-  /** The version of each key that was told. So the end of a gap in the log can be told as changes. */
+  /** The stream from the slot's owner; undefined until the next check subscribes again. */
+  feed: Feed | undefined;
+  /** The last reported version of each key. After a gap, the watch derives changes by comparing with these. */
   readonly versions: Map<string, number>;
-  /** None of these keys is above. */
+  /** No key of `versions` is above this one. */
   highest: string;
 }
 
 /** The stream from one node. */
-interface Teller {
+interface Feed {
   readonly address: Address;
   readonly stream: Outgoing<WatchRequest>;
-  /** The number of the last reply, and of the last one that the node knows to be taken. */
-  told: number;
-  taken: number;
+  /** The number of the last reply received, and of the last one acknowledged to the node. */
+  received: number;
+  acknowledged: number;
+  /** Called when the stream has closed. */
+  onClosed: () => void;
+}
+
+/** Measures how long failures have kept recurring. A healthy slot without changes sends nothing, so success cannot. */
+class Streak {
+  #firstMs = -Infinity;
+  #lastMs = -Infinity;
+
+  /** Records a failure, and returns whether the trouble has become lasting. */
+  failedAt(nowMs: number): boolean {
+    if (nowMs - this.#lastMs > STREAK_GAP_MS) this.#firstMs = nowMs;
+    this.#lastMs = nowMs;
+    return nowMs - this.#firstMs >= LASTING_MS;
+  }
 }
 
 const EMPTY = new Uint8Array(0);
+const NO_OWNER = new KvError("unavailable", "a slot has no owner: see kv status");
 
 type Next = IteratorResult<Change, undefined>;
 
-/** The keys of one range, from all owners of their slots. A slot whose owner is lost goes on at the next one. */
+/** See `Client.watch`. */
 export class Watch implements AsyncIterableIterator<Change, undefined> {
-  #slots: ReadonlyMap<number, Watched> = new Map();
-  readonly #tellers = new Map<Address, Teller>();
-  /** The caller has not got those from `#taken` on. */
+  #slots: ReadonlyMap<number, WatchedSlot> = new Map();
+  readonly #feeds = new Map<Address, Feed>();
+  /** The caller has not yet got those from `#delivered` on. */
   #changes: Change[] = [];
-  #taken = 0;
-  /** Calls of {@link next} without an answer. They exist only while there are no changes. */
+  #delivered = 0;
+  /** Pending calls of {@link next}. There are none while changes are undelivered. */
   #waiting: { readonly resolve: (next: Next) => void; readonly reject: (error: KvError) => void }[] = [];
+  /** Thrown once, after the changes that came before it. Defined => state is "ended". */
+  #failure: KvError | undefined;
   #isReady = false;
-  /** The ring at the last look, and how many slots have had no teller since. */
+  /** The ring at the last check, and whether a slot has been without a feed since. */
   #ring: Ring | undefined;
-  #untold = 0;
+  #needsFeed = false;
+  readonly #outage = new Streak();
+  readonly #errors = new Streak();
+  /** An address may lead to another cluster for a moment, as during a DNS change. */
+  readonly #replaced = new Streak();
   #state: "idle" | "running" | "ended" = "idle";
-  #stopLooking: Cancel = () => {};
+  readonly #cleanups: Cancel[] = [];
 
-  /** @param slotsOf those that can have keys of the range */
+  /** @param signal ends the watch as {@link return} does */
   constructor(
-    private readonly context: ListContext,
-    private readonly range: Range,
-    private readonly slotsOf: (ring: Ring) => Iterable<number>,
+    private readonly context: WatchContext,
+    private readonly target: WatchTarget,
+    private readonly signal?: AbortSignal,
   ) {}
 
   [Symbol.asyncIterator](): this {
@@ -67,148 +117,184 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
 
   next(): Promise<Next> {
     if (this.#state === "idle") this.#start();
-    const value = this.#changes[this.#taken];
+    if (this.signal?.aborted) return this.return();
+    const value = this.#changes[this.#delivered];
     if (value !== undefined) {
-      this.#taken++;
+      this.#delivered++;
       return Promise.resolve({ value, done: false });
     }
+    const failure = this.#failure;
+    this.#failure = undefined;
+    if (failure !== undefined) return Promise.reject(failure);
     if (this.#state === "ended") return Promise.resolve({ value: undefined, done: true });
     this.#acknowledge();
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 
-  /** Ends the watch, also for calls of {@link next} that wait. */
+  /** Ends the watch, and with it the pending calls of {@link next}. */
   return(): Promise<Next> {
     this.#end();
+    this.#changes = [];
+    this.#failure = undefined;
     for (const { resolve } of this.#waiting.splice(0)) resolve({ value: undefined, done: true });
     return Promise.resolve({ value: undefined, done: true });
   }
 
   #start(): void {
-    this.#state = "running";
     const { clock, signal, source, timeoutMs } = this.context;
-    signal.addEventListener("abort", this.#closed);
-    if (signal.aborted) return this.#closed();
+    if (this.signal?.aborted) return;
+    if (signal.aborted) return this.#fail(signal.reason);
+    this.#state = "running";
+    // A loop whose own body closes the client ends without an error.
+    const closed = () => this.#waiting.length > 0 ? this.#fail(signal.reason) : void this.return();
+    this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
     source.wait(timeoutMs).then((ring) => {
       if (this.#state === "ended") return;
       this.#slots = new Map(
-        Array.from(this.slotsOf(ring), (slot) => {
+        Array.from(this.target.slotsOf(ring), (slot) => {
           const place = { slot, lsn: 0, below: EMPTY, asking: 0 };
-          return [slot, { place, teller: undefined, versions: new Map(), highest: "" }];
+          return [slot, { place, feed: undefined, versions: new Map(), highest: "" }];
         }),
       );
-      this.#stopLooking = clock.every(LOOK_PERIOD_MS, () => this.#look());
-      this.#look();
+      this.#cleanups.push(clock.every(CHECK_PERIOD_MS, () => this.#check()));
+      this.#check();
     }, (error) => this.#fail(error));
   }
 
-  readonly #closed = () => this.#fail(new KvError("unavailable", "the client was closed"));
-
   #fail(error: KvError): void {
+    if (this.#state === "ended") return;
     this.#end();
-    // Somebody waits, as a rule. Otherwise the next call ends the loop.
+    this.#deliver();
+    if (this.#waiting.length === 0) this.#failure = error;
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }
 
   #end(): void {
     this.#state = "ended";
-    this.#changes = [];
-    this.#stopLooking();
-    this.context.signal.removeEventListener("abort", this.#closed);
-    for (const { stream } of this.#tellers.values()) stream.cancel();
-    this.#tellers.clear();
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    const feeds = [...this.#feeds.values()];
+    this.#feeds.clear();
+    for (const feed of feeds) this.#close(feed);
   }
 
-  /** All that has come was taken: the nodes may send more. */
+  /** Ends the stream in order if it can. A server disconnects a client that cancels many streams. */
+  #close(feed: Feed): void {
+    const { clock, signal } = this.context;
+    if (signal.aborted) return feed.stream.cancel();
+    const cancel = () => {
+      feed.onClosed();
+      feed.stream.cancel();
+    };
+    const cleanups = [clock.after(END_TIMEOUT_MS, cancel), onAbort(signal, cancel)];
+    feed.onClosed = () => cleanups.forEach((cleanup) => cleanup());
+    feed.stream.end();
+  }
+
+  /** The caller has taken all changes, so the nodes may send more. */
   #acknowledge(): void {
     this.#changes = [];
-    this.#taken = 0;
-    for (const teller of this.#tellers.values()) {
-      if (teller.told - teller.taken < UNTAKEN_MAX / 2) continue;
-      teller.taken = teller.told;
-      teller.stream.send({ ...this.range, anyOrder: false, places: [], taken: teller.taken });
+    this.#delivered = 0;
+    for (const feed of this.#feeds.values()) {
+      if (feed.received - feed.acknowledged < UNTAKEN_MAX / 2) continue;
+      feed.acknowledged = feed.received;
+      this.#send(feed, []);
     }
   }
 
-  /** Gives changes to those who wait. */
-  #give(): void {
-    while (this.#waiting.length > 0 && this.#taken < this.#changes.length) {
-      this.#waiting.shift()!.resolve({ value: this.#changes[this.#taken++]!, done: false });
+  #send({ stream, acknowledged }: Feed, places: WatchPlace[]): void {
+    stream.send({ ...this.target.range, anyOrder: false, places, taken: acknowledged });
+  }
+
+  /** Resolves pending calls of {@link next}. */
+  #deliver(): void {
+    while (this.#waiting.length > 0 && this.#delivered < this.#changes.length) {
+      this.#waiting.shift()!.resolve({ value: this.#changes[this.#delivered++]!, done: false });
     }
     if (this.#waiting.length > 0) this.#acknowledge();
   }
 
-  /** Has each slot told by its present owner. */
-  #look(): void {
-    const { source } = this.context;
-    const ring = source.current;
-    if (ring === undefined || ring === this.#ring && this.#untold === 0) return;
+  /** Subscribes each slot at its current owner. */
+  #check(): void {
+    const { clock, source: { current: ring, replacement } } = this.context;
+    if (replacement !== undefined && this.#replaced.failedAt(clock.monotonicMs())) {
+      return this.#fail(replacement);
+    }
+    if (ring === undefined || ring === this.#ring && !this.#needsFeed) return;
     this.#ring = ring;
-    this.#untold = 0;
+    this.#needsFeed = false;
     const asked = new Map<Address, WatchPlace[]>();
     for (const [slot, watched] of this.#slots) {
       const owner = ring.slots[slot]?.owner;
       const address = owner && addressOf(ring, owner);
-      if (address === undefined) this.#untold++;
-      if (address === undefined || watched.teller?.address === address) continue;
+      if (address === undefined) this.#interrupted(NO_OWNER);
+      if (address === undefined || watched.feed?.address === address) continue;
       watched.place = { ...watched.place, asking: watched.place.asking + 1 };
       asked.set(address, [...asked.get(address) ?? [], watched.place]);
     }
     for (const [address, places] of asked) {
-      const teller = this.#tellers.get(address) ?? this.#open(address);
-      for (const { slot } of places) this.#slots.get(slot)!.teller = teller;
-      teller.stream.send({ ...this.range, anyOrder: false, places, taken: teller.taken });
+      if (this.#state === "ended") return;
+      const feed = this.#feeds.get(address) ?? this.#open(address);
+      for (const { slot } of places) this.#slots.get(slot)!.feed = feed;
+      this.#send(feed, places);
     }
   }
 
-  /** Nobody tells the slot's news until the next look. */
-  #leave(watched: Watched): void {
-    watched.teller = undefined;
-    this.#untold++;
+  /** Some slot has no feed. The next check retries, unless that cannot help. */
+  #interrupted(error: KvError): void {
+    const nowMs = this.context.clock.monotonicMs();
+    this.#needsFeed = true;
+    if (error.code === "overloaded" || isPermanent(error)) return this.#fail(error);
+    if (!OUTAGES.includes(error.code) && this.#errors.failedAt(nowMs)) return this.#fail(error);
+    if (this.#outage.failedAt(nowMs)) this.context.stalled(error);
   }
 
-  #open(address: Address): Teller {
+  #open(address: Address): Feed {
     const stream = this.context.transport.stream(address, kv.watch, {
-      message: (reply) => this.#receive(teller, reply),
-      closed: (error) => {
-        if (error instanceof KvError && error.code === "forbidden") this.#fail(error);
-        else this.#lost(teller);
-      },
+      message: (reply) => this.#receive(feed, reply),
+      closed: (error) => this.#lost(feed, error ?? new Error("it ended the stream")),
     });
-    const teller: Teller = { address, stream, told: 0, taken: 0 };
-    this.#tellers.set(address, teller);
-    return teller;
+    const feed: Feed = { address, stream, received: 0, acknowledged: 0, onClosed: () => {} };
+    this.#feeds.set(address, feed);
+    return feed;
   }
 
-  #lost(teller: Teller): void {
-    if (this.#tellers.get(teller.address) === teller) this.#tellers.delete(teller.address);
-    for (const watched of this.#slots.values()) if (watched.teller === teller) this.#leave(watched);
+  #lost(feed: Feed, cause: Error): void {
+    feed.onClosed();
+    if (this.#state === "ended") return;
+    if (this.#feeds.get(feed.address) === feed) this.#feeds.delete(feed.address);
+    const orphans = [...this.#slots.values()].filter((watched) => watched.feed === feed);
+    if (orphans.length === 0) return;
+    for (const watched of orphans) watched.feed = undefined;
     void this.context.source.ask();
+    const what = `${feed.address} does not answer (${messageOf(cause)})`;
+    this.#interrupted(cause instanceof KvError ? cause : new UnreachableError(what, { cause }));
   }
 
-  #receive(teller: Teller, { number, news }: WatchReply): void {
-    teller.told = number;
+  #receive(feed: Feed, { number, news }: WatchReply): void {
+    feed.received = number;
     for (const ofSlot of news) {
       const { place } = ofSlot;
-      if (place === undefined) continue;
+      if (place === undefined || this.#state === "ended") continue;
       const watched = this.#slots.get(place.slot);
-      // If the slot was asked for again since, the answer to that has the same changes.
+      // If the slot was subscribed again since, the reply to that has the same changes.
       if (watched?.place.asking === place.asking) this.#take(watched, place, ofSlot);
     }
-    this.#isReady ||= this.#tellReady();
-    this.#give();
+    if (this.#state === "ended") return;
+    this.#isReady ||= this.#reportReady();
+    this.#deliver();
   }
 
-  #take(watched: Watched, place: WatchPlace, { refused, changes, stretch }: SlotNews): void {
+  #take(watched: WatchedSlot, place: WatchPlace, { refused, changes, stretch }: SlotNews): void {
     if (refused !== undefined) {
-      this.#leave(watched);
-      return void this.context.source.ask();
+      watched.feed = undefined;
+      void this.context.source.ask();
+      return this.#interrupted(errorFromDetail(refused));
     }
     const before = watched.place;
     watched.place = { ...place, below: copyOf(place.below) };
-    // It begins anew where the owner's log does not reach back to the place.
-    const goesOn = stretch === undefined || readBinary(stretch.from) === readBinary(before.below);
-    if (before.lsn > 0 && !goesOn) this.#changes.push({ type: "gap" });
+    // The owner starts over if its log does not reach back to the watch's position.
+    const continues = stretch === undefined || readBinary(stretch.from) === readBinary(before.below);
+    if (before.lsn > 0 && !continues) this.#gap();
     for (const { key, value, version, deleted, expired, ttlMs } of changes) {
       if (deleted) this.#deleted(watched, readBinary(key), copyOf(key), version, expired);
       else this.#put(watched, key, value, version, ttlMs);
@@ -216,10 +302,16 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     if (stretch !== undefined) this.#takeStretch(watched, stretch, place.lsn);
   }
 
-  /** Takes all keys of a part of the range. If one was told before, and is not there, it has been deleted. */
-  #takeStretch(watched: Watched, { from, until, entries }: Stretch, lsn: number): void {
+  /** A gap names no slot, so one undelivered gap stands for all that follow it directly. */
+  #gap(): void {
+    if (this.#delivered < this.#changes.length && this.#changes.at(-1)?.type === "gap") return;
+    this.#changes.push({ type: "gap" });
+  }
+
+  /** Takes all entries of a part of the range. A key that was reported before and is missing here has been deleted. */
+  #takeStretch(watched: WatchedSlot, { from, until, entries }: Stretch, lsn: number): void {
     const [first, end] = [readBinary(from), readBinary(until)];
-    // The first time, all that was told lies below.
+    // In the first pass, all reported keys lie below the stretch.
     if (first <= watched.highest) {
       const named = new Set(entries.map(({ key }) => readBinary(key)));
       for (const name of watched.versions.keys()) {
@@ -230,21 +322,27 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     for (const { key, value, version, ttlMs } of entries) this.#put(watched, key, value, version, ttlMs);
   }
 
-  #put(watched: Watched, key: Uint8Array, value: Uint8Array, version: number, ttlMs: number): void {
+  #put(watched: WatchedSlot, key: Uint8Array, value: Uint8Array, version: number, ttlMs: number): void {
     const name = readBinary(key);
-    if (watched.versions.get(name) === version) return;
+    if (watched.versions.get(name) === version || this.target.hides(key)) return;
     watched.versions.set(name, version);
     if (name > watched.highest) watched.highest = name;
-    const stay = ttlMs === 0 ? {} : { ttlMs };
-    this.#changes.push({ type: "put", key: copyOf(key), value: copyOf(value), version, ...stay });
+    const ttl = ttlMs === 0 ? {} : { ttlMs };
+    this.#changes.push({ type: "put", key: copyOf(key), value: copyOf(value), version, ...ttl });
   }
 
-  #deleted({ versions }: Watched, name: string, key: Uint8Array, version: number, expired: boolean): void {
+  #deleted(
+    { versions }: WatchedSlot,
+    name: string,
+    key: Uint8Array,
+    version: number,
+    expired: boolean,
+  ): void {
     if (versions.delete(name)) this.#changes.push({ type: "delete", key, version, expired });
   }
 
-  /** True once all that was there has been told. */
-  #tellReady(): boolean {
+  /** Reports `ready` if all current entries have been reported, and returns whether it did. */
+  #reportReady(): boolean {
     for (const { place: { lsn, below } } of this.#slots.values()) {
       if (lsn === 0 || below.length > 0) return false;
     }

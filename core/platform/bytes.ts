@@ -1,5 +1,7 @@
 /** Bytes as strings, numbers as bytes, and cheap copies. */
 
+import { assert } from "./assert.ts";
+
 // Binary strings have one character (0..255) per byte. Keys and client ids are kept in this form: V8 stores such a
 // string in one byte per character, and finds it in a Map without further cost.
 
@@ -46,6 +48,8 @@ let used = 0;
  * So whoever keeps one keeps up to 16 KiB.
  */
 export function newBytes(length: number): Uint8Array {
+  // A NaN would stay in `used`, and make every later array empty.
+  assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
   if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
     slab = new Uint8Array(SLAB_BYTES);

@@ -2,6 +2,9 @@
 
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 
+/** A timer with a longer delay fires at once, so longer delays are a chain of timers. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 /** The clock of the machine. */
 export const systemClock: Clock = clockWith((delayMs, fire) => {
   // Deno cuts off fractions, which would halve a short rest.
@@ -14,7 +17,7 @@ export const systemClock: Clock = clockWith((delayMs, fire) => {
  * a command runs.
  */
 export const briefClock: Clock = clockWith((delayMs, fire) => {
-  const signal = AbortSignal.timeout(delayMs);
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
   signal.addEventListener("abort", fire);
   return () => signal.removeEventListener("abort", fire);
 });
@@ -23,7 +26,12 @@ export const briefClock: Clock = clockWith((delayMs, fire) => {
  * Repeats at multiples of each period, and with one timer for all. So the process wakes up far less often. To set a timer
  * costs more than what most of them do.
  */
-function clockWith(after: Clock["after"]): Clock {
+function clockWith(setTimer: Clock["after"]): Clock {
+  const after: Clock["after"] = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel: Cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
   const repeated = new Set<{ readonly periodMs: number; readonly fire: () => void; dueMs: number }>();
   /** No later than any of them is due. */
   let timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;

@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import type { Listed } from "../../../core/client/api.ts";
+import { PartialFailure } from "../../../core/client/bulk.ts";
 import { Operation, WriteIds } from "../../../core/client/operation.ts";
 import type { RingSource } from "../../../core/client/ring_source.ts";
 import { Servers } from "../../../core/client/servers.ts";
@@ -127,7 +128,9 @@ Deno.test("many at once: rejects when one failed, after all have ended", async (
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "disk-full";
   const put = client.putMany([[KEY_A, "1"], [KEY_B, "1"]]);
-  assertEquals(await codeOf(world, put), "disk-full");
+  const error = await assertRejects(() => world.run(put), PartialFailure, "stopped after writing 1 key");
+  assertEquals([error.code, error.count, error.failure.code], ["outcome-unknown", 1, "disk-full"]);
+  assertEquals(await codeOf(world, client.putMany([[KEY_A, "1"]])), "disk-full");
   assertEquals(text(nodes[1].values.get(KEY_B)?.value), "1");
 });
 

@@ -4,6 +4,7 @@ import type { Io } from "../../../commands/framework/io.ts";
 import { program } from "../../../commands/program.ts";
 import type {
   Admin,
+  CallOptions,
   Change,
   Client,
   ClusterStatus,
@@ -20,7 +21,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from "../../../core/client/api.ts";
-import { lock } from "../../../core/client/lock.ts";
+import { Locks } from "../../../core/client/lock.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
@@ -161,19 +162,25 @@ export class FakeClient implements Client {
     if (error !== undefined) throw await Promise.resolve(error);
   }
 
-  watch(what: Key | { readonly prefix: Key }): AsyncIterableIterator<Change> {
+  watch(what: Key | { readonly prefix: Key }, { signal }: CallOptions = {}): AsyncIterableIterator<Change> {
     const isPrefix = typeof what === "object" && "prefix" in what;
     const name = nameOf(isPrefix ? what.prefix : what);
     const watch = new FakeWatch((key) => isPrefix ? key.startsWith(name) : key === name);
     this.#watches.add(watch);
+    signal?.addEventListener("abort", () => void watch.return());
     for (const entry of this.entries.values()) watch.tell({ type: "put", ...entry });
     watch.tell({ type: "ready" });
     return watch;
   }
 
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    const ports = { clock: systemClock, random: systemRandom };
-    return lock(this, ports, name, options);
+    const ports = { clock: systemClock, random: systemRandom, log: () => {} };
+    const locks = new Locks({ ...ports, store: this, closing: new AbortController().signal });
+    return locks.acquire(name, { timeoutMs: 1000, ...options });
+  }
+
+  listSlot(prefix: Key): Promise<Listed[]> {
+    return Array.fromAsync(this.list(prefix));
   }
 
   count(prefix: Key): Promise<number> {

@@ -78,12 +78,12 @@ for (const killsOwner of [false, true]) {
   Deno.test(`programs: a snapshot has a slot as it was at one moment, while keys come and go${how}`, async () => {
     const { stage, client, run } = await cluster();
     const slot = stage.cluster.slotOf("key0");
-    const keys = Array.from({ length: 2000 }, (_, i) => `key${i}`)
-      .filter((key) => stage.cluster.slotOf(key) === slot).slice(0, 80);
+    const keys = Array.from({ length: 4000 }, (_, i) => `key${i}`)
+      .filter((key) => stage.cluster.slotOf(key) === slot).slice(0, 170);
     const versions = new Map<string, number>();
     const textOfAll = (all: Iterable<readonly [string, number]>) => [...all].map(String).sort().join(" ");
     // Such a value fills a reply, so the snapshot takes many.
-    for (const key of keys.slice(0, 60)) {
+    for (const key of keys.slice(0, 150)) {
       versions.set(key, (await run(client.put(key, new Uint8Array(70_000)))).version);
     }
     const moments = [textOfAll(versions)];
@@ -92,14 +92,14 @@ for (const killsOwner of [false, true]) {
     for (let i = 0; !isDone; i++) {
       if (killsOwner && i === 2) stage.ownerOf("key0").kill("process");
       // By turns keys that were told, that are yet to be told, and that were not there.
-      const key = keys[[i, 59 - i % 60, 60 + i % 20][i % 3]! % 80]!;
+      const key = keys[[i, 149 - i % 150, 150 + i % 20][i % 3]! % 170]!;
       if (i % 2 === 1) versions.set(key, (await run(client.put(key, "new"))).version);
       else await run(client.delete(key)).then(() => versions.delete(key));
       moments.push(textOfAll(versions));
     }
     const found = textOfAll((await snapshot).map(({ key, version }) => [textOf(key), version]));
     assert(moments.includes(found), `the slot never was so: ${found}`);
-    assert(moments.indexOf(found) > 3, "keys changed while it was read");
+    assert(moments.indexOf(found) > 3, `only ${moments.indexOf(found)} keys changed while it was read`);
     assertEquals(stage.cluster.violations, []);
   });
 }
@@ -116,7 +116,7 @@ Deno.test("programs: a snapshot takes all news of a reply, as an older server se
   });
   const context = {
     ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
-    ...{ transport: { stream }, source: { current: ring, wait: () => ring, ask: () => {} } },
+    ...{ transport: { stream }, source: { current: ring, wait: () => Promise.resolve(ring), ask: () => {} } },
   };
   const found = await run(new Snapshot(context as never, 0).read());
   assertEquals(found.map(({ key }) => textOf(key)), ["a", "b"]);

@@ -1,0 +1,78 @@
+/** Helpers for cancelling work with an `AbortSignal`. */
+
+import { KvError } from "../platform/errors.ts";
+import type { Cancel } from "../platform/ports.ts";
+
+/** The error of work that `signal` aborted. It says that nothing was done; a write in flight wraps it. */
+export function abortedError({ reason }: AbortSignal): KvError {
+  return reason instanceof KvError && reason.code !== "outcome-unknown"
+    ? reason
+    : new KvError("unavailable", "the call was aborted");
+}
+
+/** The reason of work that `Client.close` ended. */
+export function closedError(): KvError {
+  return new KvError("unavailable", "the client was closed");
+}
+
+/** All callbacks of a signal share one listener: Node reports a leak at the eleventh. */
+const subscriptions = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener: () => void }>();
+
+/** Calls `callback` when the signal aborts, or at once if it already has. */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): Cancel {
+  if (signal?.aborted) callback();
+  if (signal === undefined || signal.aborted) return () => {};
+  let subscription = subscriptions.get(signal);
+  if (subscription === undefined) {
+    const callbacks = new Set<() => void>();
+    subscription = { callbacks, listener: () => callbacks.forEach((each) => each()) };
+    subscriptions.set(signal, subscription);
+    signal.addEventListener("abort", subscription.listener);
+  }
+  const { callbacks, listener } = subscription;
+  const own = () => callback();
+  callbacks.add(own);
+  return () => {
+    if (!callbacks.delete(own) || callbacks.size > 0) return;
+    subscriptions.delete(signal);
+    signal.removeEventListener("abort", listener);
+  };
+}
+
+/** Settles like `work`, unless the signal aborts first: then it rejects with {@link abortedError}. */
+export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const cancel = onAbort(signal, () => reject(abortedError(signal)));
+    work.then(resolve, reject).finally(cancel);
+  });
+}
+
+/** The lifetime of one call. Its signal aborts with its parent or with the caller's signal, always with a `KvError`. */
+export class Scope {
+  readonly #controller = new AbortController();
+  readonly signal: AbortSignal = this.#controller.signal;
+  readonly #links: readonly Cancel[];
+
+  constructor(parent: AbortSignal, caller?: AbortSignal) {
+    this.#links = [
+      onAbort(parent, () => this.abort(parent.reason)),
+      onAbort(caller, () => this.abort(abortedError(caller!))),
+    ];
+  }
+
+  abort(reason: KvError): void {
+    this.#controller.abort(reason);
+  }
+
+  /** Detaches the scope from the signals, which may live much longer. */
+  close(): void {
+    for (const cancel of this.#links) cancel();
+  }
+}
+
+/** `Promise.withResolvers`, which Node 20 lacks. */
+export function deferred<T = void>(): PromiseWithResolvers<T> {
+  let settlers: Omit<PromiseWithResolvers<T>, "promise">;
+  const promise = new Promise<T>((resolve, reject) => settlers = { resolve, reject });
+  return { promise, ...settlers! };
+}

@@ -1,0 +1,142 @@
+/** A lock that this client holds: a lease that it renews until the release. */
+
+import { onAbort } from "../abort.ts";
+import type { Lock, WriteResult } from "../api.ts";
+import { isPermanent } from "../operation.ts";
+import type { Claim, LockContext } from "./store.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import type { Cancel } from "../../platform/ports.ts";
+
+const RENEWALS_PER_TTL = 3;
+/** The holder relies on this share of the TTL only: its clock and the slot's may run at different rates. */
+const SAFE_SHARE = 0.9;
+const RETRY_MS_MAX = 1000;
+/** No key has this version. */
+export const NO_VERSION = Number.MAX_SAFE_INTEGER;
+
+/** See `Lock`. */
+export class HeldLock implements Lock {
+  readonly token: number;
+  readonly #lost = new AbortController();
+  readonly lost = this.#lost.signal;
+  /** Aborts at the release or loss, and with it a renewal in flight. */
+  readonly #ended = new AbortController();
+  /** The key's version after the last acknowledged renewal. */
+  #version: number;
+  #cancelRenewal: Cancel = () => {};
+  #cancelExpiry: Cancel = () => {};
+  #unsubscribe: Cancel = () => {};
+  #releasing: Promise<void> | undefined;
+
+  /**
+   * @param startMs when the put that took the lock was issued: the TTL may have begun then
+   * @param dequeued resolves when the holder's ticket has left the queue
+   */
+  constructor(
+    private readonly context: LockContext,
+    private readonly claim: Claim,
+    version: number,
+    startMs: number,
+    private readonly dequeued: Promise<void>,
+  ) {
+    this.token = this.#version = version;
+    this.#extend(startMs);
+    this.#unsubscribe = onAbort(context.closing, () => this.#lose("the client was closed"));
+  }
+
+  release(): Promise<void> {
+    this.#end();
+    return this.#releasing ??= giveBack(this.context, this.claim, this.#version).then(() => this.dequeued);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
+  #end(): void {
+    this.#ended.abort();
+    this.#cancelRenewal();
+    this.#cancelExpiry();
+    this.#unsubscribe();
+  }
+
+  /** The lease now runs from `startMs`. */
+  #extend(startMs: number): void {
+    const { clock } = this.context;
+    const { ttlMs } = this.claim;
+    const elapsedMs = clock.monotonicMs() - startMs;
+    const expire = () => this.#lose("it could not be renewed within its TTL");
+    this.#cancelExpiry();
+    this.#cancelExpiry = clock.after(Math.max(0, SAFE_SHARE * ttlMs - elapsedMs), expire);
+    this.#renewIn(Math.max(0, ttlMs / RENEWALS_PER_TTL - elapsedMs));
+  }
+
+  #renewIn(delayMs: number): void {
+    this.#cancelRenewal = this.context.clock.after(delayMs, () => void this.#renew());
+  }
+
+  async #renew(): Promise<void> {
+    const { clock, store } = this.context;
+    const { name, holder, ttlMs } = this.claim;
+    const { signal } = this.#ended;
+    const startMs = clock.monotonicMs();
+    const options = { ifVersion: this.#version, ttlMs, timeoutMs: ttlMs, signal };
+    try {
+      const result = await store.put(name, holder, options);
+      const isRenewed = result.outcome !== "condition-failed";
+      // An earlier renewal may have taken effect without an acknowledgement.
+      const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
+      if (signal.aborted) return;
+      if (version === undefined) return this.#lose("its key expired, or another client changed it");
+      this.#version = version;
+      if (isRenewed) this.#extend(startMs);
+      else this.#renewIn(0);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (isPermanent(error)) this.#lose(error.message);
+      else this.#renewIn(Math.min(ttlMs / 10, RETRY_MS_MAX));
+    }
+  }
+
+  #lose(reason: string): void {
+    if (this.#ended.signal.aborted) return;
+    this.#end();
+    this.#lost.abort(
+      new KvError("refused", `the lock ${JSON.stringify(this.claim.name)} is lost: ${reason}`),
+    );
+  }
+}
+
+/**
+ * Deletes the lock's key if this claim holds it. It never rejects: the TTL frees the lock in any case.
+ *
+ * A put of the claim may still be in flight, so `version` is only a guess. The owner decides a conditional delete after
+ * that put, which a get would not wait for.
+ */
+export async function giveBack(context: LockContext, claim: Claim, version: number): Promise<void> {
+  const { name, timeoutMs } = claim;
+  try {
+    for (let ifVersion: number | undefined = version; ifVersion !== undefined;) {
+      const result = await context.store.delete(name, { ifVersion, timeoutMs });
+      if (result.outcome !== "condition-failed") return;
+      ifVersion = await ownVersion(context, claim, result);
+    }
+  } catch (error) {
+    if (context.closing.aborted) return;
+    const fields = { lock: name, error: messageOf(error) };
+    context.log("warn", "could not release a lock; it may stay taken until its TTL expires", fields);
+  }
+}
+
+/** After a failed condition: the version of the lock's key if it still names this claim. */
+async function ownVersion(
+  { store }: LockContext,
+  { name, holder, timeoutMs }: Claim,
+  { version, present }: WriteResult,
+): Promise<number | undefined> {
+  if (version === 0) return undefined;
+  // The reply to a retry leaves the value out.
+  const current = present ?? await store.get(name, { timeoutMs });
+  return current !== undefined && readBinary(current.value) === holder ? current.version : undefined;
+}

@@ -1,0 +1,26 @@
+/** The operations that locks are built from. */
+
+import type { CallOptions, Client, Key, Listed } from "../api.ts";
+import type { World } from "../../platform/ports.ts";
+
+export interface LockStore extends Pick<Client, "get" | "put" | "delete" | "watch" | "ring"> {
+  /** All entries of one slot under a prefix, including the tickets that `Client.list` hides. */
+  listSlot(prefix: Key, slot: number, options: CallOptions): Promise<Listed[]>;
+}
+
+export interface LockContext extends Pick<World, "clock" | "random" | "log"> {
+  readonly store: LockStore;
+  /** Aborts when the client is closed. */
+  readonly closing: AbortSignal;
+}
+
+/** One attempt to get and hold a lock. */
+export interface Claim {
+  /** The lock's key. */
+  readonly name: string;
+  /** A UUID. The lock's key has it as its value while this claim holds the lock. */
+  readonly holder: string;
+  readonly ttlMs: number;
+  /** The timeout of each single operation. */
+  readonly timeoutMs: number;
+}

@@ -1,0 +1,106 @@
+/**
+ * A waiter's place in the queue of a lock.
+ *
+ * A ticket is a key with a short TTL: the lock's name, a marker, and a random suffix. The name comes first, so rights on
+ * the name cover the ticket. The marker is not UTF-8, so no text key collides with it. The suffix is chosen so that the
+ * ticket falls into the slot of the lock. Versions within a slot are ordered, so the version of the ticket's first put is
+ * its number in the order of arrival. That put has an empty value; renewals, which change the version, store the number.
+ */
+
+import type { Listed } from "../api.ts";
+import { isPermanent } from "../operation.ts";
+import type { Claim, LockContext } from "./store.ts";
+import { bytesFromBinary, bytesFromText, readBinary } from "../../platform/bytes.ts";
+import type { KvError } from "../../platform/errors.ts";
+import type { Cancel } from "../../platform/ports.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+
+const MARKER = "\xffwaiter\xff";
+const SUFFIX_BYTES = 20;
+/** A ticket is this much longer than the lock's name. */
+export const TICKET_EXTRA_BYTES = MARKER.length + SUFFIX_BYTES;
+/** A ticket has the lock's TTL, within these bounds. A crashed waiter blocks the queue for that long. */
+const TTL_MS = { min: 1000, max: 5000 };
+
+/** Whether the key is a ticket of any lock. Lists, watches and backups leave those out. */
+export function isTicket(key: Uint8Array): boolean {
+  const at = key.length - TICKET_EXTRA_BYTES;
+  return at > 0 && key[at] === 0xff && readBinary(key, at, at + MARKER.length) === MARKER;
+}
+
+/** The ticket of one claim. It exists on the servers between `enter` and `leave`. */
+export class Ticket {
+  /** Infinity until the ticket is in the queue. */
+  number = Infinity;
+  /** A binary string. */
+  readonly #prefix: string;
+  readonly #ttlMs: number;
+  #key: Uint8Array | undefined;
+  readonly #left = new AbortController();
+  #cancelRenewal: Cancel = () => {};
+
+  constructor(private readonly context: LockContext, private readonly claim: Claim) {
+    this.#prefix = readBinary(bytesFromText(claim.name)) + MARKER;
+    this.#ttlMs = Math.min(Math.max(claim.ttlMs, TTL_MS.min), TTL_MS.max);
+  }
+
+  /** Joins the queue. `failed` is called if the ticket can never be renewed again. */
+  async enter(signal: AbortSignal, failed: (error: KvError) => void): Promise<void> {
+    const { random, store } = this.context;
+    const { timeoutMs } = this.claim;
+    const { slot, msn } = await this.#slot(signal);
+    const id = Array.from(random.bytes(7), (byte) => byte.toString(16).padStart(2, "0")).join("");
+    const candidate = (i: number) =>
+      this.#prefix + id + i.toString(16).padStart(SUFFIX_BYTES - id.length, "0");
+    let i = 0;
+    while (slotOf(fnv1a32Binary(candidate(i)), msn) !== slot) i++;
+    const key = this.#key = bytesFromBinary(candidate(i));
+    this.number = (await store.put(key, "", { ttlMs: this.#ttlMs, timeoutMs, signal })).version;
+    this.#renewIn(this.#ttlMs / 2, key, failed);
+  }
+
+  /** The key of the nearest ticket ahead of this one; before `enter`, of the last one in the queue. */
+  async predecessor(signal: AbortSignal): Promise<Uint8Array | undefined> {
+    const { slot } = await this.#slot(signal);
+    const options = { timeoutMs: this.claim.timeoutMs, signal };
+    let nearest: Listed | undefined;
+    for (const entry of await this.context.store.listSlot(bytesFromBinary(this.#prefix), slot, options)) {
+      // A key without a TTL is no waiter's, and would block the queue for ever.
+      if (!isTicket(entry.key) || entry.ttlMs === undefined || numberOf(entry) >= this.number) continue;
+      if (nearest === undefined || numberOf(entry) > numberOf(nearest)) nearest = entry;
+    }
+    return nearest?.key;
+  }
+
+  /** Never rejects: a ticket that cannot be deleted expires soon. */
+  async leave(): Promise<void> {
+    this.#left.abort();
+    this.#cancelRenewal();
+    if (this.#key === undefined) return;
+    const timeoutMs = Math.min(this.claim.timeoutMs, this.#ttlMs);
+    await this.context.store.delete(this.#key, { timeoutMs }).catch(() => {});
+  }
+
+  async #slot(signal: AbortSignal): Promise<{ readonly slot: number; readonly msn: number }> {
+    const { settings: { msn } } = await this.context.store.ring({ timeoutMs: this.claim.timeoutMs, signal });
+    return { slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -MARKER.length)), msn), msn };
+  }
+
+  /** The put has no condition: a waiter whose ticket expired during a pause gets its place back. */
+  #renewIn(delayMs: number, key: Uint8Array, failed: (error: KvError) => void): void {
+    const { clock, store } = this.context;
+    const { signal } = this.#left;
+    const ttlMs = this.#ttlMs;
+    if (signal.aborted) return;
+    this.#cancelRenewal = clock.after(delayMs, () => {
+      store.put(key, String(this.number), { ttlMs, timeoutMs: ttlMs, signal }).then(
+        () => this.#renewIn(ttlMs / 2, key, failed),
+        (error) => isPermanent(error) ? failed(error) : this.#renewIn(ttlMs / 10, key, failed),
+      );
+    });
+  }
+}
+
+function numberOf({ value, version }: Listed): number {
+  return Number(readBinary(value)) || version;
+}

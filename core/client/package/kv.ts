@@ -1,0 +1,301 @@
+/** The package's `Kv`: checks the arguments, calls the internal client, and keeps it open only while it is in use. */
+
+import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
+import type { Client, WriteResult } from "../api.ts";
+import { isTicket } from "../lock/ticket.ts";
+import type { Change, Kv, Lock, Written } from "../package.d.ts";
+import { changeOf, Entry } from "./entry.ts";
+import { describe, invalid, KvError, publicError, tagOf } from "./errors.ts";
+import { checkedKey, checkedText, nameOf, Namespace } from "./keys.ts";
+import { checkedOptions, type Method, type Options } from "./options.ts";
+import { encodeValue } from "./values.ts";
+import type { Cancel, World } from "../../platform/ports.ts";
+
+/** An idle client closes its connections after this time. They would keep the process alive. */
+const IDLE_MS = 1000;
+/** `close` gives lock waiters this long to leave their queues. */
+const CLOSE_GRACE_MS = 1000;
+
+/** Keeps the internal client open until `end`, which may be called more than once. */
+interface Use {
+  readonly client: Client;
+  readonly end: () => void;
+}
+
+/** The arguments are `unknown`, because plain JavaScript passes anything. */
+export class ConnectedKv implements Kv {
+  #client: Client | undefined;
+  /** Calls in flight, lists, watches and locks. Above 0, `#client` is defined unless `close` has dropped it. */
+  #uses = 0;
+  #cancelIdle: Cancel = () => {};
+  readonly #closing = new AbortController();
+  #closed: Promise<void> | undefined;
+  /** Lock waiters that may have a ticket on the servers. */
+  readonly #lockWork = new Set<Promise<void>>();
+  // These are private fields so that `console.log(kv)` shows none of them.
+  readonly #open: () => Client;
+  readonly #namespace: Namespace;
+  readonly #ports: Pick<World, "clock" | "log">;
+
+  constructor(open: () => Client, prefix: string, ports: Pick<World, "clock" | "log">) {
+    this.#open = open;
+    this.#namespace = new Namespace(prefix);
+    this.#ports = ports;
+  }
+
+  async get(key: unknown, given?: unknown): Promise<Entry | undefined> {
+    const [{ name, full }, options] = [this.#key(key), this.#options("get", given)];
+    const found = await this.#call(options, (client) => client.get(full, options));
+    return found && new Entry(name, found);
+  }
+
+  async getMany(keys: unknown, given?: unknown): Promise<(Entry | undefined)[]> {
+    if (!Array.isArray(keys)) throw invalid(`getMany takes an array of keys, not ${describe(keys)}`);
+    const [all, options] = [Array.from(keys, (key) => this.#key(key)), this.#options("getMany", given)];
+    const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
+    return found.map((each, i) => each && new Entry(all[i]!.name, each));
+  }
+
+  async put(key: unknown, value: unknown, given?: unknown): Promise<Written> {
+    const [{ name, full }, options] = [this.#key(key), withCondition(this.#options("put", given))];
+    if (typeof full !== "string" && isTicket(full)) {
+      throw invalid("this key is reserved for the queue of a lock");
+    }
+    const encoded = encodeValue(value);
+    return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
+  }
+
+  async delete(key: unknown, given?: unknown): Promise<Written> {
+    const [{ name, full }, options] = [this.#key(key), withCondition(this.#options("delete", given))];
+    return await this.#write(name, full, options, (client) => client.delete(full, options));
+  }
+
+  async add(key: unknown, by: unknown = 1, given?: unknown): Promise<number> {
+    const [{ full }, options] = [this.#key(key), this.#options("add", given)];
+    if (typeof by !== "number") throw invalid(`the amount to add must be an integer, not ${describe(by)}`);
+    return (await this.#call(options, (client) => client.add(full, by, options))).sum;
+  }
+
+  list(prefix: unknown, given?: unknown): AsyncGenerator<Entry, void> {
+    const checked = deferErrors(() => {
+      const { after, ...options } = this.#options("list", given);
+      const start = after === undefined ? {} : { after: this.#full(after, "the option after") };
+      return { full: this.#full(prefix, "the prefix"), options: { ...options, ...start } };
+    });
+    return this.#list(checked);
+  }
+
+  async *#list(
+    checked: () => { full: string | Uint8Array; options: Omit<Options, "after"> },
+  ): AsyncGenerator<Entry, void> {
+    const { full, options } = checked();
+    const { client, end } = this.#use(options.signal);
+    // The caller may never ask for the next entry after the abort.
+    const unsubscribe = onAbort(options.signal, end);
+    try {
+      for await (const entry of client.list(full, options)) {
+        yield new Entry(this.#namespace.nameOf(entry.key), entry);
+      }
+    } catch (error) {
+      throw publicError(error, options.signal);
+    } finally {
+      unsubscribe();
+      end();
+    }
+  }
+
+  async count(prefix: unknown, given?: unknown): Promise<number> {
+    const [full, options] = [this.#full(prefix, "the prefix"), this.#options("count", given)];
+    return await this.#call(options, (client) => client.count(full, options));
+  }
+
+  async deleteAll(prefix: unknown, given?: unknown): Promise<number> {
+    const [full, options] = [this.#full(prefix, "the prefix"), this.#options("deleteAll", given)];
+    return await this.#call(options, (client) => client.deleteAll(full, options));
+  }
+
+  watch(what: unknown, given?: unknown): AsyncGenerator<Change, void> {
+    const checked = deferErrors(() => {
+      const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
+      const target = isPrefix
+        ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
+        : this.#key(what).full;
+      return { target, signal: this.#options("watch", given).signal };
+    });
+    const stop = new AbortController();
+    const changes = this.#watch(checked, stop);
+    // A generator's own `return` would wait behind a pending `next`, which may never resolve.
+    const finish = changes.return.bind(changes);
+    changes.return = (value) => {
+      stop.abort();
+      return finish(value);
+    };
+    return changes;
+  }
+
+  async *#watch(
+    checked: () => { target: Parameters<Client["watch"]>[0]; signal: AbortSignal | undefined },
+    stop: AbortController,
+  ): AsyncGenerator<Change, void> {
+    const { target, signal } = checked();
+    const { client, end } = this.#use();
+    onAbort(stop.signal, end);
+    const unsubscribe = onAbort(signal, () => stop.abort());
+    try {
+      for await (const change of client.watch(target, { signal: stop.signal })) {
+        yield changeOf(change, this.#namespace);
+      }
+    } catch (error) {
+      throw publicError(error);
+    } finally {
+      unsubscribe();
+      end();
+    }
+  }
+
+  async lock(name: unknown, given?: unknown): Promise<Lock> {
+    const full = this.#namespace.prefix + checkedText(name, "the name of a lock");
+    const options = this.#options("lock", given);
+    const { client, end } = this.#use(options.signal);
+    const scope = new Scope(this.#closing.signal, options.signal);
+    try {
+      const onBackgroundWork = (work: Promise<void>) => this.#keepOpenFor(work);
+      const lock = await client.lock(full, { ...options, signal: scope.signal, onBackgroundWork });
+      onAbort(lock.lost, end);
+      const release = async () => {
+        // After a loss nothing else keeps the client open.
+        await this.#keepOpenFor(lock.release());
+        end();
+      };
+      return { token: lock.token, lost: lock.lost, release, [Symbol.asyncDispose]: release };
+    } catch (error) {
+      end();
+      throw publicError(error, options.signal);
+    } finally {
+      scope.close();
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#closed ??= this.#close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    this.#closing.abort(closedError());
+    if (this.#lockWork.size > 0) {
+      const grace = deferred();
+      const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
+      await Promise.race([Promise.all(this.#lockWork), grace.promise]);
+      cancel();
+    }
+    this.#drop();
+  }
+
+  #options(method: Method, given: unknown): Options {
+    return checkedOptions(method, given, this.#ports.log);
+  }
+
+  #full(key: unknown, what: string): string | Uint8Array {
+    return this.#namespace.full(checkedKey(key, what));
+  }
+
+  /** The key as the caller names it, and as the cluster does. */
+  #key(key: unknown): { readonly name: string; readonly full: string | Uint8Array } {
+    const checked = checkedKey(key, "the key");
+    return {
+      name: typeof checked === "string" ? checked : nameOf(checked),
+      full: this.#namespace.full(checked),
+    };
+  }
+
+  async #call<T>({ signal }: Options, work: (client: Client) => Promise<T>): Promise<T> {
+    const { client, end } = this.#use(signal);
+    try {
+      return await work(client);
+    } catch (error) {
+      throw publicError(error, signal);
+    } finally {
+      end();
+    }
+  }
+
+  #write(
+    name: string,
+    full: string | Uint8Array,
+    options: Options,
+    write: (client: Client) => Promise<WriteResult>,
+  ): Promise<Written> {
+    return this.#call(options, async (client) => {
+      const startMs = this.#ports.clock.monotonicMs();
+      const { outcome, version, present } = await write(client);
+      if (outcome !== "condition-failed") return { ok: true, version };
+      // The reply leaves a long value out. Reading it counts against the same timeout.
+      const elapsedMs = this.#ports.clock.monotonicMs() - startMs;
+      const rest = options.timeoutMs === undefined
+        ? {}
+        : { timeoutMs: Math.max(1, options.timeoutMs - elapsedMs) };
+      const signal = options.signal === undefined ? {} : { signal: options.signal };
+      const current = present ?? (version > 0 ? await client.get(full, { ...rest, ...signal }) : undefined);
+      return current === undefined ? { ok: false } : { ok: false, current: new Entry(name, current) };
+    });
+  }
+
+  #use(signal?: AbortSignal): Use {
+    if (this.#closing.signal.aborted) throw new KvError("closed", "not done", "this client was closed");
+    if (signal?.aborted) throw publicError(abortedError(signal), signal);
+    try {
+      return { client: this.#client ??= this.#open(), end: this.#retain() };
+    } catch (error) {
+      throw publicError(error);
+    }
+  }
+
+  #retain(): () => void {
+    if (this.#uses++ === 0) this.#cancelIdle();
+    let isEnded = false;
+    return () => {
+      if (isEnded) return;
+      isEnded = true;
+      if (--this.#uses > 0 || this.#client === undefined || this.#closing.signal.aborted) return;
+      this.#cancelIdle = this.#ports.clock.after(IDLE_MS, () => this.#drop());
+    };
+  }
+
+  /** `work` never rejects. */
+  async #keepOpenFor(work: Promise<void>): Promise<void> {
+    const end = this.#retain();
+    this.#lockWork.add(work);
+    await work;
+    this.#lockWork.delete(work);
+    end();
+  }
+
+  #drop(): void {
+    this.#cancelIdle();
+    this.#client?.close();
+    this.#client = undefined;
+  }
+}
+
+/** In the package, `ifVersion: 0` is another spelling of `ifAbsent`. */
+function withCondition(options: Options): Options {
+  if (options.ifVersion !== 0) return options;
+  const { ifVersion: _, ...others } = options;
+  return { ...others, ifAbsent: true };
+}
+
+/** Reads the arguments now, before the caller can change them. An iterable reports errors when it is iterated. */
+function deferErrors<T>(check: () => T): () => T {
+  try {
+    const result = check();
+    return () => result;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
+  }
+}
