@@ -3,7 +3,7 @@ import { openClient, type OpenOptions } from "./open.ts";
 import { certificatesIn } from "../platform/certificates.ts";
 import type { LogLevel } from "../platform/ports.ts";
 import { environment, stderrLog, systemClock } from "../platform/system.ts";
-import { grpcTransport } from "../rpc/transport.ts";
+import { clientTransport } from "../rpc/client.ts";
 
 export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"> {
   /** The least important messages that the client writes to standard error; default "warn". */
@@ -23,5 +23,5 @@ export function connect(addresses?: string, options: ConnectOptions = {}): Clien
   const { tls = environment("KV_TLS"), logLevel = "warn", ...others } = options;
   const log = stderrLog(logLevel, "kv");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
-  return openClient(addresses, { ...others, log, certificates }, grpcTransport);
+  return openClient(addresses, { ...others, log, certificates }, clientTransport);
 }

@@ -4,10 +4,7 @@ import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
-import type { TransportOptions } from "../rpc/connections.ts";
-
-/** A cluster has many clients. Those that wait for an answer ping the server anyway. */
-const KEEPALIVE_MS = 30_000;
+import type { TransportOptions } from "../rpc/options.ts";
 
 export interface OpenOptions
   extends Pick<ClientOptions, "timeoutMs" | "pingPeriodMs" | "log">, Pick<TransportOptions, "certificates"> {
@@ -19,19 +16,17 @@ export interface OpenOptions
 /** Opens a client with the given transport, see `connect`. */
 export function openClient(
   addresses: string | undefined,
-  { clock = systemClock, log, certificates, token = environment("KV_TOKEN"), ...others }: OpenOptions,
+  { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), ...others }: OpenOptions,
   transportWith: (options: TransportOptions) => Transport,
 ): Client {
+  const token = given === undefined ? undefined : parseToken(given);
   if (token !== undefined && certificates === undefined) {
     throw new KvError(
       "invalid",
       "a token needs encryption: name the folder of ca.crt in KV_TLS, or leave KV_TOKEN out",
     );
   }
-  const transport = transportWith({
-    ...{ clock, log, certificates, token },
-    keepaliveMs: KEEPALIVE_MS,
-  });
+  const transport = transportWith({ clock, log, certificates, token });
   return createClient({
     ...others,
     masters: clusterAddresses(addresses),
@@ -41,4 +36,16 @@ export function openClient(
     log,
     closed: () => transport.close(),
   });
+}
+
+/**
+ * Strips the whitespace and byte order mark that files and terminals add. A blank token counts as none.
+ *
+ * @throws KvError `invalid`, whose message never contains the token
+ */
+function parseToken(text: unknown): string | undefined {
+  const token = typeof text === "string" ? text.trim() : undefined;
+  if (token !== undefined && /^[\x21-\x7e]{0,1024}$/.test(token)) return token || undefined;
+  const problem = "the token (KV_TOKEN) must be one word of at most 1024 ASCII characters";
+  throw new KvError("invalid", `${problem}: use the value that kv user add --token printed`);
 }

@@ -148,6 +148,8 @@ export interface Incoming<M> {
   drained?(): void;
   /** The client has ended its half, and all its messages have come. Servers only. */
   ended?(): void;
+  /** The stream goes by gRPC instead of directly, so the server may be an older release. Clients only. */
+  fellBack?(): void;
   closed(error: Error | undefined): void;
 }
 
@@ -181,14 +183,20 @@ export interface Access {
   /**
    * The same caller as before if its rights are the same.
    *
-   * @throws KvError `forbidden`
+   * @throws KvError `forbidden`, or `unavailable` while the users are not known yet
    */
   admit(peer: Peer, path: string): Caller;
   /** Calls the listener when rights have changed. */
   onChange(listener: () => void): Cancel;
 }
 
-export type UnaryHandler<Q, A> = (request: Q, caller: Caller) => Promise<A> | A;
+/** A unary call in progress, as its handler sees it. */
+export interface Call {
+  /** The time until the caller's deadline: Infinity if it has none, 0 once it has passed or the call is cancelled. */
+  timeLeftMs(): number;
+}
+
+export type UnaryHandler<Q, A> = (request: Q, caller: Caller, call: Call) => Promise<A> | A;
 export type StreamHandler<Q, A> = (replies: Replies<A>, caller: Caller) => Incoming<Q>;
 
 /** Binds handlers to methods: each method once, before the server listens. */

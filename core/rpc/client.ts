@@ -1,35 +1,45 @@
-import { type ChannelCredentials, Client, credentials, Metadata, type StatusObject } from "@grpc/grpc-js";
-import net, { isIP, type Socket } from "node:net";
-import tls from "node:tls";
-import { splitAddress } from "../platform/address.ts";
-import { type Certificates, checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
-import { known } from "../platform/assert.ts";
-import { KvError, UnreachableError } from "../platform/errors.ts";
-import type { Address, Cancel, Clock, Incoming, Method, Outgoing } from "../platform/ports.ts";
-import { CLIENT_OPTIONS, KEEPALIVE_MS, type TransportOptions } from "./connections.ts";
-import { DIRECT_PATHS, DirectClient, type Wire, type WireListener } from "./direct.ts";
-import { asKvError, cannotHandle, DETAILS_KEY, errorFromStatus, Status } from "./errors.ts";
-import { asBuffer, asBytes, encodeMessage, OPEN_TIMEOUT_MS } from "./messages.ts";
+/** The calling side of the transport. It imports no server code and changes nothing global: the npm package ships it. */
 
-/** Calls other servers. All calls to one address share a connection, but for direct streams. */
-export class RpcClient {
-  readonly #connections = new Map<Address, Connection>();
+import { KvError, UnreachableError } from "../platform/errors.ts";
+import type { Address, Cancel, Incoming, Method, Outgoing, Transport } from "../platform/ports.ts";
+import { Channel } from "./channel.ts";
+import { asKvError, cannotHandle, transportClosed } from "./errors.ts";
+import { asBuffer, asBytes, encodeMessage, OPEN_TIMEOUT_MS } from "./messages.ts";
+import type { TransportOptions } from "./options.ts";
+import type { Wire } from "./wire.ts";
+
+/** A transport that only makes calls. */
+export function clientTransport(options: TransportOptions): Transport {
+  const client = new RpcClient(options);
+  return {
+    call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
+    stream: (to, method, replies) => client.stream(to, method, replies),
+    listen: () => Promise.reject(new KvError("internal", "the transport of a client cannot listen")),
+    close() {
+      client.close();
+      options.certificates?.close();
+    },
+  };
+}
+
+/** Keeps one channel per address. */
+class RpcClient {
+  readonly #channels = new Map<Address, Channel>();
   #closed = false;
 
   constructor(private readonly options: TransportOptions) {
-    // Calls under way go on with the former certificate.
+    // Calls in flight finish with the previous certificate.
     options.certificates?.onChange(() => {
-      for (const connection of this.#connections.values()) connection.closeWhenIdle();
-      this.#connections.clear();
+      for (const channel of this.#channels.values()) channel.closeWhenIdle();
+      this.#channels.clear();
     });
   }
 
-  /** See `Transport.call`. */
   async call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
-    const connection = this.#connectionTo(to);
+    const channel = this.#channelTo(to);
     const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
-    const reply = await connection.call(method.path, bytes, timeoutMs).catch((error) => {
-      this.#dropIfStuck(connection);
+    const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
+      this.#dropIfStuck(channel);
       throw error;
     });
     try {
@@ -39,11 +49,10 @@ export class RpcClient {
     }
   }
 
-  /** See `Transport.stream`. */
   stream<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
     try {
-      const connection = this.#connectionTo(to);
-      return new ClientStream(connection, method, replies, () => this.#dropIfStuck(connection));
+      const channel = this.#channelTo(to);
+      return new ClientStream(channel, method, replies, () => this.#dropIfStuck(channel));
     } catch (error) {
       queueMicrotask(() => replies.closed(asKvError(error)));
       return { send: () => false, end: () => {}, cancel: () => {} };
@@ -52,32 +61,29 @@ export class RpcClient {
 
   close(): void {
     this.#closed = true;
-    for (const connection of this.#connections.values()) connection.close();
-    this.#connections.clear();
+    for (const channel of this.#channels.values()) channel.close();
+    this.#channels.clear();
   }
 
-  #connectionTo(address: Address): Connection {
-    if (this.#closed) throw new UnreachableError(`cannot reach ${address}: the transport has been closed`);
-    let connection = this.#connections.get(address);
-    if (connection === undefined) {
-      connection = new Connection(address, this.options);
-      this.#connections.set(address, connection);
-    }
-    return connection;
+  #channelTo(address: Address): Channel {
+    if (this.#closed) throw transportClosed();
+    let channel = this.#channels.get(address);
+    if (channel === undefined) this.#channels.set(address, channel = new Channel(address, this.options));
+    return channel;
   }
 
   /**
-   * Called after a request has failed. If the network drops packets, a connection or an attempt to connect goes on for
-   * minutes, with growing pauses. A new attempt finds a network that works again.
+   * Called after a request has failed. If the network drops packets, TCP retransmits for minutes with growing backoff.
+   * A new connection notices sooner that the network works again.
    */
-  #dropIfStuck(connection: Connection): void {
-    if (!connection.stuck || this.#connections.get(connection.address) !== connection) return;
-    this.#connections.delete(connection.address);
-    connection.closeWhenIdle();
+  #dropIfStuck(channel: Channel): void {
+    if (!channel.isStuck || this.#channels.get(channel.address) !== channel) return;
+    this.#channels.delete(channel.address);
+    channel.closeWhenIdle();
   }
 }
 
-/** A stream at the end that opened it. Open until `replies.closed` was called. */
+/** The client's end of a stream. It is open until `replies.closed` is called. */
 class ClientStream<Q, A> implements Outgoing<Q> {
   readonly #wire: Wire;
   readonly #cancelOpenTimer: Cancel;
@@ -87,12 +93,13 @@ class ClientStream<Q, A> implements Outgoing<Q> {
   #ended = false;
 
   constructor(
-    private readonly connection: Connection,
+    private readonly channel: Channel,
     private readonly method: Method<Q, A>,
     replies: Incoming<A>,
     timedOut: () => void,
   ) {
-    this.#wire = connection.stream(method.path, () => this.#cancelOpenTimer(), {
+    this.#wire = channel.stream(method.path, {
+      accepted: () => this.#cancelOpenTimer(),
       message: (bytes) => this.#guard(() => replies.message(method.decodeReply(bytes))),
       drained: () => this.#guard(() => replies.drained?.()),
       closed: (error) => {
@@ -100,9 +107,9 @@ class ClientStream<Q, A> implements Outgoing<Q> {
         this.#cancelOpenTimer();
         replies.closed(this.#reason ?? error);
       },
-    });
-    this.#cancelOpenTimer = connection.clock.after(OPEN_TIMEOUT_MS, () => {
-      this.cancel(new UnreachableError(`${connection.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
+    }, () => this.#guard(() => replies.fellBack?.()));
+    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, () => {
+      this.cancel(new UnreachableError(`${channel.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
       timedOut();
     });
   }
@@ -123,7 +130,7 @@ class ClientStream<Q, A> implements Outgoing<Q> {
 
   cancel(error?: Error): void {
     if (!this.#open || this.#reason !== undefined) return;
-    const reason = error?.message ?? `the stream to ${this.connection.address} was cancelled`;
+    const reason = error?.message ?? `the stream to ${this.channel.address} was cancelled`;
     this.#reason = error instanceof KvError ? error : new UnreachableError(reason);
     this.#wire.cancel(this.#reason);
   }
@@ -133,152 +140,7 @@ class ClientStream<Q, A> implements Outgoing<Q> {
     try {
       step();
     } catch (error) {
-      this.cancel(cannotHandle(this.connection.address, error));
+      this.cancel(cannotHandle(this.channel.address, error));
     }
   }
-}
-
-function errorOf({ code, details, metadata }: StatusObject, address: Address): KvError {
-  const [packed] = metadata.get(DETAILS_KEY);
-  return errorFromStatus({ code, details, packed: Buffer.isBuffer(packed) ? packed : undefined }, address);
-}
-
-const same = (bytes: Buffer): Buffer => bytes;
-
-/** A connection to one address. The library makes it with the first call, and again whenever it is lost. */
-class Connection {
-  readonly #client: Client;
-  readonly #calls = new Set<Pick<Wire, "cancel">>();
-  readonly #metadata = new Metadata();
-  readonly clock: Clock;
-  /** The first request since anything came; undefined: nothing is waited for. */
-  #askedMs: number | undefined;
-  /** Closes with the end of the last call. */
-  #closing = false;
-  /** The server did not know the last direct stream, so the next one goes by gRPC. */
-  #knowsDirect = true;
-
-  constructor(readonly address: Address, private readonly options: TransportOptions) {
-    const { clock, keepaliveMs = KEEPALIVE_MS, certificates, token } = options;
-    this.clock = clock;
-    if (token !== undefined) this.#metadata.set("authorization", `Bearer ${token}`);
-    this.#client = new Client(target(address), credentialsOf(certificates), {
-      ...CLIENT_OPTIONS,
-      "grpc.keepalive_time_ms": keepaliveMs,
-    });
-  }
-
-  /** Has brought no answer for so long that a new connection may do so earlier. */
-  get stuck(): boolean {
-    return this.#askedMs !== undefined && this.clock.monotonicMs() - this.#askedMs >= OPEN_TIMEOUT_MS;
-  }
-
-  call(path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
-    const options = { deadline: this.clock.wallMs() + timeoutMs };
-    this.#askedMs ??= this.clock.monotonicMs();
-    return new Promise((resolve, reject) => {
-      const call = this.#client.makeUnaryRequest<Buffer, Buffer>(
-        path,
-        same,
-        same,
-        request,
-        this.#metadata,
-        options,
-        (error, reply) => {
-          this.#ended(call);
-          if (error?.code !== Status.DEADLINE_EXCEEDED) this.#askedMs = undefined;
-          if (error) reject(errorOf(error, this.address));
-          else resolve(known(reply, "the reply to a call that succeeded"));
-        },
-      );
-      this.#calls.add(call);
-    });
-  }
-
-  stream(path: string, accepted: () => void, listener: WireListener): Wire {
-    const closed = (error: KvError | undefined) => {
-      this.#ended(wire);
-      listener.closed(error);
-    };
-    const wire = DIRECT_PATHS.has(path) && this.#knowsDirect
-      ? this.#directStream(path, accepted, { ...listener, closed })
-      : this.#grpcStream(path, accepted, { ...listener, closed });
-    if (DIRECT_PATHS.has(path)) this.#knowsDirect = true;
-    this.#calls.add(wire);
-    return wire;
-  }
-
-  #directStream(path: string, accepted: () => void, listener: WireListener): Wire {
-    const { address, options: { certificates, token } } = this;
-    const opening = { address, path, token, accepted, unknown: () => void (this.#knowsDirect = false) };
-    return new DirectClient(socketTo(address, certificates), this.clock, opening, listener);
-  }
-
-  /** On the wire, a method that takes one request is a stream of one request. */
-  #grpcStream(path: string, accepted: () => void, listener: WireListener): Wire {
-    const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata);
-    this.#askedMs ??= this.clock.monotonicMs();
-    call.on("metadata", () => {
-      this.#askedMs = undefined;
-      accepted();
-    });
-    call.on("data", (bytes: Buffer) => listener.message(asBytes(bytes)));
-    call.on("drain", listener.drained);
-    call.on("error", () => {}); // the status says the same
-    // After an orderly end, messages that wait to be read still come. After any other end they do not matter.
-    call.on("status", (status: StatusObject) => {
-      if (status.code !== Status.OK) listener.closed(errorOf(status, this.address));
-      else if (call.readableEnded) listener.closed(undefined);
-      else call.once("end", () => listener.closed(undefined));
-    });
-    return {
-      send: (bytes) => call.write(asBuffer(bytes)),
-      end: () => call.end(),
-      cancel: () => call.cancel(),
-    };
-  }
-
-  closeWhenIdle(): void {
-    this.#closing = true;
-    if (this.#calls.size === 0) this.#client.close();
-  }
-
-  close(): void {
-    for (const call of this.#calls) call.cancel(new UnreachableError("the transport has been closed"));
-    this.closeWhenIdle();
-  }
-
-  #ended(call: Pick<Wire, "cancel">): void {
-    this.#calls.delete(call);
-    if (this.#closing && this.#calls.size === 0) this.#client.close();
-  }
-}
-
-function socketTo(address: Address, certificates: Certificates | undefined): Socket {
-  const to = splitAddress(address);
-  if (certificates === undefined) return net.connect(to).setNoDelay();
-  const { ca, cert, key } = certificates.pems;
-  const own = cert === "" ? {} : { cert, key };
-  return tls.connect({
-    ...to,
-    ...own,
-    ca,
-    servername: SERVER_NAME,
-    checkServerIdentity,
-    ALPNProtocols: ["h2"],
-    minVersion: "TLSv1.3",
-  }).setNoDelay();
-}
-
-function credentialsOf(certificates: Certificates | undefined): ChannelCredentials {
-  if (certificates === undefined) return credentials.createInsecure();
-  const { ca, cert, key } = certificates.pems;
-  return cert === ""
-    ? credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity })
-    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), { checkServerIdentity });
-}
-
-function target(address: Address): string {
-  const family = isIP(splitAddress(address).host);
-  return family === 0 ? `dns:${address}` : `ipv${family}:${address}`;
 }

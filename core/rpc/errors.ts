@@ -1,4 +1,4 @@
-/** Turns errors into gRPC statuses with details, and back. The table is that of kv.proto. */
+/** Converts errors to gRPC statuses with details, and back. kv.proto documents the mapping. */
 
 import type { status } from "@grpc/grpc-js";
 import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
@@ -6,7 +6,7 @@ import type { Address } from "../platform/ports.ts";
 import { Status as RpcStatus } from "../../proto/gen/google/rpc/status.ts";
 import { ErrorCode as WireCode, ErrorDetail } from "../../proto/gen/kv/v1/kv.ts";
 
-/** gRPC's numbers. Commands use them without the library, which takes long to load. */
+/** gRPC's status codes, repeated here so that short commands need not load grpc-js. */
 export const Status = {
   OK: 0,
   UNKNOWN: 2,
@@ -21,6 +21,7 @@ export const Status = {
   INTERNAL: 13,
   UNAVAILABLE: 14,
   DATA_LOSS: 15,
+  UNAUTHENTICATED: 16,
 } as const satisfies Partial<Record<keyof typeof status, number>>;
 
 /** How a call ended. */
@@ -33,6 +34,11 @@ export interface CallStatus {
 
 export const DETAILS_KEY = "grpc-status-details-bin";
 const DETAIL_TYPE = "type.googleapis.com/kv.v1.ErrorDetail";
+/** An error message travels three times in the headers, and gRPC libraries accept only 8 KiB of those. */
+const ERROR_TEXT_BYTES_MAX = 1000;
+
+/** The reason in the error of a call whose deadline has passed. */
+export const TIMED_OUT = "timed out";
 
 const WIRE: Readonly<Record<ErrorCode, readonly [WireCode, number]>> = {
   "wrong-owner": [WireCode.WRONG_OWNER, Status.FAILED_PRECONDITION],
@@ -62,16 +68,24 @@ export class PlainStatus extends Error {
   }
 }
 
+/** The caller has no valid credentials. gRPC has a status of its own for that. kv's clients see `forbidden`. */
+export class UnauthenticatedError extends KvError {
+  constructor(message: string) {
+    super("forbidden", message);
+  }
+}
+
 /** Makes a KvError of whatever was thrown. Other errors are unexpected, so they become `internal`. */
 export function asKvError(error: unknown): KvError {
   return error instanceof KvError ? error : new KvError("internal", messageOf(error), {}, { cause: error });
 }
 
+/** The wire form of an error. */
 export function errorToDetail(error: KvError): ErrorDetail {
   return { code: WIRE[error.code][0], message: error.message, ...error.fields };
 }
 
-/** An unknown code, which a newer program may send, becomes `internal`. */
+/** An unknown code, which a newer release may send, becomes `internal`. */
 export function errorFromDetail(detail: ErrorDetail): KvError {
   const code = CODES.get(detail.code) ?? "internal";
   if (code === "unreachable") return new UnreachableError(detail.message);
@@ -81,50 +95,76 @@ export function errorFromDetail(detail: ErrorDetail): KvError {
 
 /** The status that carries the error to the caller, with its detail. */
 export function errorToStatus(thrown: unknown): CallStatus {
-  if (thrown instanceof PlainStatus) return { code: thrown.status, details: thrown.message };
+  if (thrown instanceof PlainStatus) return { code: thrown.status, details: shortened(thrown.message) };
   const error = asKvError(thrown);
-  const code = WIRE[error.code][1];
-  const detail = { typeUrl: DETAIL_TYPE, value: ErrorDetail.encode(errorToDetail(error)).finish() };
-  const packed = RpcStatus.encode({ code, message: error.message, details: [detail] }).finish();
-  return { code, details: error.message, packed };
+  const code = error instanceof UnauthenticatedError ? Status.UNAUTHENTICATED : WIRE[error.code][1];
+  const message = shortened(error.message);
+  const value = ErrorDetail.encode({ ...errorToDetail(error), message }).finish();
+  const packed = RpcStatus.encode({ code, message, details: [{ typeUrl: DETAIL_TYPE, value }] }).finish();
+  return { code, details: message, packed };
+}
+
+/** Cuts out the middle of a long message, which is usually quoted input. The advice at the end stays. */
+export function shortened(message: string): string {
+  const bytes = new TextEncoder().encode(message);
+  const text = (part: Uint8Array) => new TextDecoder().decode(part);
+  if (bytes.length <= ERROR_TEXT_BYTES_MAX) return text(bytes); // without lone surrogates, on which grpc-js throws
+  return `${text(bytes.subarray(0, ERROR_TEXT_BYTES_MAX / 2))} ... ${
+    text(bytes.subarray(-ERROR_TEXT_BYTES_MAX / 2))
+  }`;
 }
 
 /**
- * Turns the status of a failed call to `address` into an error. If kv sent the status, its detail has the error
- * itself. All others come from the gRPC library. Two of them say that the request was not handled; the rest leave
- * that open.
+ * Converts the status of a failed call to `address` into an error. A status from kv has the error in its detail. Others
+ * come from grpc-js or a proxy: a few prove that the request was not handled, and the rest leave that open.
  */
 export function errorFromStatus({ code, details, packed }: CallStatus, address: Address): KvError {
   const detail = detailIn(packed);
   if (detail !== undefined) return errorFromDetail(detail);
-  if (code === Status.UNIMPLEMENTED) {
-    const what = `${address} does not know this request: it has another role, or another version`;
-    return new KvError("refused", what);
+  if (code === Status.UNIMPLEMENTED) return unknownMethod(address);
+  if (code === Status.UNAUTHENTICATED || code === Status.PERMISSION_DENIED) {
+    return new KvError("forbidden", `${address} denies access: ${details}`);
   }
   if (code === Status.RESOURCE_EXHAUSTED && details.includes("larger than")) {
     return new KvError("too-large", `${address} refuses the message: ${details}`);
   }
+  return connectionLost(address, code === Status.DEADLINE_EXCEEDED ? TIMED_OUT : details);
+}
+
+/** The connection to `address` failed or broke. `details` is the reason that the socket or grpc-js gave. */
+export function connectionLost(address: Address, details: string): UnreachableError {
   const absence = absenceIn(details);
-  const reason = absence ?? (code === Status.DEADLINE_EXCEEDED ? "the time limit has passed" : details);
-  return new UnreachableError(`${address} does not answer (${reason})`, { absence });
+  return new UnreachableError(`${address} does not answer (${absence ?? details})`, { absence });
 }
 
-export function cannotHandle(from: Address, error: unknown): KvError {
-  return new KvError("internal", `cannot handle the answer of ${from}: ${messageOf(error)}`, {}, {
-    cause: error,
-  });
+/** The server at `address` has no handler for the method. */
+export function unknownMethod(address: Address): KvError {
+  return new KvError(
+    "refused",
+    `${address} does not know this request: it has another role, or another version`,
+  );
 }
 
-/** The library's reasons for having no connection, in plain words. */
+/** Ends the calls of a transport that is closed. */
+export function transportClosed(): UnreachableError {
+  return new UnreachableError("the transport has been closed");
+}
+
+/** Decoding or handling a reply has thrown `cause`. */
+export function cannotHandle(from: Address, cause: unknown): KvError {
+  return new KvError("internal", `cannot handle the reply from ${from}: ${messageOf(cause)}`, {}, { cause });
+}
+
+/** Failures to connect, after which no request was sent, and how to report them. */
 const ABSENCES: readonly (readonly [pattern: RegExp, words: string])[] = [
   [/ECONNREFUSED|Connection refused/, "connection refused"],
-  [/ENOTFOUND|Name resolution failed|failed to lookup address/, "unknown host"],
-  [/wrong version number/, "nothing is encrypted there: leave --tls and KV_TLS out"],
-  [/altnames/, "its certificate is not that of a server"],
-  [/certificate/i, "its certificate is not from the authority in ca.crt"],
+  [/ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/, "unknown host"],
+  [/wrong version number/, "the server does not use TLS: leave out --tls and KV_TLS"],
+  [/altnames/, "its certificate is not a server certificate"],
+  [/certificate/i, "its certificate is not signed by the CA in ca.crt"],
   [
     /Last error: Failed to connect|TLS alert/,
-    "it ends the connection. If it has certificates, name yours with KV_TLS",
+    "it closes the connection. If it uses TLS, set KV_TLS to your certificate directory",
   ],
 ];
 

@@ -1,4 +1,4 @@
-/** The remote methods as the transport port wants them, made from the generated service definitions. */
+/** The remote methods that clients use, built from the generated service definitions, and the limits of messages. */
 
 import { KvError } from "../platform/errors.ts";
 import type { Method } from "../platform/ports.ts";
@@ -52,22 +52,24 @@ export function methodsOf<S extends ServiceDefinition>(service: S): MethodsOf<S>
   return Object.fromEntries(methods) as MethodsOf<S>;
 }
 
-/** A stream is cancelled if the other side has not accepted it by then. */
+/** A stream is cancelled if the server has not accepted it within this time. */
 export const OPEN_TIMEOUT_MS = 2000;
+/** Either end closes a connection whose TLS handshake takes longer. */
+export const TLS_HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /**
- * Largest message, and the most that gRPC programs of other languages take. It has room for a batch of 1 MiB,
- * and one more value of the largest size.
+ * The largest message, which is also the default limit of gRPC libraries. It fits a batch of 1 MiB plus one value of the
+ * largest size.
  */
 export const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Bytes that may be on their way unread, for a stream and for a connection. With HTTP/2's own 64 KiB, large
- * messages wait half of the time. The receiver then says after every other read that there is room again.
+ * The flow control window of a stream and of a connection. With HTTP/2's default of 64 KiB, large messages spend half of
+ * their time waiting for window updates.
  */
 export const WINDOW_BYTES = 1 << 20;
 
-/** @throws KvError `too-large`, before a library sees the message and breaks its whole stream */
+/** @throws KvError `too-large`, before grpc-js sees the message and fails its whole stream */
 export function encodeMessage<M>(encode: (message: M) => Uint8Array, message: M): Uint8Array {
   const bytes = encode(message);
   if (bytes.length <= MESSAGE_BYTES_MAX) return bytes;
@@ -75,14 +77,14 @@ export function encodeMessage<M>(encode: (message: M) => Uint8Array, message: M)
   throw new KvError("too-large", `${problem}; send less at once`);
 }
 
-/** The same memory as the gRPC library wants it. */
+/** A Buffer view of the same memory, for grpc-js. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /**
- * The same memory as a plain Uint8Array, for decoders. `slice()` of a Buffer, and so of the fields within, would be a
- * view and not a copy.
+ * A plain Uint8Array view of the same memory, for decoders. On a Buffer, and so on the decoded fields, `slice()` would
+ * return a view instead of a copy.
  */
 export function asBytes(buffer: Buffer): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);

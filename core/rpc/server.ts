@@ -1,160 +1,221 @@
+/** The serving side of the transport: authenticates callers, and runs the handlers of calls and streams. */
+
 import {
   Metadata,
   type sendUnaryData,
   Server,
-  type ServerDuplexStream,
   ServerInterceptingCall,
   type ServerInterceptor,
   type ServerUnaryCall,
-  type ServerWritableStream,
-  type StatusObject,
   type UntypedHandleCall,
 } from "@grpc/grpc-js";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { joinAddress } from "../platform/address.ts";
 import { assert } from "../platform/assert.ts";
+import { identityOf } from "../platform/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
-import { Listeners } from "../platform/listeners.ts";
 import {
   type Access,
   type Address,
+  type Call,
   type Caller,
   type Cancel,
-  type Incoming,
   type Listener,
-  type Log,
   MEMBER,
   type Method,
   type Peer,
-  type Replies,
   type Services,
   type StreamHandler,
   type UnaryHandler,
 } from "../platform/ports.ts";
-import { identityOf } from "../platform/certificates.ts";
+import { Admission } from "./admission.ts";
+import { acceptConnections, type Connections, DRAIN_TIMEOUT_MS } from "./connections.ts";
+import { DirectServer } from "./direct_server.ts";
+import { asKvError, PlainStatus, Status, unknownMethod } from "./errors.ts";
+import { DIRECT_PATHS } from "./frames.ts";
+import { http2Entrance } from "./http2_server.ts";
+import { asBuffer, asBytes, encodeMessage, kv } from "./messages.ts";
+import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
 import {
-  acceptConnections,
-  CHANNEL_OPTIONS,
-  type Connections,
-  DRAIN_TIMEOUT_MS,
-  type TransportOptions,
-} from "./connections.ts";
-import { DIRECT_PATHS, DirectServer, type ServerWire } from "./direct.ts";
-import { asKvError, DETAILS_KEY, errorToStatus, PlainStatus, Status } from "./errors.ts";
-import { asBuffer, asBytes, encodeMessage } from "./messages.ts";
-import { health } from "./server_messages.ts";
-import { limitUnfinished } from "./unfinished.ts";
-import {
-  type HealthCheckResponse,
-  HealthCheckResponse_ServingStatus as ServingStatus,
-} from "../../proto/gen/grpc/health/v1/health.ts";
+  decodeRequest,
+  ENDED,
+  expectOneRequest,
+  grpcWire,
+  ServerStream,
+  statusOf,
+  type StreamCall,
+} from "./server_stream.ts";
+import type { ServerWire } from "./wire.ts";
+
+export { Health } from "./health.ts";
+
+/** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
+const IDLE_CONNECTION_MS = 120_000;
 
 const same = (bytes: Buffer): Buffer => bytes;
-
-/** The library emits this once for every call: its status has gone out, or its connection broke. */
-const ENDED = "cancelled";
-
-/** Each takes some kilobytes. Servers of the cluster may always open more. */
-const STREAMS_OF_USERS_MAX = 8192;
 
 const MEMBERS_ONLY: Access = {
   admit({ isMember }) {
     if (isMember) return MEMBER;
-    throw new KvError("forbidden", "only servers of the cluster may do this");
+    throw new KvError("forbidden", "only servers of the cluster may call this");
   },
   onChange: () => () => {},
 };
 
-/** Answers calls and streams on one address. */
+/** Where a call or stream comes from. */
+interface Origin {
+  /** The client's address and port. */
+  readonly connection: string;
+  /** Undefined without TLS, where nobody is authenticated. */
+  readonly peer: Peer | undefined;
+}
+
+/** A unary call, by either protocol. */
+interface UnaryCall extends Origin {
+  readonly request: Uint8Array;
+  readonly timeoutMs: number;
+  reply(bytes: Uint8Array): void;
+  fail(error: unknown): void;
+}
+
+/** Serves calls and streams on one address. */
 export class RpcServer implements Services {
   readonly #grpc: Server;
-  /** With a function that throws if the caller has other rights by now. */
+  readonly #admission = new Admission();
+  /** The open streams, each with a function that throws if its caller's rights have changed. */
   readonly #streams = new Map<{ cancel(error: Error): void }, () => void>();
-  /** By path: each begins a direct stream. */
-  readonly #direct = new Map<string, (wire: ServerWire, peer: Peer | undefined) => void>();
-  /** Calls and streams whose answer has not yet gone out completely. */
+  /** By path: starts a direct stream. */
+  readonly #direct = new Map<string, (wire: ServerWire, origin: Origin) => void>();
+  /** Calls and streams whose reply has not been sent completely. */
   #openCalls = 0;
-  /** Called when there is none left. */
-  #quiet: (() => void) | undefined;
+  /** Called when #openCalls falls to 0. */
+  #onIdle: (() => void) | undefined;
   #stopping = false;
-  readonly #forget: Cancel;
+  readonly #unsubscribe: Cancel;
 
-  constructor(readonly options: TransportOptions, private readonly access: Access = MEMBERS_ONLY) {
-    const interceptors = options.certificates === undefined ? [] : [this.#refuseEarly];
-    this.#grpc = new Server({ ...CHANNEL_OPTIONS, interceptors });
-    this.#forget = access.onChange(() => this.#checkRights());
+  constructor(private readonly options: TransportOptions, private readonly access: Access = MEMBERS_ONLY) {
+    this.#grpc = new Server({
+      ...channelOptions(SLOW_KEEPALIVE),
+      "grpc.max_connection_idle_ms": options.idleConnectionMs ?? IDLE_CONNECTION_MS,
+      interceptors: options.certificates === undefined ? [] : [this.#refuseEarly],
+    });
+    this.#unsubscribe = access.onChange(() => this.#checkRights());
   }
 
   unary<Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>): void {
-    const answer = async (request: Uint8Array, peer: Peer | undefined) => {
-      try {
-        if (this.#stopping) throw new KvError("unavailable", "the server is stopping; nothing was done");
-        const caller = this.#admit(peer, method.path);
-        return encodeMessage(method.encodeReply, await handler(decodeRequest(method, request), caller));
-      } catch (error) {
-        logUnexpected(this.options.log, method.path, error);
-        throw error;
-      }
-    };
     const byGrpc = (call: ServerUnaryCall<Buffer, Buffer>, done: sendUnaryData<Buffer>) => {
-      call.once(ENDED, this.#opened());
-      answer(asBytes(call.request), this.#peerOf(call))
-        .then((reply) => done(null, asBuffer(reply)), (error) => done(statusOf(error)));
+      const ended = this.#serveCall(method, handler, {
+        connection: call.getPeer(),
+        peer: this.#peerOf(call),
+        request: asBytes(call.request),
+        timeoutMs: Number(call.getDeadline()) - this.options.clock.wallMs(),
+        reply: (bytes) => done(null, asBuffer(bytes)),
+        fail: (error) => done(statusOf(error)),
+      });
+      if (call.cancelled) ended();
+      else call.once(ENDED, ended);
     };
     this.#register(method.path, byGrpc, "unary");
-    this.#direct.set(method.path, (wire, peer) => {
-      const message = (request: Uint8Array) =>
-        answer(request, peer).then(
-          (reply) => (wire.send(reply), wire.end()),
-          (error) => wire.cancel(asKvError(error)),
-        );
-      wire.accept({ message, ended() {}, drained() {}, closed: this.#opened() });
+    this.#direct.set(method.path, (wire, origin) => {
+      let ended: Cancel | undefined;
+      const reply = (bytes: Uint8Array) => (wire.send(bytes), wire.end());
+      const fail = (error: unknown) => wire.cancel(asKvError(error));
+      const message = (request: Uint8Array) => {
+        ended = this.#serveCall(method, handler, { ...origin, request, timeoutMs: Infinity, reply, fail });
+      };
+      expectOneRequest(wire).accept({ message, ended() {}, drained() {}, closed: () => ended?.() });
     });
   }
 
   stream<Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>): void {
-    const begin = (wire: ServerWire, peer: Peer | undefined) => {
+    const begin = (wire: ServerWire, { connection, peer }: Origin) => {
+      let release: Cancel | undefined;
       const stream = new ServerStream(wire, method, {
-        failed: (error) => logUnexpected(this.options.log, method.path, error),
-        closed: () => this.#streams.delete(stream),
+        failed: (error) => this.#logIfUnexpected(method.path, error),
+        closed: () => {
+          this.#streams.delete(stream);
+          release?.();
+        },
       });
       try {
         if (this.#stopping) throw stopping();
         const caller = this.#admit(peer, method.path);
-        this.#checkStreams(peer);
+        release = this.#admission.admitStream(connection, peer?.isMember === false);
         this.#streams.set(stream, () => {
           if (this.#admit(peer, method.path) === caller) return;
-          throw new UnreachableError("the rights of the user have changed");
+          throw new UnreachableError("the user's rights have changed");
         });
         stream.start(handler, caller);
       } catch (error) {
         stream.cancel(asKvError(error));
       }
     };
-    const answer = (call: StreamCall) => {
+    const byGrpc = (call: StreamCall) => {
+      if (call.cancelled) return;
       call.once(ENDED, this.#opened());
-      begin(wireOf(call), this.#peerOf(call));
+      begin(grpcWire(call), { connection: call.getPeer(), peer: this.#peerOf(call) });
     };
-    this.#register(method.path, answer, method.requestStream ? "bidi" : "serverStream");
-    this.#direct.set(method.path, begin);
-  }
-
-  #answerDirect(socket: Socket): void {
-    const { clock, certificates } = this.options;
-    const wire = new DirectServer(socket, clock, limitUnfinished(socket), (path, token) => {
-      // The others are for commands that end soon, which know no certificates.
-      const begin = certificates === undefined || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
-      if (begin !== undefined) return begin(wire, certificates && peerAt(socket as TLSSocket, token));
-      wire.cancel(
-        new KvError(
-          "refused",
-          `${socket.localAddress}:${socket.localPort} does not know this request: it has another role, or another version`,
-        ),
-      );
+    this.#register(method.path, byGrpc, method.requestStream ? "bidi" : "serverStream");
+    this.#direct.set(method.path, (wire, origin) => {
+      begin(method.requestStream ? wire : expectOneRequest(wire), origin);
     });
   }
 
-  /** Looks at the rights before the message comes: until it is complete, its parts lie in memory. */
+  /** Call this after all methods are bound. */
+  async listen(address: Address): Promise<Listener> {
+    const connections = await acceptConnections(address, {
+      grpc: http2Entrance(this.#grpc, this.options.clock, (header) => this.#isUser(header)),
+      direct: (socket) => this.#serveDirect(socket),
+    }, this.options);
+    let closing: Promise<void> | undefined;
+    return { address: connections.address, close: () => closing ??= this.#close(connections) };
+  }
+
+  /** Returns the function to call once when the reply is sent or the call is cancelled. */
+  #serveCall<Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>, call: UnaryCall): Cancel {
+    const { clock } = this.options;
+    let deadlineMs = clock.monotonicMs() + call.timeoutMs;
+    const context: Call = { timeLeftMs: () => Math.max(0, deadlineMs - clock.monotonicMs()) };
+    const run = async () => {
+      if (this.#stopping) throw new KvError("unavailable", "the server is stopping; nothing was done");
+      if (context.timeLeftMs() === 0) throw new PlainStatus(Status.DEADLINE_EXCEEDED, "Deadline exceeded");
+      const caller = this.#admit(call.peer, method.path);
+      const reply = await handler(decodeRequest(method, call.request), caller, context);
+      return encodeMessage(method.encodeReply, reply);
+    };
+    const failed = (error: unknown) => {
+      this.#logIfUnexpected(method.path, error);
+      call.fail(error);
+    };
+    const closed = this.#opened();
+    let release: Cancel | undefined;
+    try {
+      const start = () => void run().then(call.reply, failed);
+      release = this.#admission.admitCall(call.connection, method.path, call.request.length, start);
+    } catch (error) {
+      failed(error);
+    }
+    return () => {
+      deadlineMs = -Infinity;
+      release?.();
+      closed();
+    };
+  }
+
+  #serveDirect(socket: Socket): void {
+    const { clock, certificates } = this.options;
+    const wire = new DirectServer(socket, clock, (path, token) => {
+      // Other methods are direct only for `CliTransport`, which has no TLS.
+      const begin = certificates === undefined || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
+      const { localAddress: host = "", localPort: port = 0, remoteAddress, remotePort } = socket;
+      if (begin === undefined) return wire.cancel(unknownMethod(joinAddress({ host, port })));
+      const peer = certificates && peerAt(socket as TLSSocket, token);
+      begin(wire, { connection: `${remoteAddress}:${remotePort}`, peer });
+    });
+  }
+
+  /** Checks the rights before the request arrives, so that an unauthenticated client cannot make the server buffer it. */
   readonly #refuseEarly: ServerInterceptor = ({ path }, call) => {
     const onReceiveMetadata = (metadata: Metadata, next: (metadata: Metadata) => void) => {
       try {
@@ -167,33 +228,28 @@ export class RpcServer implements Services {
     return new ServerInterceptingCall(call, { start: (next) => next({ onReceiveMetadata }) });
   };
 
-  /** Undefined: nothing is encrypted, so nobody knows. */
   #peerOf(call: Pick<ServerUnaryCall<Buffer, Buffer>, "getAuthContext" | "metadata">): Peer | undefined {
     if (this.options.certificates === undefined) return undefined;
     const [authorization = ""] = call.metadata.get("authorization");
-    const token = /^Bearer (.+)$/.exec(authorization.toString())?.[1];
+    const token = bearerToken(authorization.toString());
     return { ...identityOf(call.getAuthContext().sslPeerCertificate), token };
   }
 
-  /** @throws KvError `forbidden` */
+  #isUser(authorization: string): boolean {
+    try {
+      this.access.admit({ isMember: false, user: undefined, token: bearerToken(authorization) }, kv.get.path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** @throws KvError as `Access.admit` does */
   #admit(peer: Peer | undefined, path: string): Caller {
     return peer === undefined ? MEMBER : this.access.admit(peer, path);
   }
 
-  /**
-   * Keeps users from filling the memory.
-   *
-   * @throws KvError `overloaded`
-   */
-  #checkStreams(peer: Peer | undefined): void {
-    if (peer === undefined || peer.isMember || this.#streams.size < STREAMS_OF_USERS_MAX) return;
-    throw new KvError(
-      "overloaded",
-      `${STREAMS_OF_USERS_MAX} streams are open here already: close some, and try again`,
-    );
-  }
-
-  /** Ends the streams of callers whose rights have changed. Who may go on comes again at once. */
+  /** Ends the streams of callers whose rights have changed. A caller that still has access reconnects at once. */
   #checkRights(): void {
     for (const [stream, check] of this.#streams) {
       try {
@@ -204,25 +260,21 @@ export class RpcServer implements Services {
     }
   }
 
-  /** Call it when all methods are bound. */
-  async listen(address: Address): Promise<Listener> {
-    const connections = await acceptConnections(
-      address,
-      this.#grpc,
-      (socket) => this.#answerDirect(socket),
-      this.options,
-    );
-    let closing: Promise<void> | undefined;
-    return { address: connections.address, close: () => closing ??= this.#close(connections) };
+  /** The caller gets every error. An unexpected one is also logged here, with its stack. */
+  #logIfUnexpected(path: string, error: unknown): void {
+    if (error instanceof PlainStatus) return;
+    const { code, message, stack } = asKvError(error);
+    if (code !== "internal") return;
+    this.options.log("error", "a request failed unexpectedly", { method: path, error: message, stack });
   }
 
   /**
-   * Lets running calls end, cancels streams, and then closes the connections. The library's own ways to shut down say
-   * goodbye in a form that disowns calls which were in fact handled.
+   * Lets running calls finish, cancels streams, and then closes the connections. The shutdown methods of grpc-js send a
+   * GOAWAY that reports calls as not handled although they were.
    */
   async #close(connections: Connections): Promise<void> {
     this.#stopping = true;
-    this.#forget();
+    this.#unsubscribe();
     connections.stopAccepting();
     for (const stream of [...this.#streams.keys()]) stream.cancel(stopping());
     await this.#callsEnded();
@@ -234,18 +286,18 @@ export class RpcServer implements Services {
     if (this.#openCalls === 0) return Promise.resolve();
     return new Promise((resolve) => {
       const cancel = this.options.clock.after(DRAIN_TIMEOUT_MS, resolve);
-      this.#quiet = () => {
+      this.#onIdle = () => {
         cancel();
         resolve();
       };
     });
   }
 
-  /** Returns what is to be called at the end of the call. */
+  /** Counts a call as open. Returns the function to call when it ends. */
   #opened(): () => void {
     this.#openCalls++;
     return () => {
-      if (--this.#openCalls === 0) this.#quiet?.();
+      if (--this.#openCalls === 0) this.#onIdle?.();
     };
   }
 
@@ -255,174 +307,16 @@ export class RpcServer implements Services {
   }
 }
 
-/** A certificate counts only if the cluster's authority has signed it. */
+/** The name of an authentication scheme is case-insensitive (RFC 9110, 11.1). */
+function bearerToken(authorization: string): string | undefined {
+  return /^bearer +(.+)$/i.exec(authorization.trim())?.[1];
+}
+
+/** A certificate counts only if the cluster's CA has signed it. */
 function peerAt(socket: TLSSocket, token: string | undefined): Peer {
   return { ...identityOf(socket.authorized ? socket.getPeerCertificate() : undefined), token };
 }
 
-/** The caller is told of every error. An unexpected one is also written to this server's log, with its stack. */
-export function logUnexpected(log: Log, path: string, error: unknown): void {
-  if (error instanceof PlainStatus) return;
-  const { code, message, stack } = asKvError(error);
-  if (code === "internal") {
-    log("error", "a request failed unexpectedly", { method: path, error: message, stack });
-  }
-}
-
-/** Tells callers that the server ends. */
-export function stopping(): UnreachableError {
+function stopping(): UnreachableError {
   return new UnreachableError("the server is stopping");
-}
-
-function statusOf(error: unknown): StatusObject {
-  const { code, details, packed } = errorToStatus(error);
-  const metadata = new Metadata();
-  if (packed !== undefined) metadata.set(DETAILS_KEY, Buffer.from(packed));
-  return { code, details, metadata };
-}
-
-/** A call with one request, or with many. */
-type StreamCall = ServerWritableStream<Buffer, Buffer> | ServerDuplexStream<Buffer, Buffer>;
-
-function wireOf(call: StreamCall): ServerWire {
-  return {
-    accept({ message, ended, drained, closed }) {
-      call.on("drain", drained);
-      call.on(ENDED, () => closed(new UnreachableError(`the client ${call.getPeer()} has gone`)));
-      call.sendMetadata(new Metadata());
-      if ("request" in call) return queueMicrotask(() => (message(asBytes(call.request)), ended()));
-      call.on("data", (bytes: Buffer) => message(asBytes(bytes)));
-      call.on("end", ended);
-    },
-    send: (bytes) => call.write(asBuffer(bytes)),
-    pause: () => "request" in call || call.pause(),
-    resume: () => "request" in call || call.resume(),
-    end: () => call.end(),
-    cancel: (error) => call.emit("error", statusOf(error)),
-  };
-}
-
-/** A stream at the end that answers. Open until `closed` of the handler was called. */
-class ServerStream<Q, A> implements Replies<A> {
-  #incoming: Incoming<Q> | undefined;
-  /** Why this end cancelled the stream. */
-  #reason: KvError | undefined;
-  #open = true;
-  #ended = false;
-
-  constructor(
-    private readonly wire: ServerWire,
-    private readonly method: Method<Q, A>,
-    private readonly server: { failed(error: unknown): void; closed(): void },
-  ) {}
-
-  start(handler: StreamHandler<Q, A>, caller: Caller): void {
-    this.wire.accept({
-      message: (bytes) => {
-        if (!this.#ended) this.#guard(() => this.#incoming?.message(decodeRequest(this.method, bytes)));
-      },
-      ended: () => this.#guard(() => this.#incoming?.ended?.()),
-      drained: () => this.#guard(() => this.#incoming?.drained?.()),
-      closed: (error) => this.#close(this.#reason ?? (this.#ended ? undefined : error)),
-    });
-    this.#guard(() => this.#incoming = handler(this, caller));
-  }
-
-  /** If a message cannot be sent, the stream is cancelled. Otherwise the other side would wait for it for ever. */
-  send(message: A): boolean {
-    if (!this.#open || this.#ended) return false;
-    let more = false;
-    this.#guard(() => {
-      more = this.wire.send(encodeMessage(this.method.encodeReply, message));
-    });
-    return more;
-  }
-
-  pause(): void {
-    this.wire.pause();
-  }
-
-  resume(): void {
-    this.wire.resume();
-  }
-
-  end(): void {
-    if (!this.#open || this.#ended) return;
-    this.#ended = true;
-    this.wire.end();
-  }
-
-  cancel(error: Error = new UnreachableError("the server cancelled the stream")): void {
-    if (!this.#open) return;
-    const reason = this.#reason ??= asKvError(error);
-    if (!this.#ended) this.wire.cancel(reason);
-    this.#ended = true;
-    queueMicrotask(() => this.#close(reason));
-  }
-
-  #guard(step: () => void): void {
-    if (!this.#open) return;
-    try {
-      step();
-    } catch (error) {
-      this.server.failed(error);
-      this.cancel(asKvError(error));
-    }
-  }
-
-  #close(error: Error | undefined): void {
-    if (!this.#open) return;
-    this.#open = false;
-    this.server.closed();
-    this.#incoming?.closed(error);
-  }
-}
-
-function decodeRequest<Q>(method: Pick<Method<Q, unknown>, "path" | "decodeRequest">, bytes: Uint8Array): Q {
-  try {
-    return method.decodeRequest(bytes);
-  } catch (error) {
-    throw new KvError("invalid", `${method.path}: the request cannot be decoded`, {}, { cause: error });
-  }
-}
-
-/** The standard health service (grpc.health.v1), for tools that watch servers. */
-export class Health {
-  #serving = false;
-  readonly #changed = new Listeners<[]>();
-
-  get serving(): boolean {
-    return this.#serving;
-  }
-
-  set(serving: boolean): void {
-    if (serving === this.#serving) return;
-    this.#serving = serving;
-    this.#changed.tell();
-  }
-
-  /** Answers for the server as a whole, which has the name "". The standard has two answers for other names. */
-  bind(services: Services): void {
-    services.unary(health.check, ({ service }) => {
-      if (service === "") return this.#status(service);
-      throw new PlainStatus(Status.NOT_FOUND, `no service "${service}" here; ask for ""`);
-    });
-    services.stream(health.watch, (replies) => {
-      let stop: Cancel = () => {};
-      return {
-        message: ({ service }) => {
-          const send = () => void replies.send(this.#status(service));
-          stop();
-          stop = this.#changed.add(send);
-          send();
-        },
-        closed: () => stop(),
-      };
-    });
-  }
-
-  #status(service: string): HealthCheckResponse {
-    if (service !== "") return { status: ServingStatus.SERVICE_UNKNOWN };
-    return { status: this.#serving ? ServingStatus.SERVING : ServingStatus.NOT_SERVING };
-  }
 }

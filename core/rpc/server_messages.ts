@@ -1,4 +1,4 @@
-/** The remote methods that clients of kv never use. So a command does not load them. */
+/** The remote methods that only servers use. They are apart so that clients and commands do not load them. */
 
 import { methodsOf } from "./messages.ts";
 import { HealthDefinition } from "../../proto/gen/grpc/health/v1/health.ts";

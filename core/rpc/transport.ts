@@ -1,23 +1,22 @@
+/** The transport of a server process: it makes calls, and it listens. */
+
 import type { Transport } from "../platform/ports.ts";
-import { RpcClient } from "./client.ts";
-import type { TransportOptions } from "./connections.ts";
+import { clientTransport } from "./client.ts";
+import type { Keepalive, TransportOptions } from "./options.ts";
 import { RpcServer } from "./server.ts";
 
-/** The transport of the network: gRPC over HTTP/2, encrypted if there are certificates. */
+/** A server notices within 3 s that another one has gone silent. */
+const SERVER_KEEPALIVE: Keepalive = { periodMs: 2000, timeoutMs: 1000 };
+
+/** gRPC and direct streams, with TLS if there are certificates. */
 export function grpcTransport(options: TransportOptions): Transport {
-  const client = new RpcClient(options);
   return {
-    call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
-    stream: (to, method, replies) => client.stream(to, method, replies),
+    ...clientTransport({ keepalive: SERVER_KEEPALIVE, ...options }),
     async listen(address, bind, access) {
       options.certificates?.checkServer();
       const server = new RpcServer(options, access);
       bind(server);
       return await server.listen(address);
-    },
-    close() {
-      client.close();
-      options.certificates?.close();
     },
   };
 }

@@ -12,6 +12,7 @@ import { KvError } from "../../core/platform/errors.ts";
 import type { Address, Method, Transport } from "../../core/platform/ports.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { NOTHING } from "../../core/replication/link.ts";
+import { deferClose } from "../../core/rpc/defer_close.ts";
 import { admin, kv, routing } from "../../core/rpc/messages.ts";
 import { cluster } from "../../core/rpc/server_messages.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
@@ -74,10 +75,11 @@ async function flood(to: Address, { pems }: Certificates): Promise<void> {
     servername: "node.kv",
     ...identity,
   });
+  deferClose(session);
   const closed = new Promise((resolve) => session.once("close", resolve));
   session.on("error", () => {});
   await Promise.race([new Promise((resolve) => session.once("connect", resolve)), closed]);
-  for (let i = 0; i < 3000 && !session.destroyed; i++) {
+  for (let i = 0; i < 3000 && !session.closed && !session.destroyed; i++) {
     const headers = { ":method": "POST", ":path": "/kv.v1.KV/Operate", "content-type": "application/grpc" };
     const stream = session.request({ ...headers, te: "trailers" });
     stream.on("error", () => {});

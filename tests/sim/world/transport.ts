@@ -1,6 +1,7 @@
 import { KvError, messageOf, UnreachableError } from "../../../core/platform/errors.ts";
 import {
   type Address,
+  type Call as HandledCall,
   type Incoming,
   type Listener,
   MEMBER,
@@ -17,7 +18,7 @@ import { SimStream } from "./stream.ts";
 
 /** The handlers of a server, by the path of the method. They take and give bytes. */
 export class Listening {
-  readonly calls = new Map<string, (request: Uint8Array) => Promise<Uint8Array>>();
+  readonly calls = new Map<string, (request: Uint8Array, call: HandledCall) => Promise<Uint8Array>>();
   readonly streams = new Map<string, (stream: SimStream) => void>();
 
   get services(): Services {
@@ -25,7 +26,8 @@ export class Listening {
       unary: <Q, A>(method: Method<Q, A>, handler: UnaryHandler<Q, A>) => {
         this.calls.set(
           method.path,
-          async (request) => method.encodeReply(await handler(method.decodeRequest(request), MEMBER)),
+          async (request, call) =>
+            method.encodeReply(await handler(method.decodeRequest(request), MEMBER, call)),
         );
       },
       stream: <Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>) => {
@@ -185,7 +187,7 @@ export class SimTransport implements Transport {
     }
     call.server = server.process;
     call.transmit(this.process, server.process, async () => {
-      const reply = await answer(server.listening, path, bytes);
+      const reply = await answer(server.listening, path, bytes, call);
       call.transmit(server.process, this.process, () => call.finish(reply));
     });
     if (!network.random.chance(network.settings.callAgain)) return;
@@ -196,7 +198,7 @@ export class SimTransport implements Transport {
         if (network.isCut(this.process, server.process)) return;
         network.count("call handled twice");
         if (path.endsWith("/Propose")) network.count("call handled twice: Propose");
-        void answer(server.listening, path, bytes);
+        void answer(server.listening, path, bytes, { open: true });
       },
       server.process,
       "call again",
@@ -216,11 +218,12 @@ async function answer(
   listening: Listening,
   path: string,
   bytes: Uint8Array,
+  call: Pick<Call, "open">,
 ): Promise<Uint8Array | KvError> {
   const handler = listening.calls.get(path);
   if (handler === undefined) return new KvError("internal", `method ${path} is not served here`);
   try {
-    return await handler(bytes);
+    return await handler(bytes, { timeLeftMs: () => call.open ? Infinity : 0 });
   } catch (error) {
     return asKvError(error);
   }

@@ -7,10 +7,10 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { splitAddress } from "../../../core/platform/address.ts";
 import type { Address, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
-import { Frame } from "../../../core/rpc/direct.ts";
+import { Frame } from "../../../core/rpc/frames.ts";
 import { kv, MESSAGE_BYTES_MAX } from "../../../core/rpc/messages.ts";
-import { UNFINISHED_BYTES_MAX } from "../../../core/rpc/unfinished.ts";
-import { batch, newTransport, withServer } from "./fixture.ts";
+import { partialRequests } from "../../../core/rpc/buffers.ts";
+import { batch, key, newTransport, withServer } from "./fixture.ts";
 
 function frame(kind: number, body: Uint8Array = new Uint8Array(), length = body.length): Buffer {
   const head = Buffer.from([kind, 0, 0, 0, 0]);
@@ -82,7 +82,12 @@ Deno.test("direct: a frame that is too long or out of order is refused before it
         frame(7),
       ]]
     ) {
-      assertMatch(String(await exchange(address, parts)), /no known kind, out of order, or longer/);
+      assertMatch(String(await exchange(address, parts)), /unknown kind, out of order, or longer/);
+    }
+    const get = frame(Frame.Open, Buffer.from(kv.get.path));
+    const never = frame(Frame.Message, kv.get.encodeRequest(key("never")));
+    for (const parts of [[get, never, never], [get, frame(Frame.End)]]) {
+      assertMatch(String(await exchange(address, parts)), /exactly one request/);
     }
     const other = frame(Frame.Open, Buffer.from(kv.put.path));
     assertMatch(String(await exchange(address, [other])), /does not know this request/);
@@ -98,12 +103,13 @@ Deno.test("direct: an idle client asks for a sign of life, and gives up a server
   const asked = new Promise((resolve) =>
     socket.on("data", (chunk: Buffer) => chunk.includes(Frame.Beat) && resolve(true))
   );
-  socket.on("error", () => {}).write(Buffer.concat([frame(Frame.Open), frame(Frame.Message)]));
+  socket.on("error", () => {}).write(frame(Frame.Open));
+  socket.on("data", (chunk: Buffer) => chunk.includes(Frame.Message) && socket.write(frame(Frame.Message)));
   await answered;
   tick(15);
   await asked;
   tick(3);
-  assertMatch(String(await closed), /no sign of life/);
+  assertMatch(String(await closed), /no reply to a heartbeat/);
   socket.destroy();
   server.close();
   transport.close();
@@ -131,22 +137,9 @@ Deno.test("direct: a server gives signs of life while it makes the client wait, 
   }
   resume();
   tick(45);
-  assertMatch(String(await gone.promise), /the client has gone/);
+  assertMatch(String(await gone.promise), /the client has disconnected/);
   socket.destroy();
   await server.close();
-});
-
-Deno.test("direct: with a server that knows only gRPC, the next stream goes by that", async () => {
-  const server = http2.createServer({}).on("stream", (stream: http2.ServerHttp2Stream) => {
-    stream.on("error", () => {}).respond({ "content-type": "application/grpc" });
-    stream.write(frame(0));
-  });
-  const [client, address] = [newTransport(), await listening(server)];
-  assert(await operate(client, address).closed);
-  const second = operate(client, address);
-  assertEquals(await Promise.race([second.answered, second.closed]), { replies: [], nodeId: "" });
-  client.close();
-  server.close();
 });
 
 const LONG = new Uint8Array(MESSAGE_BYTES_MAX - 1);
@@ -164,7 +157,7 @@ for (const [name, bytes] of Object.entries(ATTACKS)) {
       const session = http2.connect(`http://${address}`, { maxSessionMemory: 1000 });
       const headers = { ":method": "POST", ":path": kv.get.path, "content-type": "application/grpc" };
       const cutOff = Promise.withResolvers<boolean>();
-      const senders = Array.from({ length: UNFINISHED_BYTES_MAX / MESSAGE_BYTES_MAX + 2 }, () => {
+      const senders = Array.from({ length: partialRequests.bytesMax / MESSAGE_BYTES_MAX + 2 }, () => {
         const sender = bytes[0] === Frame.Open ? connect(splitAddress(address)) : session.request(headers);
         for (const event of ["error", "end", "close"]) {
           (sender as Socket).on(event, () => cutOff.resolve(true));

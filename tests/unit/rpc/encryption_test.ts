@@ -72,17 +72,17 @@ Deno.test("encryption: servers and users are let in by their certificates, other
   using other = await TestAuthority.make();
   await withServer(authority, async (address, rings) => {
     assertEquals(await get(address, authority.open("node")), "found");
-    assertMatch(await get(address, authority.open("alice")), /^forbidden: there is no user alice/);
+    assertMatch(await get(address, authority.open("alice")), /^unavailable: this server has no ring yet/);
     rings.offer(ringWith(2, user("alice")));
     assertEquals(await get(address, authority.open("alice")), "found");
     assertMatch(await get(address, authority.open("bob")), /^forbidden: there is no user bob/);
     for (const client of [newTransport(), newCliTransport()]) {
-      assertMatch(await getBy(client, address), /^unreachable: .*it ends the connection/);
+      assertMatch(await getBy(client, address), /^unreachable: .*it closes the connection/);
     }
-    assertMatch(await get(address, other.open("node")), /^unreachable: .*not from the authority in ca.crt/);
+    assertMatch(await get(address, other.open("node")), /^unreachable: .*not signed by the CA in ca.crt/);
     Deno.mkdirSync(`${authority.folder}/nobody`);
     Deno.copyFileSync(`${authority.folder}/ca.crt`, `${authority.folder}/nobody/ca.crt`);
-    assertMatch(await get(address, authority.open("nobody")), /^forbidden: who are you/);
+    assertMatch(await get(address, authority.open("nobody")), /^forbidden: not authenticated/);
     rings.offer(ringWith(3, user("ci", { tokenHash: hashOfToken("secret") })));
     assertEquals(await get(address, authority.open("nobody"), "secret"), "found");
     assertMatch(await get(address, authority.open("nobody"), "guess"), /^forbidden: no user has this token/);
@@ -217,7 +217,7 @@ Deno.test("encryption: a stranger is refused before its message has come, so tha
     new DataView(message.buffer).setUint32(1, 1 << 20);
     stream.write(message);
     const [headers] = await once(stream, "response");
-    assertEquals(headers["grpc-status"], `${Status.PERMISSION_DENIED}`);
+    assertEquals(headers["grpc-status"], `${Status.UNAUTHENTICATED}`);
     session.destroy();
   });
 });

@@ -7,7 +7,7 @@ import { assert } from "../../../core/platform/assert.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Address, Listener, Log, Outgoing, Services, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
-import type { TransportOptions } from "../../../core/rpc/connections.ts";
+import type { TransportOptions } from "../../../core/rpc/options.ts";
 import { CliTransport } from "../../../core/rpc/cli_transport.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcTransport } from "../../../core/rpc/transport.ts";
@@ -22,7 +22,7 @@ export function newTransport(options: Partial<TransportOptions> = {}): Transport
   return grpcTransport({ clock: systemClock, log: () => {}, ...options });
 }
 
-/** That of commands that end soon. */
+/** The transport of short commands. */
 export function newCliTransport(clock = systemClock): Transport {
   return new CliTransport(clock);
 }
@@ -139,11 +139,12 @@ export async function withServer(
     use: { address: Address; client: Transport; server: Listener; noticed: Noticed; logged: string[] },
   ) => Promise<void>,
   client = newTransport(),
+  serverOptions: Partial<TransportOptions> = {},
 ): Promise<void> {
   const logged: string[] = [];
   const log: Log = (level, message) => void logged.push(`${level} ${message}`);
   const noticed = newNoticed();
-  const server = await newTransport({ log }).listen(
+  const server = await newTransport({ log, ...serverOptions }).listen(
     "127.0.0.1:0",
     (services) => bindFixture(services, noticed),
   );

@@ -18,7 +18,7 @@ import {
 } from "../../../core/rpc/errors.ts";
 import { kv, routing, WINDOW_BYTES } from "../../../core/rpc/messages.ts";
 import { health } from "../../../core/rpc/server_messages.ts";
-import { Health } from "../../../core/rpc/server.ts";
+import { Health } from "../../../core/rpc/health.ts";
 import {
   type ErrorCode as WireCode,
   type Operation,

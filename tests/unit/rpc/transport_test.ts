@@ -6,12 +6,16 @@ import { splitAddress } from "../../../core/platform/address.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Address, Method, Outgoing, Transport } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
-import { CHANNEL_OPTIONS } from "../../../core/rpc/connections.ts";
-import { DIRECT_PATHS } from "../../../core/rpc/direct.ts";
+import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { batch, bindFixture, key, newCliTransport, newTransport, page, withServer } from "./fixture.ts";
 
 const TIMEOUT_MS = 10_000;
+/** Its timers fire a hundred times sooner. */
+const hasty = {
+  ...systemClock,
+  after: (delayMs: number, fire: () => void) => systemClock.after(delayMs / 100, fire),
+};
 
 /** Opens a stream and collects what comes, until it is closed. */
 function open<Q, A>(
@@ -39,12 +43,9 @@ type Test = Parameters<typeof withServer>[0];
 /** Runs the test with direct streams, and with gRPC alone. */
 function withBothProtocols(name: string, test: Test): void {
   Deno.test(`transport: ${name}`, () => withServer(test));
-  // Programs in other languages know no direct streams.
-  Deno.test(`transport by gRPC alone: ${name}`, () => {
-    const paths = DIRECT_PATHS as Set<string>;
-    paths.delete(kv.operate.path);
-    return withServer(test).finally(() => paths.add(kv.operate.path));
-  });
+  // Clients in other languages use no direct streams.
+  Deno.test(`transport by gRPC alone: ${name}`, () =>
+    withServer(test, newTransport({ directStreams: false })));
 }
 
 /** A test of what the transport of commands does, too. */
@@ -87,7 +88,7 @@ withAll("a method that the server does not have", async ({ address, client }) =>
 
 withAll("a call that is not answered in time", async ({ address, client }) => {
   const error = await assertRejects(() => client.call(address, kv.get, key("never"), 20), UnreachableError);
-  assertEquals(error.message, `${address} does not answer (the time limit has passed)`);
+  assertEquals(error.message, `${address} does not answer (timed out)`);
 });
 
 withBothProtocols("a stream both ways, ended by the client", async ({ address, client, noticed }) => {
@@ -276,10 +277,6 @@ Deno.test("transport: a peer that accepts the connection and says nothing", asyn
   const silent = createServer((socket) => void socket.resume());
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
   const { port } = silent.address() as { port: number };
-  const hasty = {
-    ...systemClock,
-    after: (delayMs: number, fire: () => void) => systemClock.after(delayMs / 100, fire),
-  };
   const client = newTransport({ clock: hasty });
   const error = await open(client, `127.0.0.1:${port}`, kv.operate).closed;
   assert(error instanceof UnreachableError);
@@ -300,7 +297,7 @@ Deno.test("transport: a connection that brings no answers any more is replaced",
     const { port } = between.address() as { port: number };
     let aheadMs = 0;
     const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
-    const client = newTransport({ clock, keepaliveMs: 600_000 });
+    const client = newTransport({ clock, keepalive: { periodMs: 600_000, timeoutMs: 1000 } });
     const get = (timeoutMs: number) => client.call(`127.0.0.1:${port}`, kv.get, key("a"), timeoutMs);
     await get(TIMEOUT_MS);
     sockets[0]!.unpipe();
@@ -351,22 +348,38 @@ Deno.test("transport of commands: who sends too fast is told to wait", () =>
     assertEquals([messages.length, drained[0]], [sent, stream]);
   }, newCliTransport()));
 
-Deno.test("transport: who is connected and asks for nothing is let go, who has a stream open stays", async () => {
-  const name = "grpc.max_connection_idle_ms";
-  const idleMs = CHANNEL_OPTIONS[name];
-  CHANNEL_OPTIONS[name] = 50;
-  try {
-    await withServer(async ({ address, client }) => {
+Deno.test("transport: idle connections are closed, and those with an open stream stay", () =>
+  withServer(
+    async ({ address, client }) => {
       const { stream, messages, closed } = open(client, address, kv.operate, () => stream.end());
-      const { host, port } = splitAddress(address);
-      const idle = http2.connect(`http://${host}:${port}`);
-      const silent = createConnection({ host, port });
-      silent.resume();
-      await Promise.all([once(idle, "close"), once(silent, "close")]);
+      const idle = deferClose(http2.connect(`http://${address}`));
+      await once(idle, "close");
       stream.send(batch(7));
       assertEquals([await closed, messages.length], [undefined, 1]);
-    });
-  } finally {
-    CHANNEL_OPTIONS[name] = idleMs!;
-  }
+    },
+    newTransport({ directStreams: false }),
+    { idleConnectionMs: 500 },
+  ));
+
+Deno.test("transport: a connection that never sends a byte is closed", () =>
+  withServer(
+    async ({ address }) => {
+      await once(createConnection(splitAddress(address)).resume(), "close");
+    },
+    newTransport(),
+    { clock: hasty },
+  ));
+
+Deno.test("transport: a call to a server that never starts HTTP/2 fails before its own deadline", async () => {
+  const silent = createServer((socket) => void socket.resume());
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  const client = newTransport();
+  const address = `127.0.0.1:${(silent.address() as { port: number }).port}`;
+  await assertRejects(
+    () => client.call(address, kv.get, key("a"), 60_000),
+    UnreachableError,
+    "no reply within",
+  );
+  client.close();
+  await new Promise((resolve) => silent.close(resolve));
 });

@@ -1,0 +1,100 @@
+/**
+ * Bounds the memory that slow clients can take in a server: with requests that they never finish, and with replies that
+ * they never read. Flow control bounds each stream, but a client may open thousands.
+ */
+
+import type { EventEmitter } from "node:events";
+import { constants, type ServerHttp2Stream } from "node:http2";
+import { MESSAGE_BYTES_MAX } from "./messages.ts";
+import { CHUNK_OVERHEAD_BYTES } from "./wire.ts";
+
+/** Before each gRPC message: a compression flag, and 4 bytes of length. */
+const GRPC_HEADER_BYTES = 5;
+/** Deflate expands its input at most about this much. */
+const EXPANSION_MAX = 1000;
+/** Smaller replies are not tracked, so the reply to a write is never dropped because of large replies to others. */
+const TRACKED_REPLY_BYTES_MIN = 4 << 10;
+
+/** A socket, or an HTTP/2 stream. */
+type Holder = Pick<EventEmitter, "once"> & { destroy(): void; readonly destroyed: boolean };
+
+/** A limit on the bytes that all streams of this process buffer together. Above it, the slowest streams are closed. */
+export class BufferBudget {
+  /** Bytes by stream. The stream that has made no progress for the longest time comes first. */
+  readonly #held = new Map<Holder, number>();
+  /** The sum of #held. */
+  #bytes = 0;
+
+  constructor(readonly bytesMax: number) {}
+
+  /** Returns the function by which `holder` reports how many bytes it buffers now. */
+  track(holder: Holder): (bytes: number) => void {
+    holder.once("close", () => this.#set(holder, 0));
+    return (bytes) => {
+      this.#set(holder, holder.destroyed ? 0 : bytes);
+      while (this.#bytes > this.bytesMax) {
+        const [slowest] = this.#held.keys();
+        this.#set(slowest!, 0);
+        // gRPC clients report this code as RESOURCE_EXHAUSTED.
+        (slowest as Partial<ServerHttp2Stream>).close?.(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+        slowest!.destroy();
+      }
+    };
+  }
+
+  #set(holder: Holder, bytes: number): void {
+    const beforeBytes = this.#held.get(holder) ?? 0;
+    this.#bytes += bytes - beforeBytes;
+    // Fewer bytes mean progress, which moves the holder to the back.
+    if (bytes < beforeBytes) this.#held.delete(holder);
+    if (bytes > 0) this.#held.set(holder, bytes);
+  }
+}
+
+/** Requests of which only a part has arrived. */
+export const partialRequests: BufferBudget = new BufferBudget(128 << 20);
+/** Replies that wait for their client to read. */
+export const unsentReplies: BufferBudget = new BufferBudget(256 << 20);
+
+/** Charges both budgets for a gRPC stream. grpc-js does not report what it buffers, so this follows its traffic. */
+export function trackGrpcBuffers(stream: ServerHttp2Stream): void {
+  trackPartialRequests(stream);
+  const write = stream.write.bind(stream);
+  let report: ((bytes: number) => void) | undefined;
+  // grpc-js writes one message at a time.
+  stream.write = ((message: Uint8Array, written: (error?: Error | null) => void) => {
+    if (message.length < TRACKED_REPLY_BYTES_MIN) return write(message, written);
+    const hasRoom = write(message, (error) => {
+      report?.(0);
+      written(error);
+    });
+    (report ??= unsentReplies.track(stream))(message.length);
+    return hasRoom;
+  }) as typeof stream.write;
+}
+
+function trackPartialRequests(stream: ServerHttp2Stream): void {
+  const report = partialRequests.track(stream);
+  let [bytes, chunks, length, isCompressed] = [0, 0, 0, false];
+  /** grpc-js keeps the complete request of a unary call until the client half-closes. */
+  let keptBytes = 0;
+  stream.once("end", () => report(0));
+  // `on` would make the stream flow, which is for grpc-js to decide.
+  stream.prependListener("data", (chunk: Uint8Array) => {
+    chunks++;
+    for (let at = 0; at < chunk.length;) {
+      if (bytes === 0) isCompressed = chunk[at] !== 0;
+      else if (bytes < GRPC_HEADER_BYTES) length = 256 * length + chunk[at]!;
+      const step = bytes < GRPC_HEADER_BYTES
+        ? 1
+        : Math.min(chunk.length - at, GRPC_HEADER_BYTES + length - bytes);
+      at += step;
+      bytes += step;
+      if (bytes < GRPC_HEADER_BYTES + length) continue;
+      const messageBytes = Math.min(MESSAGE_BYTES_MAX, isCompressed ? EXPANSION_MAX * length : length);
+      keptBytes = stream.headersSent ? 0 : keptBytes + messageBytes;
+      [bytes, chunks, length] = [0, 0, 0];
+    }
+    report(keptBytes + bytes + chunks * CHUNK_OVERHEAD_BYTES);
+  });
+}

@@ -1,0 +1,191 @@
+/** A client's connections to one server: a gRPC channel that all calls share, and a socket for each direct stream. */
+
+import {
+  type ChannelCredentials,
+  type ChannelOptions,
+  Client,
+  credentials,
+  Metadata,
+  type StatusObject,
+} from "@grpc/grpc-js";
+import net, { isIP, type Socket } from "node:net";
+import tls from "node:tls";
+import { splitAddress } from "../platform/address.ts";
+import { known } from "../platform/assert.ts";
+import { type Certificates, checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
+import { type KvError, UnreachableError } from "../platform/errors.ts";
+import type { Address, Clock } from "../platform/ports.ts";
+import { guarded } from "./credentials.ts";
+import { DirectOrGrpc } from "./direct_client.ts";
+import { DETAILS_KEY, errorFromStatus, Status, transportClosed } from "./errors.ts";
+import { DIRECT_PATHS } from "./frames.ts";
+import { asBytes, OPEN_TIMEOUT_MS, routing } from "./messages.ts";
+import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
+import { type ClientListener, grpcSender, type Wire } from "./wire.ts";
+
+/** A client reconnects within half a second of the server's return, shares no connection, and retries no call. */
+const CLIENT_OPTIONS: ChannelOptions = {
+  "grpc.initial_reconnect_backoff_ms": 100,
+  "grpc.max_reconnect_backoff_ms": 500,
+  // A restarted server may have a new IP address. By default grpc-js resolves a name once in 30 s.
+  "grpc.dns_min_time_between_resolutions_ms": 500,
+  // No TXT record in DNS may change how calls are retried or balanced.
+  "grpc.service_config_disable_resolution": 1,
+  "grpc.use_local_subchannel_pool": 1,
+  "grpc.enable_retries": 0,
+  "grpc.enable_http_proxy": 0,
+  "grpc.client_idle_timeout_ms": 60_000,
+  "grpc.ssl_target_name_override": SERVER_NAME,
+};
+
+const same = (bytes: Buffer): Buffer => bytes;
+
+/** The way to one address. grpc-js connects at the first call, and again whenever the connection is lost. */
+export class Channel {
+  readonly #client: Client;
+  readonly #calls = new Set<Pick<Wire, "cancel">>();
+  readonly #metadata = new Metadata();
+  readonly #options: TransportOptions;
+  readonly clock: Clock;
+  /** When the oldest request since the last reply was sent; undefined if there is none. */
+  #waitingSinceMs: number | undefined;
+  /** The channel closes when its last call ends. */
+  #closing = false;
+
+  constructor(readonly address: Address, options: TransportOptions) {
+    const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
+    this.#options = options;
+    this.clock = clock;
+    if (token !== undefined) this.#metadata.set("authorization", `Bearer ${token}`);
+    const settings = { ...channelOptions(keepalive), ...CLIENT_OPTIONS };
+    this.#client = new Client(grpcTarget(address), guarded(credentialsOf(certificates)), settings);
+  }
+
+  /** No reply has come for so long that a new connection may bring one sooner. */
+  get isStuck(): boolean {
+    return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
+  }
+
+  call(path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
+    const options = { deadline: this.clock.wallMs() + timeoutMs };
+    this.#waitingSinceMs ??= this.clock.monotonicMs();
+    return new Promise((resolve, reject) => {
+      const call = this.#client.makeUnaryRequest<Buffer, Buffer>(
+        path,
+        same,
+        same,
+        request,
+        this.#metadata,
+        options,
+        (error, reply) => {
+          this.#ended(call);
+          if (error?.code !== Status.DEADLINE_EXCEEDED) this.#waitingSinceMs = undefined;
+          if (error) reject(errorOf(error, this.address));
+          else resolve(known(reply, "the reply to a call that succeeded"));
+        },
+      );
+      this.#calls.add(call);
+    });
+  }
+
+  /** Calls `fellBack` if the method has direct streams, but this stream goes by gRPC. */
+  stream(path: string, outer: ClientListener, fellBack: () => void): Wire {
+    const closed = (error: KvError | undefined) => {
+      this.#ended(wire);
+      outer.closed(error);
+    };
+    const listener = { ...outer, closed };
+    const { address, clock } = this;
+    const { certificates, token, directStreams = true } = this.#options;
+    const open = () => {
+      if (DIRECT_PATHS.has(path)) queueMicrotask(fellBack);
+      return this.#grpcStream(path, listener);
+    };
+    const fallback = { open, probe: () => this.#probe() };
+    const wire = DIRECT_PATHS.has(path) && directStreams
+      ? new DirectOrGrpc(
+        connectTo(address, certificates),
+        clock,
+        { address, path, token },
+        fallback,
+        listener,
+      )
+      : open();
+    this.#calls.add(wire);
+    return wire;
+  }
+
+  closeWhenIdle(): void {
+    this.#closing = true;
+    if (this.#calls.size === 0) this.#client.close();
+  }
+
+  close(): void {
+    for (const call of this.#calls) call.cancel(transportClosed());
+    this.closeWhenIdle();
+  }
+
+  #probe(): Promise<boolean> {
+    return this.call(routing.ping.path, Buffer.alloc(0), OPEN_TIMEOUT_MS)
+      .then(() => true, (error) => !(error instanceof UnreachableError));
+  }
+
+  /** On the wire, a method that takes one request is a stream of one request. */
+  #grpcStream(path: string, listener: ClientListener): Wire {
+    const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata);
+    this.#waitingSinceMs ??= this.clock.monotonicMs();
+    call.on("metadata", () => {
+      this.#waitingSinceMs = undefined;
+      listener.accepted();
+    });
+    call.on("data", (bytes: Buffer) => listener.message(asBytes(bytes)));
+    call.on("error", () => {}); // the status has the same information
+    // After an orderly end, buffered messages are still delivered. After an error they do not matter.
+    call.on("status", (status: StatusObject) => {
+      if (status.code !== Status.OK) listener.closed(errorOf(status, this.address));
+      else if (call.readableEnded) listener.closed(undefined);
+      else call.once("end", () => listener.closed(undefined));
+    });
+    return { send: grpcSender(call, listener.drained), end: () => call.end(), cancel: () => call.cancel() };
+  }
+
+  #ended(call: Pick<Wire, "cancel">): void {
+    this.#calls.delete(call);
+    if (this.#closing && this.#calls.size === 0) this.#client.close();
+  }
+}
+
+function errorOf({ code, details, metadata }: StatusObject, address: Address): KvError {
+  const [packed] = metadata.get(DETAILS_KEY);
+  return errorFromStatus({ code, details, packed: Buffer.isBuffer(packed) ? packed : undefined }, address);
+}
+
+function connectTo(address: Address, certificates: Certificates | undefined): Socket {
+  // A name may have an IPv4 and an IPv6 address, and the server may listen on either.
+  const to = { ...splitAddress(address), autoSelectFamily: true };
+  if (certificates === undefined) return net.connect(to).setNoDelay();
+  const { ca, cert, key } = certificates.pems;
+  const identity = cert === "" ? {} : { cert, key };
+  return tls.connect({
+    ...to,
+    ...identity,
+    ca,
+    servername: SERVER_NAME,
+    checkServerIdentity,
+    ALPNProtocols: ["h2"],
+    minVersion: "TLSv1.3",
+  }).setNoDelay();
+}
+
+function credentialsOf(certificates: Certificates | undefined): ChannelCredentials {
+  if (certificates === undefined) return credentials.createInsecure();
+  const { ca, cert, key } = certificates.pems;
+  return cert === ""
+    ? credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity })
+    : credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), { checkServerIdentity });
+}
+
+function grpcTarget(address: Address): string {
+  const family = isIP(splitAddress(address).host);
+  return family === 0 ? `dns:${address}` : `ipv${family}:${address}`;
+}

@@ -1,0 +1,82 @@
+/**
+ * Channel credentials that also repair the connections made with them. Credentials are the only place where grpc-js hands
+ * its sockets to the caller. The repairs touch those sockets alone, never `node:http2` or `node:tls` as a whole.
+ */
+
+import { ChannelCredentials, type experimental } from "@grpc/grpc-js";
+import type { Http2Session } from "node:http2";
+import type { Socket } from "node:net";
+import process from "node:process";
+import { systemClock } from "../platform/system.ts";
+import { deferClose } from "./defer_close.ts";
+import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
+
+const HTTP2_HANDSHAKE_TIMEOUT_MS = 2000;
+
+/**
+ * Adds timeouts to both handshakes, and applies {@link deferClose}. grpc-js waits for a handshake without limit, and the
+ * kernel accepts connections for a frozen server too.
+ */
+export function guarded(credentials: ChannelCredentials): ChannelCredentials {
+  return new GuardedCredentials(credentials);
+}
+
+class GuardedCredentials extends ChannelCredentials {
+  constructor(private readonly inner: ChannelCredentials) {
+    super();
+  }
+
+  override _isSecure(): boolean {
+    return this.inner._isSecure();
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  override _createSecureConnector(
+    ...args: Parameters<ChannelCredentials["_createSecureConnector"]>
+  ): experimental.SecureConnector {
+    const connector = this.inner._createSecureConnector(...args);
+    return {
+      connect: (socket) => connectGuarded(connector, socket),
+      waitForReady: () => connector.waitForReady(),
+      getCallCredentials: () => connector.getCallCredentials(),
+      destroy: () => connector.destroy(),
+    };
+  }
+}
+
+async function connectGuarded(
+  connector: experimental.SecureConnector,
+  socket: Socket,
+): Promise<experimental.SecureConnectResult> {
+  let cancel = () => {};
+  const result = await new Promise<experimental.SecureConnectResult>((resolve, reject) => {
+    const problem = `connected, but no TLS handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms`;
+    cancel = systemClock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => reject(new Error(problem)));
+    connector.connect(socket).then(resolve, reject);
+  }).finally(() => cancel());
+  // grpc-js creates the session in the microtasks that follow. The next tick comes after them, and before any input.
+  process.nextTick(() => guardSession(result.socket));
+  return result;
+}
+
+function guardSession(socket: Socket): void {
+  const session = sessionOf(socket);
+  if (session === undefined) return;
+  const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
+    session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
+  });
+  deferClose(session).once("remoteSettings", cancel).once("close", cancel);
+}
+
+/**
+ * Node and Deno link a socket to its session under a private symbol. Without that link the caller's own timeouts still
+ * replace a stuck connection, only later.
+ */
+function sessionOf(socket: Socket): Http2Session | undefined {
+  return Object.getOwnPropertySymbols(socket)
+    .map((symbol) => Reflect.get(socket, symbol) as Partial<Http2Session> | undefined)
+    .find((value): value is Http2Session => typeof value?.goaway === "function");
+}

@@ -1,0 +1,35 @@
+/**
+ * The frames of direct streams, which proto/README.md specifies. A direct stream has a connection of its own and does
+ * without HTTP/2, so a message takes a quarter of the CPU time. Port, certificates, rights and messages are those of gRPC.
+ */
+
+import { MESSAGE_BYTES_MAX } from "./messages.ts";
+
+/** The methods on the hot path. Other streams may number thousands, so they share a gRPC connection. */
+export const DIRECT_PATHS: ReadonlySet<string> = new Set(["/kv.v1.KV/Operate", "/kv.v1.Cluster/Replicate"]);
+
+/** The first byte of a frame. Neither HTTP nor TLS begins with one of these. */
+export const Frame = { Open: 0xf1, Message: 0xf2, Beat: 0xf3, End: 0xf4 } as const;
+
+/** The kind, and the length of the body as 4 bytes, big endian. */
+export const HEADER_BYTES = 5;
+/** The limit for all frames but messages. It bounds the memory that an unauthenticated client can take. */
+const CONTROL_BYTES_MAX = 16 << 10;
+
+/** A client suspects a proxy for gRPC if its direct stream gets no reply for this long. */
+export const SILENCE_MS = 500;
+
+/**
+ * The body of a client's Open frame. Servers ignore the third word. It completes a line of HTTP/1 and the 24 bytes of the
+ * HTTP/2 preface, so that a proxy rejects the connection at once instead of waiting for more.
+ */
+export function openBody(path: string, token = ""): Uint8Array {
+  return new TextEncoder().encode(`${path} ${token} \r\n\r\n`);
+}
+
+/** Whether a frame with this header may arrive now. */
+export function isValidHeader(kind: number, length: number, isAccepted: boolean): boolean {
+  const isInOrder = kind !== (isAccepted ? Frame.Open : Frame.Message);
+  const fits = length <= (kind === Frame.Message ? MESSAGE_BYTES_MAX : CONTROL_BYTES_MAX);
+  return kind >= Frame.Open && kind <= Frame.End && isInOrder && fits;
+}

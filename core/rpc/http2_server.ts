@@ -1,0 +1,123 @@
+/** The HTTP/2 layer below the gRPC server: flow control windows, the stream limit, and defenses against floods. */
+
+import { type Server, ServerCredentials } from "@grpc/grpc-js";
+import {
+  constants,
+  type Http2Server,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from "node:http2";
+import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
+import { known } from "../platform/assert.ts";
+import type { Clock } from "../platform/ports.ts";
+import { CONNECTION_STREAMS_MAX } from "./admission.ts";
+import { trackGrpcBuffers } from "./buffers.ts";
+import { deferClose } from "./defer_close.ts";
+import { Status } from "./errors.ts";
+import { WINDOW_BYTES } from "./messages.ts";
+
+/**
+ * SETTINGS_MAX_CONCURRENT_STREAMS: clients queue their calls above it. A connection is authenticated by its certificate
+ * or by its first valid token. The limit then leaves room for unary calls beside the largest number of watches.
+ */
+export const CONCURRENT_STREAMS = { authenticated: CONNECTION_STREAMS_MAX + 200, anonymous: 100 } as const;
+
+/** Within this period, a connection may waste as many streams as it may have open. */
+const WASTE_PERIOD_MS = 10_000;
+const REFUSALS: ReadonlySet<number> = new Set([Status.UNAUTHENTICATED, Status.PERMISSION_DENIED]);
+
+/** grpc-js truncates a timeout to 32 bits of milliseconds, so a longer one may expire at once. This is 24 days. */
+const TIMEOUT_HOURS_MAX = 576;
+const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3600 };
+
+/** Returns the function that hands a connection to `grpc`. `isUser` checks the value of an authorization header. */
+export function http2Entrance(
+  grpc: Server,
+  clock: Clock,
+  isUser: (authorization: string) => boolean,
+): (socket: Socket) => void {
+  const injector = grpc.createConnectionInjector(ServerCredentials.createInsecure());
+  // grpc-js 1.14 has no option for a server's window, and no access to its sessions.
+  const [http2Server] = (grpc as unknown as { http2Servers: Map<Http2Server, unknown> }).http2Servers.keys();
+  const server = known(http2Server, "the HTTP/2 server of the connection injector");
+  server.on("session", (session) => {
+    deferClose(session).setLocalWindowSize(WINDOW_BYTES);
+    new SessionGuard(session, clock, isUser);
+  });
+  return (socket) => {
+    // The session is created synchronously, with the settings of this moment.
+    server.updateSettings({ initialWindowSize: WINDOW_BYTES, maxConcurrentStreams: initialLimit(socket) });
+    injector.injectConnection(socket);
+  };
+}
+
+function initialLimit(socket: Socket): number {
+  const isAnonymous = (socket as Partial<TLSSocket>).authorized === false;
+  return isAnonymous ? CONCURRENT_STREAMS.anonymous : CONCURRENT_STREAMS.authenticated;
+}
+
+/** Sees each stream of a connection before grpc-js does. */
+class SessionGuard {
+  #limit: number;
+  #open = 0;
+  #lastStreamId = 0;
+  /** Streams that were reset or refused since #wasteSinceMs. */
+  #wasted = 0;
+  #wasteSinceMs = -Infinity;
+  #isDraining = false;
+
+  constructor(
+    private readonly session: ServerHttp2Session,
+    private readonly clock: Clock,
+    private readonly isUser: (authorization: string) => boolean,
+  ) {
+    this.#limit = initialLimit(session.socket);
+    session.prependListener("stream", (stream, headers) => this.#opened(stream, headers));
+  }
+
+  #opened(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    stream.on("error", () => {});
+    this.#open++;
+    this.#lastStreamId = stream.id ?? this.#lastStreamId;
+    stream.once("close", () => this.#closed(stream));
+    trackGrpcBuffers(stream);
+    capTimeout(headers);
+    if (this.#limit === CONCURRENT_STREAMS.anonymous && this.isUser(headers.authorization ?? "")) {
+      this.#limit = CONCURRENT_STREAMS.authenticated;
+      if (!this.session.destroyed) this.session.settings({ maxConcurrentStreams: this.#limit });
+    }
+  }
+
+  #closed(stream: ServerHttp2Stream): void {
+    this.#open--;
+    if (stream.rstCode !== 0 || REFUSALS.has(Number(stream.sentHeaders?.["grpc-status"]))) {
+      const nowMs = this.clock.monotonicMs();
+      if (nowMs - this.#wasteSinceMs > WASTE_PERIOD_MS) [this.#wasted, this.#wasteSinceMs] = [0, nowMs];
+      if (++this.#wasted > this.#limit) this.#drain();
+    }
+    if (this.#isDraining && this.#open === 0) this.session.destroy();
+  }
+
+  /**
+   * Opening a stream costs the server more than it costs a client that resets it at once. So such a client must make a
+   * new connection for further calls. Its open streams go on.
+   */
+  #drain(): void {
+    const { session } = this;
+    if (this.#isDraining || session.destroyed) return;
+    this.#isDraining = true;
+    // GOAWAY tells the client that later streams were not handled, so grpc-js must not see those already read.
+    session.removeAllListeners("stream");
+    session.on("stream", (stream) => stream.on("error", () => {}).close(constants.NGHTTP2_REFUSED_STREAM));
+    session.goaway(constants.NGHTTP2_NO_ERROR, this.#lastStreamId);
+  }
+}
+
+function capTimeout(headers: IncomingHttpHeaders): void {
+  const [, count, unit = ""] = /^(\d+)\s*([HMS])$/.exec(String(headers["grpc-timeout"])) ?? [];
+  if (Number(count) > TIMEOUT_HOURS_MAX * UNITS_PER_HOUR[unit]!) {
+    headers["grpc-timeout"] = `${TIMEOUT_HOURS_MAX}H`;
+  }
+}
