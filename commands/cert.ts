@@ -1,134 +1,186 @@
-/** `kv cert`: certificates for servers and users, signed by an authority of the cluster's own. */
+/** `kv cert`: creates a CA, and the server and user certificates that it signs. */
 
-import { createPrivateKey, createPublicKey } from "node:crypto";
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { certificate, type Issuer, newKeyPair } from "./cert/x509.ts";
+import { dirname } from "node:path";
+import { newKeyPair, selfIssuer, signCertificate } from "./cert/sign.ts";
 import { type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
-import { KvError, messageOf } from "../core/platform/errors.ts";
-import { nameFault } from "../core/ring/users.ts";
 import { CERTIFICATE_FILES, nameOfUser, SERVER_NAME } from "../core/platform/certificates.ts";
+import { chainOf, firstToExpire } from "../core/platform/certificates/chain.ts";
+import { certificatesToPem, readCertificates, readPrivateKey } from "../core/platform/certificates/pem.ts";
+import type { Certificate } from "../core/platform/certificates/x509.ts";
+import { KvError, messageOf } from "../core/platform/errors.ts";
+import { environment } from "../core/platform/system.ts";
+import { printable } from "../core/platform/text.ts";
+import { nameFault } from "../core/ring/users.ts";
 
 const HOUR_MS = 3_600_000;
-const AUTHORITY = "kv authority";
-const AUTHORITY_KEY = "ca.key";
+const DAY_MS = 24 * HOUR_MS;
+const DEFAULT_DAYS = 3650;
+const CA_NAME = "kv authority";
+const CA_KEY = "ca.key";
+/** Where `kv up --tls` keeps its CA by default. */
+const CA_OF_UP = "kv-data/certs";
 
 export const certCommand: Command = {
-  summary: "make certificates, for encryption and login",
+  summary: "create TLS certificates for servers and users",
   usage: "cert ca|node|user [NAME...] [flags]",
-  description: `Makes the files with which servers and users recognise each other. Everything between them is
-encrypted then.
+  description: `Creates the certificates with which servers and users authenticate each other over TLS.
 
-  ca             makes an authority, which signs all others: ca.crt and ca.key. Do this once. Keep
-                 ca.key safe: whoever has it can make certificates for anybody
-  node [NAME...] makes the folder "node" for the servers; all of them can have the same. Set
-                 tls: certs/node in cfg.yaml. Programs in other languages may want the names or IP
-                 addresses of the servers in it: add them
-  user NAME      makes a folder for a user, who then sets KV_TLS=certs/NAME. kv user tells the cluster
-                 what the user may do
+  ca             creates a CA: ca.crt and ca.key. Do this once, or put your own CA's two files into
+                 the directory. Keep ca.key safe: it can sign a certificate for any identity
+  node [NAME...] creates the directory "node", which all servers can share. Set tls: certs/node in
+                 cfg.yaml. Add the servers' host names or IP addresses for clients that verify them,
+                 such as browsers, Prometheus and stock gRPC clients
+  user NAME      creates a directory for a user, who sets KV_TLS=certs/NAME. kv user grants the rights
 
-Make node or user again to replace a certificate. Servers see new files within seconds, and go on.`,
+Run node or user again to renew a certificate. Servers load new files within 5 s, without a restart.
+A certificate expires with its CA at the latest. kv up --tls has its own CA: use --dir ${CA_OF_UP}.`,
   examples: ["kv cert ca", "kv cert node db1.example.com 10.0.0.1", "kv cert user alice --days 90"],
   arity: [1, 100],
   choices: ["ca", "node", "user"],
   flags: [
-    flag("dir FOLDER", "the folder of the authority; the others are made in it", { default: "certs" }),
-    flag("days N", "the certificate is good for so long", { min: 1, max: 36_500, default: "3650" }),
+    flag("dir DIR", "the CA's directory; the other directories are created in it", { default: "certs" }),
+    flag("days N", "validity in days", { min: 1, max: 36_500, default: String(DEFAULT_DAYS) }),
   ],
   run({ args: [kind, ...names], flags, io }) {
-    const folder = flags.required("dir");
+    const directory = flags.required("dir");
     const days = Number(flags.required("days"));
     if (kind === "ca") {
-      if (names.length > 0) throw new UsageError("an authority has no name: type kv cert ca");
-      makeAuthority(folder, days);
-      io.out(`made ${folder}/${CERTIFICATE_FILES.ca} and ${folder}/${AUTHORITY_KEY}; next: kv cert node\n`);
-    } else if (kind === "node") {
-      const made = makeNode(folder, names, days);
-      io.out(`made ${made}: copy it to each server, and set tls: ${made} in cfg.yaml\n`);
-    } else {
-      const made = makeUser(folder, names, days);
-      io.out(`made ${made}: give it to the user, who sets KV_TLS=${made}. Next: kv user add ${names[0]}\n`);
+      if (names.length > 0) throw new UsageError("kv cert ca takes no name");
+      makeCa(directory, days);
+      io.out(`made ${directory}/${CERTIFICATE_FILES.ca} and ${directory}/${CA_KEY}; next: kv cert node\n`);
+      return Promise.resolve(ExitCode.done);
+    }
+    const { path, notAfterMs } = issue(
+      directory,
+      kind === "node" ? nodeHolder(names) : userHolder(names),
+      days,
+    );
+    io.out(
+      kind === "node"
+        ? `made ${path}: copy it to each server, and set tls: ${path} in cfg.yaml\n`
+        : `made ${path}: give it to the user, who sets KV_TLS=${path}. Next: kv user add ${names[0]}\n`,
+    );
+    if (notAfterMs < Date.now() + (days - 1) * DAY_MS) {
+      io.err(`it expires with its CA on ${new Date(notAfterMs).toISOString()}, in less than ${days} days`);
     }
     return Promise.resolve(ExitCode.done);
   },
 };
 
-/** Makes what is missing for a cluster on this machine. Returns the folder for its servers and clients. */
-export function ensureCertificates(folder: string): string {
-  const days = 3650;
-  if (!exists(`${folder}/${AUTHORITY_KEY}`)) makeAuthority(folder, days);
-  const node = `${folder}/node`;
-  return exists(`${node}/${CERTIFICATE_FILES.key}`) ? node : makeNode(folder, [], days);
+/** Creates what is missing for a local cluster. Returns the directory for its servers and clients. */
+export function ensureCertificates(directory: string): string {
+  const node = `${directory}/node`;
+  if (exists(`${node}/${CERTIFICATE_FILES.key}`)) return node;
+  if (!exists(`${directory}/${CA_KEY}`)) makeCa(directory, DEFAULT_DAYS);
+  return issue(directory, nodeHolder([]), DEFAULT_DAYS).path;
 }
 
-function makeAuthority(folder: string, days: number): void {
-  const path = `${folder}/${AUTHORITY_KEY}`;
-  if (exists(path)) {
-    const why = "With another authority all certificates would have to be made anew";
-    throw new KvError("refused", `${path} is there already. ${why}: for that, remove the folder first`);
+function makeCa(directory: string, days: number): void {
+  const taken = [CA_KEY, CERTIFICATE_FILES.ca].map((name) => `${directory}/${name}`).find(exists);
+  if (taken !== undefined) {
+    const why = "A new CA would not accept the certificates of the present one";
+    throw new KvError(
+      "refused",
+      `${taken} already exists. ${why}: create it in another directory, with --dir`,
+    );
   }
-  const issuer = { ...newKeyPair(), subject: AUTHORITY };
-  const signed = certificate({ ...issuer, names: [], ...within(days) }, issuer);
-  write(folder, { [AUTHORITY_KEY]: pem(issuer), [CERTIFICATE_FILES.ca]: signed });
-}
-
-/** ZooKeeper tells members by their subject: it must stay the same for ever. */
-function makeNode(folder: string, names: readonly string[], days: number): string {
-  const wrong = names.find((name) =>
-    isIP(name) === 0 && !/^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$/.test(name)
-  );
-  if (wrong !== undefined) throw new UsageError(`"${wrong}" is neither a host name nor an IP address`);
-  const all = [SERVER_NAME, "localhost", "127.0.0.1", "::1", ...names];
-  return issue(folder, "node", SERVER_NAME, [...new Set(all)], days);
-}
-
-function makeUser(folder: string, [name = "", ...more]: readonly string[], days: number): string {
-  const fault = more.length > 0 ? "one user at a time: type kv cert user NAME" : nameFault(name);
-  if (fault !== undefined) throw new UsageError(fault);
-  if (name === "node") throw new UsageError('the folder "node" is for servers: choose another name');
-  return issue(folder, name, name, [nameOfUser(name)], days);
-}
-
-function issue(
-  folder: string,
-  place: string,
-  subject: string,
-  names: readonly string[],
-  days: number,
-): string {
-  const issuer = issuerIn(folder);
-  const authority = Deno.readTextFileSync(`${folder}/${CERTIFICATE_FILES.ca}`);
   const keys = newKeyPair();
-  const signed = certificate({ ...keys, subject, names, ...within(days) }, issuer);
-  const { ca, cert, key } = CERTIFICATE_FILES;
-  write(`${folder}/${place}`, { [ca]: authority, [key]: pem(keys), [cert]: signed });
-  return `${folder}/${place}`;
+  const request = { commonName: CA_NAME, publicKey: keys.publicKey, names: [], ...validity(days) };
+  const signed = signCertificate(request, selfIssuer(CA_NAME, keys));
+  write(directory, { [CA_KEY]: toPem(keys.privateKey), [CERTIFICATE_FILES.ca]: signed });
 }
 
-function issuerIn(folder: string): Issuer {
-  const path = `${folder}/${AUTHORITY_KEY}`;
-  try {
-    const privateKey = createPrivateKey(Deno.readTextFileSync(path));
-    return { subject: AUTHORITY, privateKey, publicKey: createPublicKey(privateKey) };
-  } catch (error) {
-    throw new KvError("invalid", `${path} cannot be used: ${messageOf(error)}. kv cert ca makes it`);
+/** Whom a certificate is for. */
+interface Holder {
+  readonly subdirectory: string;
+  readonly commonName: string;
+  readonly names: readonly string[];
+}
+
+/** The common name must never change: ZooKeeper's ACLs name the servers by their subject. */
+function nodeHolder(names: readonly string[]): Holder {
+  const isHostName = (name: string) => /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/i.test(name);
+  const wrong = names.find((name) => !isHostName(name) && (isIP(name) === 0 || name.includes("%")));
+  if (wrong !== undefined) {
+    throw new UsageError(`"${printable(wrong)}" is neither a host name nor an IP address`);
   }
+  const all = new Set([SERVER_NAME, "localhost", "127.0.0.1", "::1", ...names]);
+  return { subdirectory: "node", commonName: SERVER_NAME, names: [...all] };
 }
 
-/** Begins a little earlier: clocks differ. */
-function within(days: number): { readonly from: Date; readonly to: Date } {
+function userHolder([name = "", ...more]: readonly string[]): Holder {
+  const fault = more.length > 0 ? "kv cert user takes one name" : nameFault(name);
+  if (fault !== undefined) throw new UsageError(printable(fault));
+  if (name === "node") throw new UsageError('the directory "node" is for servers: choose another name');
+  return { subdirectory: name, commonName: name, names: [nameOfUser(name)] };
+}
+
+function issue(directory: string, holder: Holder, days: number): { path: string; notAfterMs: number } {
+  const { privateKey: caKey, certificate, trusted } = readCa(directory);
+  const caEndMs = firstToExpire(chainOf(certificate, [], trusted) ?? [certificate]).notAfterMs;
+  if (caEndMs <= Date.now()) {
+    const what = `the CA in ${directory} expired on ${new Date(caEndMs).toISOString()}`;
+    throw new KvError("invalid", `${what}: create a new one in another directory, with kv cert ca --dir`);
+  }
+  const { publicKey, privateKey } = newKeyPair();
+  const dates = validity(days, caEndMs);
+  const signed = signCertificate({ ...holder, publicKey, ...dates }, { ...certificate, privateKey: caKey });
+  const { ca, cert, key } = CERTIFICATE_FILES;
+  const path = `${directory}/${holder.subdirectory}`;
+  write(path, { [ca]: certificatesToPem(trusted), [key]: toPem(privateKey), [cert]: signed });
+  return { path, notAfterMs: dates.notAfterMs };
+}
+
+/** The CA file may hold several certificates, as during a rotation. The one that matches the key signs. */
+function readCa(
+  directory: string,
+): { privateKey: KeyObject; certificate: Certificate; trusted: Certificate[] } {
+  const [keyPath, caPath] = [`${directory}/${CA_KEY}`, `${directory}/${CERTIFICATE_FILES.ca}`];
+  if (!exists(keyPath)) throw new KvError("invalid", `${keyPath} does not exist. ${whereToFindCa()}`);
+  const [pem, trusted] = [readPrivateKey(keyPath), readCertificates(caPath)];
+  let privateKey: KeyObject;
+  try {
+    privateKey = createPrivateKey(pem);
+  } catch (error) {
+    throw new KvError("invalid", `${keyPath} is corrupt, or its type is not supported: ${messageOf(error)}`);
+  }
+  const [certificate] = trusted.filter(({ der }) => new X509Certificate(der).checkPrivateKey(privateKey))
+    .sort((a, b) => b.notAfterMs - a.notAfterMs);
+  if (certificate === undefined) {
+    throw new KvError("invalid", `${keyPath} matches no certificate in ${caPath}`);
+  }
+  if (!certificate.isCa) {
+    throw new KvError("invalid", `${caPath} is not a CA certificate: it lacks the basic constraint CA:TRUE`);
+  }
+  return { privateKey, certificate, trusted };
+}
+
+/** A second CA would sign certificates that a running cluster does not accept, so an existing one comes first. */
+function whereToFindCa(): string {
+  const inUse = environment("KV_TLS");
+  const found = [...inUse ? [dirname(inUse)] : [], CA_OF_UP].find((each) => exists(`${each}/${CA_KEY}`));
+  return found === undefined
+    ? `Name your CA's directory with --dir (that of kv up --tls is DIR/certs), or create a CA with kv cert ca`
+    : `There is a CA in ${found}: add --dir ${found}`;
+}
+
+/** Begins an hour ago, for machines whose clock is behind. */
+function validity(days: number, latestMs = Infinity): { notBeforeMs: number; notAfterMs: number } {
   const nowMs = Date.now();
-  return { from: new Date(nowMs - HOUR_MS), to: new Date(nowMs + days * 24 * HOUR_MS) };
+  return { notBeforeMs: nowMs - HOUR_MS, notAfterMs: Math.min(latestMs, nowMs + days * DAY_MS) };
 }
 
-function pem({ privateKey }: Pick<Issuer, "privateKey">): string {
+function toPem(privateKey: KeyObject): string {
   return privateKey.export({ type: "pkcs8", format: "pem" }).toString();
 }
 
-/** Each file is there as a whole, or not at all. */
-function write(folder: string, files: Readonly<Record<string, string>>): void {
-  Deno.mkdirSync(folder, { recursive: true, mode: 0o700 });
+/** Replaces each file atomically. */
+function write(directory: string, files: Readonly<Record<string, string>>): void {
+  Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const [name, text] of Object.entries(files)) {
-    const path = `${folder}/${name}`;
+    const path = `${directory}/${name}`;
     Deno.writeTextFileSync(`${path}.new`, text, { mode: 0o600 });
     Deno.renameSync(`${path}.new`, path);
   }

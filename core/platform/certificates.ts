@@ -1,17 +1,20 @@
-/** Certificates and tokens: what this process shows to others, whom it believes, and who they are. */
+/** The TLS files of this process, verified and reloaded while it runs; and the identities that certificates state. */
 
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
-import { parseCertificate } from "./certificates/x509.ts";
+import { existsSync } from "node:fs";
+import { chainOf, firstToExpire, unsupportedIn } from "./certificates/chain.ts";
+import { certificatesToPem, readCertificates, readPrivateKey } from "./certificates/pem.ts";
+import { type Certificate, OID, parseCertificate } from "./certificates/x509.ts";
 import { KvError, messageOf } from "./errors.ts";
 import { Listeners } from "./listeners.ts";
 import type { Cancel, Peer, World } from "./ports.ts";
+import { isMissingFile } from "./text_input.ts";
 
-/** Servers have this name in their certificates, whatever their address is. */
+/** Every server has this DNS name in its certificate, whatever its address is. */
 export const SERVER_NAME = "node.kv";
 const USER_SUFFIX = ".user.kv";
 
-/** The name in the certificate of a user. */
+/** The DNS name in a user's certificate. */
 export function nameOfUser(user: string): string {
   return user + USER_SUFFIX;
 }
@@ -21,80 +24,124 @@ type PeerCertificate = { readonly raw?: Uint8Array } | undefined;
 
 /** The identity that a certificate states. The caller has verified its chain. A malformed one states none. */
 export function identityOf(certificate: PeerCertificate): Pick<Peer, "isMember" | "user"> {
-  const names = dnsNamesOf(certificate);
+  const names = namesOf(certificate).dnsNames;
   const user = names.find((name) => name.endsWith(USER_SUFFIX))?.slice(0, -USER_SUFFIX.length);
   return { isMember: names.includes(SERVER_NAME), user };
 }
 
-function dnsNamesOf(certificate: PeerCertificate): readonly string[] {
+/** A certificate's DNS names and IP addresses in the runtime's notation, such as "DNS:db1" and "IP Address:10.0.0.1". */
+export function altNamesOf(certificate: PeerCertificate): string[] {
+  const { dnsNames, ipAddresses } = namesOf(certificate);
+  return [...dnsNames.map((name) => `DNS:${name}`), ...ipAddresses.map((address) => `IP Address:${address}`)];
+}
+
+function namesOf(certificate: PeerCertificate): Pick<Certificate, "dnsNames" | "ipAddresses"> {
+  const none = { dnsNames: [], ipAddresses: [] };
   try {
-    return certificate?.raw === undefined ? [] : parseCertificate(certificate.raw).dnsNames;
+    return certificate?.raw === undefined ? none : parseCertificate(certificate.raw);
   } catch {
-    return [];
+    return none;
   }
 }
 
 /** The `checkServerIdentity` option of a connection to a kv server. The default one splits the names as text. */
 export function checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
   if (identityOf(certificate).isMember) return undefined;
-  const error = new Error(`the server's certificate does not have the name ${SERVER_NAME}`);
+  const error = new Error(`${SERVER_NAME} is not among the altnames of the server's certificate`);
   return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 }
 
-/** The ring has this of a token. A token is random, so nobody finds it by trying. */
+/** The ring stores only this hash of a token. Tokens are 256 random bits, so they need no salt. */
 export function hashOfToken(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 
-/** The files of a folder with certificates, in PEM. Kubernetes has the same names. */
+/** The PEM files of a certificate directory. A Kubernetes TLS secret has the same names. */
 export const CERTIFICATE_FILES = { ca: "ca.crt", cert: "tls.crt", key: "tls.key" } as const;
 
+/** In strict PEM. `cert` and `key` are empty for a client that authenticates with a token. */
 type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
 
-/** By the wall clock. */
-type Times = Readonly<{ endsMs: number; warnFromMs: number }>;
+/** The content of a certificate directory. */
+interface Files {
+  readonly pems: Pems;
+  readonly trusted: readonly Certificate[];
+  /** The process's own certificate, then any intermediate CAs. Empty if it has none. */
+  readonly own: readonly Certificate[];
+}
 
-const LOOK_PERIOD_MS = 5000;
+interface VerifiedFiles extends Files {
+  /** From the own certificate to a trusted CA. A client needs none: its servers may trust more CAs than it does. */
+  readonly chain: readonly Certificate[] | undefined;
+  /** The first certificate to expire of those that the process depends on. */
+  readonly limiting: Certificate;
+}
+
+const POLL_PERIOD_MS = 5000;
 const WARN_PERIOD_MS = 86_400_000;
-/** A warning comes when only this share of its time is left. Programs renew certificates long before. */
-const LAST_SHARE = 0.1;
+/** Warnings begin when this share of a certificate's life is left. Renewal tools act well before that. */
+const WARN_SHARE = 0.1;
+/** A server starts with a certificate that becomes valid within this time: the CA's clock may be ahead. */
+const CLOCK_SKEW_MS = 60_000;
 
 /**
- * Reads the files of a folder, and new ones while the process runs. Files are copied one after the other. So those that
- * do not fit together are not used.
+ * Reads a certificate directory, and polls it for new files. Operators replace the files one by one and in any order, so
+ * the previous set stays in use until the new one passes every check.
  */
 export class Certificates {
-  #used: Pems;
-  #times: Times;
-  #refused: string | undefined;
+  #current: VerifiedFiles;
+  #isServer = false;
+  #isSubjectPinned = false;
+  /** Why the files on disk are not in use. Each reason is logged once. */
+  #rejection: string | undefined;
   #warnedMs = -Infinity;
   readonly #changed = new Listeners<[]>();
   readonly #stop: Cancel;
 
   /** @throws KvError `invalid` */
-  constructor(private readonly folder: string, private readonly world: Pick<World, "clock" | "log">) {
-    this.#used = this.#read();
-    this.#times = this.#check(this.#used);
-    this.#warn();
-    this.#stop = world.clock.every(LOOK_PERIOD_MS, () => this.look());
+  constructor(private readonly directory: string, private readonly world: Pick<World, "clock" | "log">) {
+    this.#current = this.#verify(this.#read());
+    this.#warnOfExpiry();
+    this.#stop = world.clock.every(POLL_PERIOD_MS, () => this.reload());
   }
 
-  /** For connections that begin now. */
+  /** The files for new connections. */
   get pems(): Pems {
-    return this.#used;
+    return this.#current.pems;
   }
 
-  /** By the wall clock; Infinity: there is only an authority. */
-  get endsMs(): number {
-    return this.#times.endsMs;
+  /** The wall-clock time at which the first certificate of the chain expires. */
+  get expiresAtMs(): number {
+    return this.#current.limiting.notAfterMs;
   }
 
-  /** @throws KvError `invalid` if others would not take this process for a server */
+  /** The subject of the own certificate on one line, such as "CN=node.kv". Empty if there is none. */
+  get subject(): string {
+    return subjectOf(this.#current);
+  }
+
+  /**
+   * Requires that the present files, and all later ones, work for a server.
+   *
+   * @throws KvError `invalid`
+   */
   checkServer(): void {
-    const { cert } = this.#used;
-    if (cert !== "" && identityOf(new X509Certificate(cert)).isMember) return;
-    const what = `the certificate in ${this.folder} is not that of a server: make one with kv cert node`;
-    throw new KvError("invalid", what);
+    this.#verifyServer(this.#current, CLOCK_SKEW_MS);
+    this.#isServer = true;
+  }
+
+  /**
+   * Requires a subject, and the same one in all later files. ZooKeeper identifies a client by its subject alone.
+   *
+   * @throws KvError `invalid`
+   */
+  pinSubject(): void {
+    if (this.subject === "") {
+      const why = "ZooKeeper identifies clients by subject, so any user without one could change the cluster";
+      const way = `Give all servers one subject that no user has, such as CN=${SERVER_NAME}`;
+      throw invalid(`${this.#path("cert")} has an empty subject. ${why}. ${way}`);
+    }
+    this.#isSubjectPinned = true;
   }
 
   onChange(listener: () => void): Cancel {
@@ -105,83 +152,154 @@ export class Certificates {
     this.#stop();
   }
 
-  /** Uses the files as they are now, if they are good. */
-  look(): void {
-    this.#warn();
+  /** Switches to the files on disk if they have changed and can work. Otherwise it logs why not. */
+  reload(): void {
+    this.#warnOfExpiry();
     try {
-      const found = this.#read();
-      const isSame = found.ca === this.#used.ca && found.cert === this.#used.cert &&
-        found.key === this.#used.key;
-      if (!isSame) this.#use(found);
-      this.#refused = undefined;
+      const found = this.#read(), { ca, cert, key } = this.pems;
+      if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
+      this.#rejection = undefined;
     } catch (error) {
       const reason = messageOf(error);
-      if (reason === this.#refused) return;
-      this.#refused = reason;
-      this.world.log("warn", "new certificates are not used, the former ones stay", { reason });
+      if (reason === this.#rejection) return;
+      this.#rejection = reason;
+      this.world.log("warn", "new certificates are not used; the previous ones stay in use", { reason });
     }
   }
 
-  #use(found: Pems): void {
-    this.#times = this.#check(found);
-    this.#used = found;
-    this.world.log("info", "new certificates are used", { folder: this.folder });
+  #replace(found: Files): void {
+    const next = this.#verify(found);
+    if (this.#isServer) this.#verifyServer(next, 0);
+    // A client whose chain has just broken is in the middle of a CA rotation.
+    if (this.#current.chain !== undefined && next.own.length > 0) this.#chainOf(next);
+    if (this.#isSubjectPinned && subjectOf(next) !== this.subject) {
+      const what = `${this.#path("cert")} has the subject "${subjectOf(next)}"`;
+      throw invalid(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
+    }
+    this.#current = next;
+    this.world.log("info", "new certificates are used", { folder: this.directory });
     this.#changed.tell();
   }
 
-  #warn(): void {
+  #warnOfExpiry(): void {
     const nowMs = this.world.clock.wallMs();
-    if (nowMs < this.#times.warnFromMs || nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
+    const { limiting } = this.#current, { notBeforeMs, notAfterMs } = limiting;
+    if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
+    if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
     this.#warnedMs = nowMs;
-    const what = "the certificate ends soon, and then nobody connects: copy a new one into the folder";
-    this.world.log("warn", what, { folder: this.folder, ends: new Date(this.#times.endsMs).toISOString() });
+    this.world.log("warn", "a certificate expires soon, and new connections will fail then: replace it", {
+      file: this.#pathOf(limiting, this.#current),
+      ends: dateOf(notAfterMs),
+    });
   }
 
-  /** A client that shows a token needs no certificate of its own. */
-  #read(): Pems {
-    const { ca, cert, key } = CERTIFICATE_FILES;
-    const isAnonymous = !existsSync(`${this.folder}/${cert}`) && !existsSync(`${this.folder}/${key}`);
-    const read = (name: string) => {
-      const path = `${this.folder}/${name}`;
-      try {
-        return readFileSync(path, "utf8");
-      } catch (error) {
-        const way = "tls names a folder with the files that kv cert makes";
-        throw new KvError("invalid", `${path} cannot be read: ${messageOf(error)}; ${way}`, {}, {
-          cause: error,
-        });
-      }
-    };
-    return isAnonymous
-      ? { ca: read(ca), cert: "", key: "" }
-      : { ca: read(ca), cert: read(cert), key: read(key) };
+  #read(): Files {
+    try {
+      const trusted = readCertificates(this.#path("ca"));
+      const isAnonymous = !existsSync(this.#path("cert")) && !existsSync(this.#path("key"));
+      const own = isAnonymous ? [] : readCertificates(this.#path("cert"));
+      const key = isAnonymous ? "" : readPrivateKey(this.#path("key"));
+      return { pems: { ca: certificatesToPem(trusted), cert: certificatesToPem(own), key }, trusted, own };
+    } catch (error) {
+      if (!isMissingFile(error)) throw error;
+      const way = "The tls setting names a directory with the files that kv cert makes";
+      throw new KvError("invalid", `${messageOf(error)}. ${way}`, {}, { cause: error });
+    }
   }
 
-  #check(pems: Pems): Times {
-    const parsed = <T>(file: keyof Pems, parse: (pem: string) => T): T => {
-      try {
-        return parse(pems[file]);
-      } catch (error) {
-        const path = `${this.folder}/${CERTIFICATE_FILES[file]}`;
-        throw new KvError("invalid", `${path} is damaged, or not in PEM: ${messageOf(error)}`);
+  /** The checks for every process. */
+  #verify(files: Files): VerifiedFiles {
+    const { pems, trusted, own: [leaf, ...intermediates] } = files;
+    if (leaf !== undefined) {
+      const certificate = this.#decoded("cert", () => new X509Certificate(leaf.der));
+      if (!this.#decoded("key", () => certificate.checkPrivateKey(createPrivateKey(pems.key)))) {
+        const { cert, key } = CERTIFICATE_FILES;
+        throw invalid(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
       }
-    };
-    parsed("ca", (pem) => new X509Certificate(pem));
-    if (pems.cert === "") return { endsMs: Infinity, warnFromMs: Infinity };
-    const certificate = parsed("cert", (pem) => new X509Certificate(pem));
-    if (!certificate.checkPrivateKey(parsed("key", (pem) => createPrivateKey(pem)))) {
-      const { cert, key } = CERTIFICATE_FILES;
-      throw new KvError("invalid", `${cert} and ${key} in ${this.folder} do not belong together`);
+      if (!allows(leaf, "clientAuth")) throw this.#lacksUsage("clientAuth");
     }
-    const endsMs = Date.parse(certificate.validTo);
-    if (endsMs > this.world.clock.wallMs()) {
-      return { endsMs, warnFromMs: endsMs - LAST_SHARE * (endsMs - Date.parse(certificate.validFrom)) };
+    const chain = leaf && chainOf(leaf, intermediates, trusted);
+    const lastCa = trusted.reduce((last, each) => each.notAfterMs > last.notAfterMs ? each : last);
+    const limiting = firstToExpire(chain ?? (leaf === undefined ? [lastCa] : [leaf, lastCa]));
+    if (limiting.notAfterMs <= this.world.clock.wallMs()) {
+      const what = limiting === leaf ? "the certificate" : "the CA certificate";
+      throw invalid(`${what} in ${this.#pathOf(limiting, files)} expired on ${dateOf(limiting.notAfterMs)}`);
     }
-    throw new KvError("invalid", `the certificate in ${this.folder} has ended on ${certificate.validTo}`);
+    return { ...files, chain, limiting };
+  }
+
+  /** Servers connect to each other, so each must pass as both ends of a connection. */
+  #verifyServer(files: VerifiedFiles, skewMs: number): void {
+    const [leaf] = files.own;
+    if (!leaf?.dnsNames.includes(SERVER_NAME)) {
+      const why = leaf === undefined ? "it is missing" : `it lacks the DNS name ${SERVER_NAME}`;
+      throw invalid(`${this.#path("cert")} is not a server certificate (${why}): make one with kv cert node`);
+    }
+    if (!allows(leaf, "serverAuth")) throw this.#lacksUsage("serverAuth");
+    const chain = this.#chainOf(files);
+    const unsupported = unsupportedIn(chain, files.trusted);
+    if (unsupported !== undefined) {
+      throw invalid(
+        `a certificate in ${this.#pathOf(unsupported.certificate, files)} ${unsupported.problem}`,
+      );
+    }
+    const early = chain.find(({ notBeforeMs }) => notBeforeMs > this.world.clock.wallMs() + skewMs);
+    if (early === undefined) return;
+    const what = `a certificate in ${this.#pathOf(early, files)} is not valid before ${
+      dateOf(early.notBeforeMs)
+    }`;
+    throw invalid(`${what}: wait, or check this machine's clock`);
+  }
+
+  #chainOf({ chain }: VerifiedFiles): readonly Certificate[] {
+    if (chain !== undefined) return chain;
+    const { ca, cert } = CERTIFICATE_FILES;
+    const way = `Add its CA to ${ca}, and any intermediate CAs to the end of ${cert}`;
+    throw invalid(`${this.#path("cert")} is not signed by a CA in ${ca}. ${way}`);
+  }
+
+  #lacksUsage(usage: Usage): KvError {
+    const need = "A server needs serverAuth and clientAuth, a user needs clientAuth";
+    return invalid(`${this.#path("cert")} lacks the extended key usage ${usage}. ${need}`);
+  }
+
+  #decoded<T>(file: keyof Pems, decode: () => T): T {
+    try {
+      return decode();
+    } catch (error) {
+      throw invalid(`${this.#path(file)} is corrupt, or its type is not supported: ${messageOf(error)}`);
+    }
+  }
+
+  #path(file: keyof Pems): string {
+    return `${this.directory}/${CERTIFICATE_FILES[file]}`;
+  }
+
+  #pathOf(certificate: Certificate, { own }: Files): string {
+    return this.#path(own.includes(certificate) ? "cert" : "ca");
   }
 }
 
-/** `tls` is as in the settings. Undefined: nothing is encrypted. */
+type Usage = "serverAuth" | "clientAuth";
+
+function allows({ usages }: Certificate, usage: Usage): boolean {
+  return usages?.includes(OID[usage]) ?? true;
+}
+
+function subjectOf({ own: [leaf] }: Files): string {
+  // Node has no subject at all where Deno has an empty one.
+  return (leaf && new X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
+}
+
+function dateOf(wallMs: number): string {
+  return new Date(wallMs).toISOString();
+}
+
+function invalid(message: string): KvError {
+  return new KvError("invalid", message);
+}
+
+/** Opens the directory that the `tls` setting names. Undefined if TLS is off. */
 export function certificatesIn(
   tls: string | undefined,
   world: Pick<World, "clock" | "log">,

@@ -17,11 +17,14 @@ export interface Certificate {
   readonly notAfterMs: number;
   /** The OID of the signature algorithm, in hex. */
   readonly signatureAlgorithm: string;
-  /** The DNS names among the subject alternative names, in lower case. Names that are not printable ASCII are left out. */
+  /** The DNS names among the subject alternative names, in lower case. Malformed names are left out. */
   readonly dnsNames: readonly string[];
+  readonly ipAddresses: readonly string[];
   readonly isCa: boolean;
   /** The OIDs of the extended key usages, in hex. Undefined: the certificate does not restrict its usage. */
   readonly usages: readonly string[] | undefined;
+  /** The OIDs of the extensions that a verifier must understand, in hex. */
+  readonly criticalExtensions: readonly string[];
   readonly subjectKeyId: Buffer | undefined;
   readonly authorityKeyId: Buffer | undefined;
 }
@@ -32,6 +35,8 @@ export const OID = {
   keyUsage: "551d0f",
   subjectAltName: "551d11",
   basicConstraints: "551d13",
+  nameConstraints: "551d1e",
+  crlDistributionPoints: "551d1f",
   authorityKeyId: "551d23",
   extendedKeyUsage: "551d25",
   serverAuth: "2b06010505070301",
@@ -77,11 +82,12 @@ export function parseCertificate(bytes: Uint8Array): Certificate {
   const [notBefore, notAfter] = children(validity);
   const extensions = extensionsIn(optional.find(({ tag }) => tag === Tag.extensions));
   const extension = (oid: string) => {
-    const value = extensions.get(oid);
+    const value = extensions.get(oid)?.value;
     return value && elementAt(value, 0);
   };
   const list = (oid: string) => extensions.has(oid) ? children(extension(oid)) : undefined;
   const [constraint] = list(OID.basicConstraints) ?? [];
+  const altNames = list(OID.subjectAltName) ?? [];
   return {
     der: whole.encoded,
     issuer: expect(issuer, Tag.sequence).encoded,
@@ -89,30 +95,48 @@ export function parseCertificate(bytes: Uint8Array): Certificate {
     notBeforeMs: timeOf(notBefore),
     notAfterMs: timeOf(notAfter),
     signatureAlgorithm: oidOf(children(algorithm)[0]),
-    dnsNames: (list(OID.subjectAltName) ?? []).flatMap(dnsNameOf),
-    isCa: constraint?.tag === Tag.boolean && constraint.content.some((byte) => byte !== 0),
+    dnsNames: altNames.flatMap(dnsNameOf),
+    ipAddresses: altNames.flatMap(ipAddressOf),
+    isCa: isTrue(constraint),
     usages: list(OID.extendedKeyUsage)?.map(oidOf),
+    criticalExtensions: [...extensions].flatMap(([oid, { isCritical }]) => isCritical ? [oid] : []),
     subjectKeyId: extension(OID.subjectKeyId)?.content,
     authorityKeyId: list(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content,
   };
 }
 
-/** The encoded value of each extension, by OID. */
-function extensionsIn(field: Element | undefined): Map<string, Buffer> {
-  const extensions = new Map<string, Buffer>();
+interface Extension {
+  readonly isCritical: boolean;
+  readonly value: Buffer;
+}
+
+/** The extensions by OID. */
+function extensionsIn(field: Element | undefined): Map<string, Extension> {
+  const extensions = new Map<string, Extension>();
   for (const extension of field === undefined ? [] : children(elementAt(field.content, 0))) {
     const parts = children(extension);
     const oid = oidOf(parts[0]);
     // With two lists of names, kv and the TLS library could each believe a different one.
     if (extensions.has(oid)) throw new MalformedCertificate("an extension occurs twice");
-    extensions.set(oid, contentOf(parts.at(-1), Tag.octetString));
+    extensions.set(oid, { isCritical: isTrue(parts[1]), value: contentOf(parts.at(-1), Tag.octetString) });
   }
   return extensions;
 }
 
 function dnsNameOf({ tag, content }: Element): string[] {
-  const isName = tag === Tag.dnsName && content.every((byte) => byte > 0x20 && byte < 0x7f);
-  return isName ? [content.toString("latin1").toLowerCase()] : [];
+  const name = tag === Tag.dnsName ? content.toString("latin1") : "";
+  return /^[\w.*-]+$/.test(name) ? [name.toLowerCase()] : [];
+}
+
+function ipAddressOf({ tag, content }: Element): string[] {
+  if (tag !== Tag.ipAddress) return [];
+  if (content.length === 4) return [content.join(".")];
+  return content.length === 16 ? [content.toString("hex").match(/..../g)!.join(":")] : [];
+}
+
+/** DER omits a boolean that has its default value, false. */
+function isTrue(element: Element | undefined): boolean {
+  return element?.tag === Tag.boolean && element.content.some((byte) => byte !== 0);
 }
 
 function oidOf(element: Element | undefined): string {
