@@ -11,9 +11,10 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
-import { jsonField } from "../core/platform/text.ts";
+import { jsonField, printable } from "../core/platform/text.ts";
 import { systemRandom } from "../core/platform/system.ts";
 import { hashOfToken } from "../core/platform/certificates.ts";
+import { nameFault } from "../core/ring/users.ts";
 import type { ChangeUserRequest } from "../proto/gen/kv/v1/admin.ts";
 import { KeyAccess, type User } from "../proto/gen/kv/v1/ring.ts";
 
@@ -58,6 +59,8 @@ Of several prefixes the longest one counts. A list or a watch needs the right to
     if (name === undefined || action === "list" || (action === "allow") !== words.length > 0) {
       throw new UsageError(`type it as in: kv ${userCommand.usage.split(" [flags]")[0]}`);
     }
+    const fault = nameFault(name);
+    if (fault !== undefined) throw new UsageError(printable(fault));
     if (action === "add") return await add(context, name);
     const change: ChangeUserRequest["change"] = action === "remove"
       ? { $case: "remove", remove: true }
@@ -108,11 +111,11 @@ async function send(context: Context, request: ChangeUserRequest, token?: string
 function rightIn([word = "", prefix = "", ...more]: readonly string[]): ChangeUserRequest["change"] {
   if (more.length > 0) throw new UsageError("one prefix at a time");
   if (word === "admin" && prefix === "") return { $case: "admin", admin: true };
-  const access = ACCESS[word];
+  const access = WORDS.includes(word) ? ACCESS[word] : undefined;
   if (access !== undefined) return { $case: "allow", allow: { prefix: bytesOf(prefix), access } };
   throw new UsageError(
     word === "admin"
       ? "an admin may do everything: leave the prefix out"
-      : `"${word}" is no right: choose none, read, write or admin`,
+      : `"${printable(word)}" is no right: choose none, read, write or admin`,
   );
 }

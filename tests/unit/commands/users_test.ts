@@ -10,11 +10,11 @@ Deno.test("cert: an authority signs servers and users, and is not made twice", a
   const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", folder);
   const parsed = (name: string) => new X509Certificate(Deno.readTextFileSync(`${folder}/${name}`));
   try {
-    assertMatch(String((await cert("node"))[2]), /ca.key cannot be used.*kv cert ca makes it/);
+    assertMatch(String((await cert("node"))[2]), /ca.key does not exist.*--dir/);
     assertEquals((await cert("ca"))[0], 0);
     const [again, , why] = await cert("ca");
     assertEquals(again, 6);
-    assertMatch(String(why), /is there already/);
+    assertMatch(String(why), /already exists/);
     assertEquals((await cert("node", "db1.example.com", "10.0.0.1", "::ffff:10.0.0.2"))[0], 0);
     assertEquals((await cert("user", "alice", "--days", "2"))[0], 0);
     const [ca, node, alice] = [parsed("ca.crt"), parsed("node/tls.crt"), parsed("alice/tls.crt")];
@@ -63,7 +63,12 @@ Deno.test("user: adds users and changes what they may do", async () => {
     "allow ci rad a",
     "allow ci admin a",
     "add x y",
+    "add Alice",
+    "remove a_b",
+    "allow ci constructor",
     "remove ci --token",
   ];
   for (const words of wrong) assertEquals((await user(...words.split(" ")))[0], 2, words);
+  const [code, , refusal] = await user("add", "a\x1b[2J\u202e");
+  assertEquals([code, /[\p{Cc}\p{Cf}]/u.test(String(refusal).replaceAll("\n", ""))], [2, false]);
 });
