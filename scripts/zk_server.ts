@@ -1,6 +1,8 @@
 /** A ZooKeeper server on this machine: its configuration, the program that runs it, and its process. */
 
 import { ensureDirSync, existsSync } from "@std/fs";
+import { createPrivateKey } from "node:crypto";
+import { certificatesToPem, readCertificates, readPrivateKey } from "../core/platform/certificates/pem.ts";
 
 /** The state that a server reports; undefined if it does not serve. */
 export type ServerMode = "leader" | "follower" | "standalone" | undefined;
@@ -48,7 +50,8 @@ export class ZooKeeperServer {
     Deno.writeTextFileSync(`${this.folder}/data/myid`, `${this.id}\n`);
     Deno.writeTextFileSync(`${this.folder}/zoo.cfg`, this.#configuration(peers));
     if (this.tls !== undefined) {
-      const { cert, key } = pemsIn(this.tls);
+      const { ca, cert, key } = pemsIn(this.tls);
+      Deno.writeTextFileSync(this.#trustStore, ca);
       Deno.writeTextFileSync(this.#keyStore, key + cert, { mode: 0o600 });
     }
     const identity = startDetached(command.java, [...command.args, `${this.folder}/zoo.cfg`], this.logPath);
@@ -75,6 +78,10 @@ export class ZooKeeperServer {
 
   get #keyStore(): string {
     return `${this.folder}/server.pem`;
+  }
+
+  get #trustStore(): string {
+    return `${this.folder}/ca.pem`;
   }
 
   async mode(): Promise<ServerMode> {
@@ -109,7 +116,7 @@ export class ZooKeeperServer {
   }
 
   /** Clients must show a certificate, which also tells who they are. */
-  #encryption(folder: string): string[] {
+  #encryption(): string[] {
     return [
       `secureClientPort=${this.clientPort}`,
       `secureClientPortAddress=${this.host}`,
@@ -120,14 +127,14 @@ export class ZooKeeperServer {
       "ssl.keyStore.type=PEM",
       `ssl.keyStore.location=${this.#keyStore}`,
       "ssl.trustStore.type=PEM",
-      `ssl.trustStore.location=${folder}/ca.crt`,
+      `ssl.trustStore.location=${this.#trustStore}`,
       // The servers among themselves.
       "sslQuorum=true",
       "ssl.quorum.hostnameVerification=false",
       "ssl.quorum.keyStore.type=PEM",
       `ssl.quorum.keyStore.location=${this.#keyStore}`,
       "ssl.quorum.trustStore.type=PEM",
-      `ssl.quorum.trustStore.location=${folder}/ca.crt`,
+      `ssl.quorum.trustStore.location=${this.#trustStore}`,
     ];
   }
 
@@ -141,7 +148,7 @@ export class ZooKeeperServer {
       `dataDir=${this.folder}/data`,
       ...this.tls === undefined
         ? [`clientPort=${this.clientPort}`, `clientPortAddress=${this.host}`]
-        : this.#encryption(this.tls),
+        : this.#encryption(),
       "quorumListenOnAllIPs=false",
       "admin.enableServer=false",
       "4lw.commands.whitelist=srvr,ruok,mntr",
@@ -154,12 +161,11 @@ export class ZooKeeperServer {
   }
 }
 
-/** The files of a folder that `kv cert node` has made. */
+/** The files of a certificate directory. ZooKeeper reads private keys only in PKCS#8. */
 function pemsIn(folder: string): { readonly ca: string; readonly cert: string; readonly key: string } {
-  const [ca, cert, key] = ["ca.crt", "tls.crt", "tls.key"].map((name) =>
-    Deno.readTextFileSync(`${folder}/${name}`)
-  );
-  return { ca: ca!, cert: cert!, key: key! };
+  const key = createPrivateKey(readPrivateKey(`${folder}/tls.key`)).export({ type: "pkcs8", format: "pem" });
+  const pemOf = (name: string) => certificatesToPem(readCertificates(`${folder}/${name}`));
+  return { ca: pemOf("ca.crt"), cert: pemOf("tls.crt"), key: key.toString() };
 }
 
 function connectEncrypted(place: Deno.ConnectOptions, folder: string): Promise<Deno.TlsConn> {

@@ -55,10 +55,10 @@ export class SessionLoop {
     return this.#session?.state ?? (this.#halted ? "closed" : "suspended");
   }
 
-  /** False when the session has been suspended for so long that others may have its locks. */
+  /** False once the session may have expired, so that another process may hold its locks. */
   get mayLive(): boolean {
     const { world: { clock }, config: { sessionTimeoutMs } } = this.options;
-    return clock.monotonicMs() - this.#suspendedMs < sessionTimeoutMs;
+    return clock.monotonicMs() < (this.#session?.aliveUntilMs ?? this.#suspendedMs + sessionTimeoutMs);
   }
 
   /** Asks for one more pass, any number of times at little cost. The first call opens the session. */

@@ -46,6 +46,11 @@ export interface Session {
   /** Hexadecimal; compare with {@link Stat.ephemeralOwner}. */
   readonly id: string;
   readonly state: SessionState;
+  /**
+   * The monotonic time before which the servers do not expire the session. After it, another session may hold its locks.
+   * Absent if the coordinator does not negotiate the timeout.
+   */
+  readonly aliveUntilMs?: number;
   /** `listener` is called at each change of state. */
   onState(listener: (state: SessionState) => void): Cancel;
 

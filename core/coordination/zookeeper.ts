@@ -33,9 +33,27 @@ export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"
 /** A ZooKeeper server that has just started needs long for its first encrypted connection. */
 const FIRST_CONNECTION_MS = 5000;
 
-/** The coordinator over an ensemble of ZooKeeper servers. */
+const REFUSAL_LOG_PERIOD_MS = 60_000;
+/** A session logs why it cannot reconnect after this many rounds over the servers: longer than an election takes. */
+const QUIET_ROUNDS = 50;
+
+type SessionOptions = ZooKeeperOptions & { readonly onRefusal: (reason: string) => void };
+
+/**
+ * The coordinator on a ZooKeeper ensemble.
+ *
+ * @throws KvError `invalid` if ZooKeeper could not tell this process's certificate from a user's
+ */
 export function zookeeperCoordinator(options: ZooKeeperOptions): Coordinator {
-  return { open: () => ZooKeeperSession.open(options) };
+  const { certificates, clock, log } = options;
+  certificates?.pinSubject();
+  let loggedMs = -Infinity;
+  const onRefusal = (reason: string) => {
+    if (clock.monotonicMs() - loggedMs < REFUSAL_LOG_PERIOD_MS) return;
+    loggedMs = clock.monotonicMs();
+    log("error", "ZooKeeper refuses this server; retrying", { reason });
+  };
+  return { open: () => ZooKeeperSession.open({ ...options, onRefusal }) };
 }
 
 /**
@@ -49,22 +67,23 @@ class ZooKeeperSession extends SessionBase {
   /** The functions that the library calls. There is one for each path, so that it keeps one watch. */
   readonly #watchers = new Map<string, () => void>();
   readonly #credentials: Credentials;
-  readonly #stopHeartbeat: Cancel;
+  #stopHeartbeat: Cancel = () => {};
+  /** The newest connection, even if it has ended. */
+  #latest: ZooKeeperConnection;
   /** Undefined while suspended and after the end. */
   #connection: ZooKeeperConnection | undefined;
   #reconnecting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  private constructor(private readonly options: ZooKeeperOptions, connection: ZooKeeperConnection) {
+  private constructor(private readonly options: SessionOptions, connection: ZooKeeperConnection) {
     super(options.log);
     this.#credentials = connection.credentials;
     this.id = hex(this.#credentials.id);
-    const beatMs = Math.floor(connection.sessionTimeoutMs / 3);
-    this.#stopHeartbeat = options.clock.every(beatMs, () => this.#beat(beatMs));
+    this.#latest = connection;
     this.#use(connection);
   }
 
-  static async open(options: ZooKeeperOptions): Promise<ZooKeeperSession> {
+  static async open(options: SessionOptions): Promise<ZooKeeperSession> {
     let last: unknown;
     for (const server of rotated(options.servers, options.random)) {
       try {
@@ -81,6 +100,11 @@ class ZooKeeperSession extends SessionBase {
     const servers = options.servers.join(", ");
     const message = `none of the ZooKeeper servers ${servers} answers (${messageOf(last)})`;
     throw new CoordinatorError("connection-loss", "/", message, { cause: last });
+  }
+
+  /** Counts with the timeout that the server has granted, which its `tickTime` may limit to less than was asked for. */
+  get aliveUntilMs(): number {
+    return this.#latest.confirmedMs + this.#latest.sessionTimeoutMs;
   }
 
   override close(): Promise<void> {
@@ -195,7 +219,10 @@ class ZooKeeperSession extends SessionBase {
   }
 
   #use(connection: ZooKeeperConnection): void {
-    this.#connection = connection;
+    this.#connection = this.#latest = connection;
+    const beatMs = Math.floor(connection.sessionTimeoutMs / 3);
+    this.#stopHeartbeat();
+    this.#stopHeartbeat = this.options.clock.every(beatMs, () => this.#beat(beatMs));
     this.become("connected");
     // The watches were those of the old connection. Nobody knows what they have missed.
     this.#watchers.clear();
@@ -211,7 +238,7 @@ class ZooKeeperSession extends SessionBase {
 
   async #reconnect(): Promise<void> {
     const { options } = this;
-    while (!this.#closing) {
+    for (let round = 1; !this.#closing; round++) {
       for (const server of rotated(options.servers, options.random)) {
         try {
           const session = this.#credentials;
@@ -223,6 +250,8 @@ class ZooKeeperSession extends SessionBase {
         } catch (error) {
           if (hasFault(error, "session-expired")) return this.#expire();
           if (this.#closing) return;
+          if (round !== QUIET_ROUNDS) continue;
+          options.log("warn", "cannot reconnect to ZooKeeper; retrying", { error: messageOf(error) });
         }
       }
       await options.clock.sleep(PAUSE_MS / 2 + options.random.below(PAUSE_MS / 2));

@@ -1,10 +1,11 @@
 import zookeeper from "node-zookeeper-client";
 import type { Client, ConnectionManager, Exception } from "node-zookeeper-client";
 import type { Buffer } from "node:buffer";
+import net, { type Socket } from "node:net";
 import tls from "node:tls";
 import { CoordinatorError, type CoordinatorFault } from "./coordinator.ts";
 import { splitAddress } from "../platform/address.ts";
-import { type Certificates, identityOf, SERVER_NAME } from "../platform/certificates.ts";
+import { altNamesOf, type Certificates, identityOf, SERVER_NAME } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
 
@@ -24,7 +25,12 @@ const FAULTS: Readonly<Record<number, CoordinatorFault>> = {
   [zookeeper.Exception.SESSION_EXPIRED!]: "session-expired",
 };
 
-const FORBIDDEN = "ZooKeeper forbids this: create the node that `root` names, and let everybody do all there";
+/** Error codes of ZooKeeper that are newer than the library. It throws "Unknown code: N" when it reads one. */
+const LOGIN_REQUIRED = -124;
+const QUOTA_EXCEEDED = -125;
+
+/** The library parses this, and would split an IPv6 address at its colons. kv opens the socket, so it is never used. */
+const UNUSED_ADDRESS = "unused:1";
 
 /** With these, a session can go on at any server. */
 export interface Credentials {
@@ -41,6 +47,8 @@ interface ConnectionOptions {
   /** Absent: the connection is not encrypted. */
   readonly certificates?: Certificates | undefined;
   readonly clock: Clock;
+  /** Called when the server refuses a request for a reason that only an operator can remove. */
+  readonly onRefusal: (reason: string) => void;
 }
 
 type Done<T> = (error: Exception | null | undefined, value: T) => void;
@@ -59,10 +67,11 @@ export class ZooKeeperConnection {
   #onEnd: (expired: boolean) => void = () => {};
   #ended = false;
   #expired = false;
+  #confirmedMs = -Infinity;
 
   private constructor(private readonly options: ConnectionOptions) {
-    const { session, sessionTimeoutMs, server } = options;
-    this.#client = zookeeper.createClient(server, {
+    const { session, sessionTimeoutMs } = options;
+    this.#client = zookeeper.createClient(UNUSED_ADDRESS, {
       sessionTimeout: sessionTimeoutMs,
       retries: 0,
       ...(session ? { sessionId: session.id, sessionPassword: session.password } : {}),
@@ -85,6 +94,11 @@ export class ZooKeeperConnection {
     return this.#client.getSessionTimeout();
   }
 
+  /** The monotonic time at which the last answered request was sent. The server renewed the session after that. */
+  get confirmedMs(): number {
+    return this.#confirmedMs;
+  }
+
   /** `listener` is called once, when the connection has ended; at once if it already has. */
   onEnd(listener: (expired: boolean) => void): void {
     if (this.#ended) listener(this.#expired);
@@ -100,12 +114,14 @@ export class ZooKeeperConnection {
         reject(error);
       };
       const cancel = this.options.clock.after(limitMs, () => this.#end(`no answer within ${limitMs} ms`));
+      const sentMs = this.options.clock.monotonicMs();
       this.#pending.add(fail);
       const done: Done<T> = (error, value) => {
         if (!this.#pending.delete(fail)) return;
         cancel();
-        if (error) reject(this.#errorOf(path, error));
-        else resolve(value);
+        if (error) return reject(this.#errorOf(path, error));
+        this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
+        resolve(value);
       };
       try {
         start(this.#client, done);
@@ -130,16 +146,13 @@ export class ZooKeeperConnection {
 
   async #connect(limitMs: number): Promise<void> {
     const manager = this.#client.connectionManager;
-    const { certificates } = this.options;
     this.#guard(manager);
-    if (certificates !== undefined) manager.connect = () => this.#connectEncrypted(manager, certificates);
+    manager.connect = () => this.#attach(manager);
     const connected = this.call<void>("/", limitMs, (client, done) => {
       manager.on("state", (state: number) => {
         if (state === CONNECTED) done(null, undefined);
         if (state === SESSION_EXPIRED) this.#expired = true;
-        if (state === SESSION_EXPIRED || state === DISCONNECTED) {
-          this.#end("the server closed the connection");
-        }
+        if (state === SESSION_EXPIRED || state === DISCONNECTED) this.#end(this.#whyClosed());
       });
       client.connect();
     });
@@ -148,23 +161,41 @@ export class ZooKeeperConnection {
     await connected;
   }
 
-  /** The library connects only without encryption. This is its own function but for that. */
-  #connectEncrypted(manager: ConnectionManager, { pems }: Certificates): void {
-    const { host, port } = splitAddress(this.options.server);
+  /** Replaces the library's `connect`, which has no TLS and no IPv6, and drops the socket's error. */
+  #attach(manager: ConnectionManager): void {
     manager.setState(CONNECTING);
-    const socket = tls.connect({
-      ...{ ...pems, host, port, servername: SERVER_NAME },
-      // Its certificate may be one of this cluster, or name its host.
-      checkServerIdentity: (_, certificate) =>
-        identityOf(certificate).isMember ? undefined : tls.checkServerIdentity(host, certificate),
-    });
-    manager.socket = socket;
-    socket.setNoDelay();
-    socket.on("secureConnect", () => manager.onSocketConnected());
+    const socket = manager.socket = this.#openSocket().setNoDelay();
+    socket.on(this.options.certificates ? "secureConnect" : "connect", () => manager.onSocketConnected());
     socket.on("data", (bytes: Buffer) => manager.onSocketData(bytes));
     socket.on("drain", () => manager.onSocketDrain());
     socket.on("close", () => manager.onSocketClosed());
-    socket.on("error", (error) => this.#end(messageOf(error)));
+    socket.on("error", (error) => this.#end(this.#socketProblem(error)));
+  }
+
+  #openSocket(): Socket {
+    const { server, certificates } = this.options;
+    const { host, port } = splitAddress(server);
+    if (certificates === undefined) return net.connect({ host, port });
+    return tls.connect({
+      ...certificates.pems,
+      host,
+      port,
+      servername: SERVER_NAME,
+      checkServerIdentity: (_, certificate) => checkZooKeeperIdentity(host, certificate),
+    });
+  }
+
+  #socketProblem(error: NodeJS.ErrnoException): string {
+    if (error.code === "ECONNREFUSED") return "connection refused";
+    if (error.code === "ENOTFOUND" || error.code === "EAI_AGAIN") return "unknown host";
+    return error.code === "ECONNRESET" || error.code === "EPIPE" ? this.#whyClosed() : messageOf(error);
+  }
+
+  /** ZooKeeper gives no reason when it turns a new connection away. */
+  #whyClosed(): string {
+    if (this.#confirmedMs !== -Infinity) return "the server closed the connection";
+    const tlsCause = this.options.certificates ? "accept no TLS or not this certificate" : "require TLS";
+    return `the server closed the connection; it may have no quorum, be at maxClientCnxns, or ${tlsCause}`;
   }
 
   /** The library throws when it cannot read a packet. Uncaught, that would end the process. */
@@ -174,7 +205,8 @@ export class ZooKeeperConnection {
       try {
         receive(bytes);
       } catch (error) {
-        this.#end(`the server's answer cannot be read: ${messageOf(error)}`);
+        const code = Number(/^Unknown code: (-\d+)$/.exec(messageOf(error))?.[1]);
+        this.#end(this.#refusal(code) ?? `the server's reply cannot be parsed: ${messageOf(error)}`);
       }
     };
   }
@@ -196,11 +228,46 @@ export class ZooKeeperConnection {
   #errorOf(path: string, error: Exception): CoordinatorError {
     const fault = FAULTS[error.getCode()];
     if (fault) return new CoordinatorError(fault, path, undefined, { cause: error });
-    const isForbidden = error.getCode() === zookeeper.Exception.NO_AUTH;
-    return this.#loss(path, isForbidden ? FORBIDDEN : error.message);
+    return this.#loss(path, this.#refusal(error.getCode()) ?? error.message);
+  }
+
+  /** Explains and reports an error code that a retry does not cure; undefined for all others. */
+  #refusal(code: number): string | undefined {
+    const reason = refusalOf(code, this.options.certificates?.subject);
+    if (reason !== undefined) this.options.onRefusal(reason);
+    return reason;
   }
 
   #loss(path: string, why: string): CoordinatorError {
     return new CoordinatorError("connection-loss", path, `${this.options.server}: ${why}`);
   }
+}
+
+/** ZooKeeper may have the certificate of kv's servers, or one for its own host. */
+function checkZooKeeperIdentity(host: string, certificate: tls.PeerCertificate): Error | undefined {
+  if (identityOf(certificate).isMember) return undefined;
+  // The runtime splits the text of the names at ", ". A URI could contain that, so only DNS names and addresses go in.
+  const subjectaltname = altNamesOf(certificate).join(", ");
+  return tls.checkServerIdentity(host, { ...certificate, subjectaltname });
+}
+
+/** `subject` is that of this process's certificate; undefined without TLS. */
+function refusalOf(code: number, subject: string | undefined): string | undefined {
+  switch (code) {
+    case zookeeper.Exception.NO_AUTH:
+      return subject === undefined
+        ? "ZooKeeper's ACL denies access. If the cluster uses TLS, set `tls` here too. Otherwise create the " +
+          "node that `root` names, with the ACL world:anyone:cdrwa"
+        : `ZooKeeper's ACL denies access to the subject "${subject}". All servers of a cluster need the same ` +
+          "subject in their certificates, and all permissions on the node that `root` names";
+    case zookeeper.Exception.INVALID_ACL:
+      return "ZooKeeper has not asked for this server's certificate: set ssl.clientAuth=need in zoo.cfg";
+    case zookeeper.Exception.AUTH_FAILED:
+    case LOGIN_REQUIRED:
+      return "ZooKeeper requires a login (SASL or digest), which kv does not support. kv authenticates only " +
+        "with a TLS certificate: set enforce.auth.schemes=x509 in zoo.cfg, or do not enforce a login";
+    case QUOTA_EXCEEDED:
+      return "a ZooKeeper quota is exceeded: raise the quota of the node that `root` names";
+  }
+  return undefined;
 }

@@ -1,18 +1,22 @@
+import { joinAddress } from "../../core/platform/address.ts";
+
 /**
  * A TCP proxy to one of several servers, that breaks connections on demand: the network between client and servers.
  */
 export class Proxy implements AsyncDisposable {
-  readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  readonly #listener: Deno.TcpListener;
   readonly #links = new Set<Link>();
   readonly #serving: Promise<void>;
   #cut = false;
 
-  constructor(readonly targets: readonly string[]) {
+  constructor(readonly targets: readonly string[], hostname = "127.0.0.1") {
+    this.#listener = Deno.listen({ hostname, port: 0 });
     this.#serving = this.#serve();
   }
 
   get address(): string {
-    return `127.0.0.1:${this.#listener.addr.port}`;
+    const { hostname, port } = this.#listener.addr;
+    return joinAddress({ host: hostname, port });
   }
 
   /** While cut, connections are broken and new ones are closed at once. */

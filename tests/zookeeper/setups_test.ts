@@ -1,0 +1,102 @@
+/** ZooKeeper as operators set it up: on IPv6, with its own session limits, with another CA, or requiring a login. */
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { reached } from "./contract.ts";
+import { temporaryEnsemble } from "./ensemble.ts";
+import { Proxy } from "./proxy.ts";
+import { OpenSsl, SERVER } from "../unit/platform/openssl.ts";
+import { SessionLoop } from "../../core/cluster/session.ts";
+import { CoordinatorError, type Session } from "../../core/coordination/coordinator.ts";
+import { zookeeperCoordinator, type ZooKeeperOptions } from "../../core/coordination/zookeeper.ts";
+import { Certificates } from "../../core/platform/certificates.ts";
+import type { Config } from "../../core/platform/config.ts";
+import type { World } from "../../core/platform/ports.ts";
+import { systemClock, systemRandom } from "../../core/platform/system.ts";
+
+function options(server: string, logged: string[] = []): ZooKeeperOptions {
+  return {
+    servers: [server],
+    sessionTimeoutMs: 30_000,
+    callTimeoutMs: 10_000,
+    clock: systemClock,
+    random: systemRandom,
+    log: (_, message, fields) => void logged.push([message, ...Object.values(fields ?? {})].join(" ")),
+  };
+}
+
+Deno.test("ZooKeeper: on IPv6, and with a shorter session than was asked for", async () => {
+  await using ensemble = await temporaryEnsemble(1);
+  let address: string;
+  {
+    await using proxy = new Proxy([ensemble.addresses], "::1");
+    address = proxy.address;
+    let skippedMs = 0;
+    const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skippedMs };
+    const settings = { ...options(address), clock };
+    const opened = Promise.withResolvers<Session>();
+    const loop = new SessionLoop(
+      {
+        world: settings as unknown as World,
+        coordinator: zookeeperCoordinator(settings),
+        config: { ...settings, root: "/kv" } as unknown as Config,
+      },
+      60_000,
+      { pass: (session) => Promise.resolve(opened.resolve(session)), ended: () => {} },
+    );
+    loop.wake();
+    const session = await opened.promise;
+    assert(loop.mayLive);
+    proxy.cut(true);
+    await reached(session, "suspended");
+    // With tickTime=500, ZooKeeper grants at most 10 s.
+    skippedMs = 10_000;
+    assert(!loop.mayLive);
+    await loop.stop();
+  }
+  await assertRejects(
+    () => zookeeperCoordinator(options(address)).open(),
+    CoordinatorError,
+    "connection refused",
+  );
+});
+
+Deno.test("ZooKeeper: a server with another subject than the others is told so at once", async () => {
+  using ssl = new OpenSsl();
+  ssl.make("ca");
+  for (const name of ["db1", "db2"]) ssl.make(name, { by: "ca", extensions: SERVER });
+  ssl.make("zookeeper", { by: "ca", extensions: "subjectAltName=IP:127.0.0.1" });
+  await using ensemble = await temporaryEnsemble(1, ssl.install("zookeeper", ["ca"], ["zookeeper"]));
+  const logged: string[] = [];
+  const open = (name: string, address = ensemble.addresses) => {
+    const settings = options(address, logged);
+    const certificates = new Certificates(ssl.install(name, ["ca"], [name]), settings);
+    certificates.close();
+    return zookeeperCoordinator({ ...settings, certificates }).open();
+  };
+  const [first, second] = [await open("db1"), await open("db2")];
+  await first.ensurePath("/kv");
+  for (let i = 0; i < 2; i++) await assertRejects(() => second.get("/kv"), CoordinatorError, '"CN=db2"');
+  assertEquals(logged.length, 1);
+  assertMatch(logged[0]!, /All servers of a cluster need the same subject/);
+  await Promise.all([first.close(), second.close()]);
+  await using elsewhere = new Proxy([ensemble.addresses], "::1");
+  await assertRejects(() => open("db1", elsewhere.address), CoordinatorError, "altnames");
+  await assertRejects(
+    () => zookeeperCoordinator(options(ensemble.addresses)).open(),
+    CoordinatorError,
+    "require TLS",
+  );
+});
+
+Deno.test("ZooKeeper: one that requires a login is refused by name", async () => {
+  Deno.env.set(
+    "JAVA_TOOL_OPTIONS",
+    "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest",
+  );
+  await using ensemble = await temporaryEnsemble(1).finally(() => Deno.env.delete("JAVA_TOOL_OPTIONS"));
+  const logged: string[] = [];
+  const session = await zookeeperCoordinator(options(ensemble.addresses, logged)).open();
+  await assertRejects(() => session.get("/kv"), CoordinatorError, "requires a login");
+  assertMatch(logged.join(), /requires a login \(SASL or digest\), which kv does not support/);
+  await session.close();
+});
