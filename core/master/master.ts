@@ -68,6 +68,8 @@ export class Master implements SessionUser {
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock);
     this.#loop = new SessionLoop(options, LOOK_PERIOD_MS, this);
+    // Without a ring it can route no call, so a load balancer must not send it any.
+    this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
 
   /** With the port that was taken; only after {@link start}. */
@@ -115,7 +117,6 @@ export class Master implements SessionUser {
       (services) => this.#bind(services),
       this.access,
     );
-    this.#health.set(true);
     this.#loop.wake();
   }
 

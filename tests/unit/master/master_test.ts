@@ -316,6 +316,19 @@ Deno.test("master: it does not make room because of nodes that never could be re
   assertEquals(world.said.filter((line) => line.includes("another master is to take over")), []);
 });
 
+Deno.test("master: it is ready once it has a ring, and stays ready without the coordinator", async () => {
+  const world = new MasterWorld(1);
+  world.ensemble.outage(true);
+  const master = world.addMaster();
+  await world.runMs(5000);
+  assertEquals(master.program!.isReady, false);
+  world.ensemble.outage(false);
+  await world.until("it is ready", () => master.program!.isReady);
+  world.ensemble.outage(true);
+  await world.runMs(5000);
+  assertEquals(master.program!.isReady, true);
+});
+
 Deno.test("master: one that the coordinator does not hear is active until its session may have ended", async () => {
   const world = await running(16);
   const { name, program } = world.masters[0]!;
