@@ -1,4 +1,4 @@
-import { statfsSync } from "node:fs";
+import { statfsSync, type StatsFs } from "node:fs";
 import { restBehind } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
@@ -51,21 +51,53 @@ export const systemDisk: Disk = {
   lock(folder, warn): Cancel {
     const file = attempt(folder, "cannot lock", () => lockedFolder(folder) ?? lockedFile(folder, warn));
     if (file === "locked") throw new DiskError("locked", folder, "another process holds the lock");
+    const doubt = freeSpaceDoubt(spaceOf(folder));
+    if (doubt !== undefined) warn(`${folder}: ${doubt}`);
     let held = true;
     return () => {
       if (held) file.close();
       held = false;
     };
   },
-  freeBytes(path): number {
-    try {
-      const { bavail, bsize } = statfsSync(path);
-      return bavail * bsize;
-    } catch {
-      return Infinity;
-    }
-  },
+  freeBytes: (path) => freeBytesOf(spaceOf(path)),
 };
+
+/** The result of statfs(2). The runtime does not pass on `f_frsize`, the unit of the counts. */
+type Space = Pick<StatsFs, "type" | "bsize" | "blocks" | "bavail">;
+
+function spaceOf(path: string): Space | undefined {
+  try {
+    return statfsSync(path);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Infinity if the file system reports no size, as ramfs and many FUSE file systems do. */
+export function freeBytesOf(space: Space | undefined): number {
+  return space === undefined || space.blocks === 0 ? Infinity : space.bavail * space.bsize;
+}
+
+/** The statfs types of FUSE (with virtiofs) and 9P, which share a host's directories with a virtual machine. */
+const PASS_THROUGH_TYPES = [0x65735546, 0x01021997];
+const USUAL_BLOCK_BYTES = 4096;
+
+/**
+ * Why {@link freeBytesOf} cannot be trusted; undefined if it can. Kernel file systems count in units of `bsize`, even a
+ * large one. Pass-through file systems may report the host's transfer size there, 256 times the unit under Docker Desktop.
+ */
+export function freeSpaceDoubt(space: Space | undefined): string | undefined {
+  const effect =
+    "kv may notice a full disk only when a write fails, and kv_disk_free_bytes cannot be trusted";
+  if (space === undefined || space.blocks === 0) {
+    return `the free disk space is unknown, because the file system does not report it: ${effect}`;
+  }
+  if (!PASS_THROUGH_TYPES.includes(space.type) || space.bsize <= USUAL_BLOCK_BYTES) return undefined;
+  return `the free disk space is unknown, and may be up to ${
+    space.bsize / USUAL_BLOCK_BYTES
+  } times less than ` +
+    `this shared or FUSE file system suggests: ${effect}. Prefer a local file system or a volume`;
+}
 
 const dropped = new Uint8Array(512 << 10);
 
