@@ -56,9 +56,14 @@ unpack() {
   trap - EXIT HUP INT TERM
 }
 
-# Somebody else's folder in a shared place is neither written to nor run.
+# Another user's directory in a shared place is neither written to nor run.
 own() {
-  [ -O "$unpacked" ] && [ ! -L "$unpacked" ] || fail "$unpacked belongs to another user; name another folder with XDG_CACHE_HOME"
+  [ ! -L "$unpacked" ] && { [ -O "$unpacked" ] || installed_by_root; } || fail "$unpacked belongs to another user; name another folder with XDG_CACHE_HOME"
+}
+
+# A container image unpacks the program once, as root, for whichever user runs it.
+installed_by_root() {
+  [ -n "$(find "$unpacked" -prune -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]
 }
 
 complete || unpack

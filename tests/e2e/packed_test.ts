@@ -108,6 +108,28 @@ Deno.test("packed: what is missing from the cache folder is put there again", as
   }
 });
 
+Deno.test({
+  name:
+    "packed: any user runs what root has unpacked for all, as in the container image; nobody runs another user's",
+  ignore: Deno.uid() !== 0,
+  async fn() {
+    await using folder = await TempFolder.make();
+    const program = await packLittle(folder.path);
+    await version(program, folder.path);
+    await new Deno.Command("chmod", { args: ["-R", "a+rX", folder.path] }).output();
+    const env = { XDG_CACHE_HOME: folder.path };
+    const asUser = async () =>
+      (await new Deno.Command(program, { uid: 1000, gid: 1000, env, cwd: "/" }).output()).code;
+    assertEquals(await asUser(), 0);
+    const unpacked = `${folder.path}/kv/${hashIn(folder.path)}`;
+    await Deno.chmod(unpacked, 0o777);
+    assertEquals(await asUser(), 6);
+    await Deno.chmod(unpacked, 0o755);
+    await Deno.chown(unpacked, 1001, 1001);
+    assertEquals(await asUser(), 6);
+  },
+});
+
 /** Name of the one folder that was unpacked. */
 function hashIn(cache: string): string {
   return [...Deno.readDirSync(`${cache}/kv`)][0]!.name;
