@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each says what is wrong; the page of any kv server, and kv status, say what to do.
+# Prometheus alerting rules. Each says what is wrong; kv status and the status page say what to do.
 groups:
   - name: kv
     rules:
@@ -7,25 +7,25 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} slots of keys cannot be read or written"
+          summary: "{{ $value }} slots cannot be read or written"
       - alert: KvNoActiveMaster
         expr: absent(kv_cluster_slots) and on() count(kv_info) > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "No master is active. Reads and writes go on, but nobody replaces a server that fails"
+          summary: "No master is active. Reads and writes continue, but there is no failover"
       - alert: KvServerDown
         expr: up{job="kv"} == 0
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is down or cannot be scraped"
       - alert: KvTooFewCopies
         expr: max(kv_cluster_slots{state="too-few-copies"}) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} slots have fewer copies than they should"
+          summary: "{{ $value }} slots have fewer in-sync replicas than the replication factor"
       - alert: KvDiskFillsUp
         expr: |
           kv_disk_free_bytes < 3 * kv_disk_reserve_bytes
@@ -33,21 +33,28 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} refuses writes soon, or within a day: its disk is nearly full"
+          summary: "{{ $labels.instance }} is low on disk space, and may refuse writes within a day"
       - alert: KvSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is slow, and each write waits for it"
+          summary: "The p99 fsync latency of {{ $labels.instance }} is above 100 ms"
       - alert: KvOverloaded
         expr: increase(kv_promises_lapsed_total[15m]) > 100 or kv_event_loop_delay_seconds > 0.3
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} stands still at times: it needs more processor or memory"
+          summary: "{{ $labels.instance }} has event loop stalls or lapsed leases: it needs more CPU or memory"
       - alert: KvCertificateEnds
         expr: kv_certificate_expires_seconds - time() < 14 * 86400
         labels: { severity: ticket }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate or CA of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      # The backup job of commands/OPERATING.md exports this metric. Remove the rule if you monitor backups another way.
+      - alert: KvBackupMissing
+        expr: count(kv_info) unless on() (time() - max_over_time(kv_backup_last_success_seconds[26h]) < 26 * 3600)
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "No backup has succeeded in the last 26 hours"

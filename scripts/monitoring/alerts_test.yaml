@@ -1,8 +1,8 @@
-# Run by promtool test rules: each alert comes when it should, and none before.
+# Run by promtool test rules: each alert fires when it should, and not otherwise.
 rule_files: [alerts.yaml]
 evaluation_interval: 15s
 tests:
-  - name: all is well
+  - name: a healthy cluster
     interval: 15s
     input_series:
       - { series: 'up{job="kv",instance="a"}', values: "1x80" }
@@ -20,7 +20,7 @@ tests:
       - { eval_time: 15m, alertname: KvTooFewCopies, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvDiskFillsUp, exp_alerts: [] }
       - { eval_time: 15m, alertname: KvCertificateEnds, exp_alerts: [] }
-  - name: all is wrong
+  - name: everything fails
     interval: 15s
     input_series:
       - { series: 'up{job="kv",instance="b"}', values: "0x80" }
@@ -38,39 +38,41 @@ tests:
         alertname: KvKeysUnavailable
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "51 slots of keys cannot be read or written" }
+            exp_annotations: { summary: "51 slots cannot be read or written" }
       - eval_time: 15m
         alertname: KvServerDown
         exp_alerts:
           - exp_labels: { severity: ticket, job: kv, instance: b }
-            exp_annotations: { summary: "b does not answer" }
+            exp_annotations: { summary: "b is down or cannot be scraped" }
       - eval_time: 15m
         alertname: KvTooFewCopies
         exp_alerts:
           - exp_labels: { severity: ticket }
-            exp_annotations: { summary: "7 slots have fewer copies than they should" }
+            exp_annotations: { summary: "7 slots have fewer in-sync replicas than the replication factor" }
       - eval_time: 16m
         alertname: KvDiskFillsUp
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
             exp_annotations:
-              summary: "a refuses writes soon, or within a day: its disk is nearly full"
+              summary: "a is low on disk space, and may refuse writes within a day"
       - eval_time: 15m
         alertname: KvSlowDisk
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: "The disk of a is slow, and each write waits for it" }
+            exp_annotations: { summary: "The p99 fsync latency of a is above 100 ms" }
       - eval_time: 15m
         alertname: KvOverloaded
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: "a stands still at times: it needs more processor or memory" }
+            exp_annotations: {
+              summary: "a has event loop stalls or lapsed leases: it needs more CPU or memory",
+            }
       - eval_time: 15m
         alertname: KvCertificateEnds
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
-            exp_annotations: { summary: "The certificate of a ends in 1d 0h 0m 0s" }
-  - name: nobody leads
+            exp_annotations: { summary: "The certificate or CA of a expires in 1d 0h 0m 0s" }
+  - name: no active master
     interval: 15s
     input_series:
       - { series: 'kv_info{instance="a"}', values: "1x80" }
@@ -80,4 +82,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: "No master is active. Reads and writes go on, but nobody replaces a server that fails"
+              summary: "No master is active. Reads and writes continue, but there is no failover"
+  - name: no backup was ever made, then one is 25 hours old, then too old
+    interval: 1m
+    input_series:
+      - { series: 'kv_info{instance="a"}', values: "1x80" }
+      - { series: 'kv_backup_last_success_seconds{instance="b"}', values: "_x20 -90000x60" }
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: KvBackupMissing
+        exp_alerts: &missing
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: "No backup has succeeded in the last 26 hours" }
+      - { eval_time: 70m, alertname: KvBackupMissing, exp_alerts: [] }
+      - { eval_time: 76m, alertname: KvBackupMissing, exp_alerts: *missing }

@@ -82,8 +82,10 @@ Deno.test("HTTP: health, metrics, and a page that tells what is the matter", asy
         const files = ["alerts.yaml", "dashboard.json"].map((name) => `${PROJECT}scripts/monitoring/${name}`);
         const asked = files.flatMap((file) => Deno.readTextFileSync(file).match(/\bkv_[a-z_]+/g)!);
         const known = new Set(metrics.match(/\bkv_[a-z_]+/g));
-        const unknown = asked.filter((name) => !known.has(name) && name !== "kv_certificate_expires_seconds");
-        assertEquals(unknown, []);
+        known.add("kv_certificate_expires_seconds").add("kv_backup_last_success_seconds");
+        assertEquals(asked.filter((name) => !known.has(name)), []);
+        // A fixed window is empty if Prometheus scrapes less often.
+        assertEquals(Deno.readTextFileSync(files[1]!).match(/\[\d+\w\]/g), null);
       },
     });
     await t.step({
