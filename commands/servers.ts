@@ -12,7 +12,8 @@ import {
   serverFlags,
 } from "./framework/command.ts";
 import { type Io, stopSignal, unheeded } from "./framework/io.ts";
-import type { Monitor, Monitored } from "./monitor/http.ts";
+import type { Monitor } from "./monitor/http.ts";
+import type { LocalServer, Monitored } from "./monitor/sources.ts";
 import type { Coordinator } from "../core/coordination/coordinator.ts";
 import type { Master } from "../core/master/master.ts";
 import type { DataNode } from "../core/node/data_node.ts";
@@ -40,8 +41,9 @@ when it has become the active one. SIGINT, SIGTERM or SIGHUP ends it.`,
   ],
   async run(context) {
     const { Master } = await import("../core/master/master.ts");
-    const master = new Master(await serverOptions(context, "master"));
-    return await serve(master, context, async () => {
+    const options = await serverOptions(context, "master");
+    const master = new Master(options);
+    return await serve(master, context, options.world, async () => {
       await master.start();
       announceMaster(master, unheeded(context.io));
     });
@@ -101,7 +103,7 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   const { world } = options;
   const node = new DataNode({ ...options, folder, role });
   announceNode(node, unheeded(context.io));
-  return await serve(node, context, async () => {
+  return await serve(node, context, world, async () => {
     using directories = await Directories.check(world, context.config, [folder]);
     await directories.join(await zookeeper(context.config, world));
     await node.start();
@@ -131,6 +133,7 @@ export async function realWorld(
   ]);
   const log = stderrLog(logLevel, name);
   const certificates = certificatesIn(tls, { clock: systemClock, log });
+  certificates?.checkServer();
   const transport = grpcTransport({ clock: systemClock, log, certificates });
   return { clock: systemClock, random: systemRandom, disk: systemDisk, log, transport, certificates };
 }
@@ -158,7 +161,7 @@ export function serverAddress(text: string, flags: FlagValues, { tls }: Pick<Con
 }
 
 /** The common part of `Master` and `DataNode`. */
-interface Server extends Monitored {
+interface Server extends LocalServer {
   /** Resolves when it has ended, with the reason if nobody asked for it. */
   readonly stopped: Promise<Error | undefined>;
   stop(): Promise<void>;
@@ -169,9 +172,14 @@ interface Server extends Monitored {
  * removes data. With --end-with-stdin the end of standard input counts as a signal. `start` starts the server.
  * Resolves with the exit code, rejects when the server cannot start.
  */
-async function serve(server: Server, context: Context, start: () => Promise<void>): Promise<number> {
+async function serve(
+  server: Server,
+  context: Context,
+  { certificates }: EncryptedWorld,
+  start: () => Promise<void>,
+): Promise<number> {
   const { io, flags } = context;
-  const monitor = await openMonitor(context, [server], () => [server.address]);
+  const monitor = await openMonitor(context, [server], () => [server.address], certificates);
   const signals = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const signal = flags.boolean("end-with-stdin") ? Promise.race([signals, endOfInput(io)]) : signals;
   const running = start().then(() => server.stopped);
@@ -191,12 +199,13 @@ export async function openMonitor(
   { io, flags, config }: Pick<Context, "io" | "flags" | "config">,
   servers: readonly Monitored[],
   cluster: () => readonly Address[],
+  certificates?: Certificates,
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;
   const address = serverAddress(text, flags, config);
   const { Monitor } = await import("./monitor/http.ts");
-  const monitor = new Monitor({ address, servers, cluster, tls: config.tls });
+  const monitor = await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
   io.err(`the cluster on a page: ${monitor.url}`);
   return monitor;
 }

@@ -1,141 +1,131 @@
-/** The HTTP port of a server: measurements for Prometheus, health for load balancers, and a page for people. */
+/** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the status page. */
 
 import page from "./page.html" with { type: "text" };
+import { HttpListener, type HttpReply, type HttpRequest } from "./listener.ts";
+import { type Monitored, type Source, sourceOf } from "./sources.ts";
 import { statusDocuments } from "../status.ts";
 import type { Client } from "../../core/client/api.ts";
 import { connect } from "../../core/client/connect.ts";
 import { VERSION } from "../../core/cluster/rings.ts";
-import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
-import { KvError, messageOf } from "../../core/platform/errors.ts";
-import { gauge, type Metric, textOf } from "../../core/platform/metrics.ts";
-import type { Access, Address } from "../../core/platform/ports.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import { gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
+import type { Address } from "../../core/platform/ports.ts";
 import { stderrLog, systemClock } from "../../core/platform/system.ts";
 import { ringToMessage } from "../../core/ring/document.ts";
 
-/** A server of this process. */
-export interface Monitored {
-  /** Throws before it listens. */
-  readonly address: Address;
-  readonly isReady: boolean;
-  readonly access: Access;
-  metrics(): Metric[];
-}
+export type { Monitored };
 
 interface MonitorOptions {
   readonly address: Address;
   readonly servers: readonly Monitored[];
-  /** Some servers of the cluster. */
+  /** Addresses at which the cluster can be reached. */
   readonly cluster: () => readonly Address[];
+  /** The `tls` setting. */
   readonly tls: string;
+  /** Those of the only server, so that both ports switch to new files together. Absent: the monitor reads `tls` itself. */
+  readonly certificates?: Certificates | undefined;
 }
 
-/** All who look share an answer of the cluster for so long. */
-const STATUS_MS = 1000;
+/** Requests within this time share one status of the cluster. */
+const STATUS_CACHE_MS = 1000;
 
-/** Answers until it is closed. With certificates, whoever wants to see more than the health needs a user's token. */
+/** Serves until it is closed. With TLS, everything but the health checks needs a user's token. */
 export class Monitor {
   readonly #certificates: Certificates | undefined;
-  #listener: Deno.HttpServer<Deno.NetAddr>;
+  readonly #listener: HttpListener;
   #client: Client | undefined;
   #status: Promise<string> | undefined;
 
-  /** @throws KvError `refused` if nobody can listen there */
-  constructor(private readonly options: MonitorOptions) {
-    this.#certificates = certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") });
-    this.#listener = this.#listen(splitAddress(options.address));
-    // The library keeps the certificate with which it has begun.
-    this.#certificates?.onChange(() => void this.#listenAgain());
+  private constructor(private readonly options: MonitorOptions) {
+    this.#certificates = options.certificates ??
+      certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") });
+    this.#certificates?.checkServer();
+    this.#listener = new HttpListener(
+      this.#certificates,
+      (request) => this.#reply(request).catch((error) => ({ status: 503, body: `${messageOf(error)}\n` })),
+    );
   }
 
-  /** For a browser. */
+  /** Rejects with KvError `refused` if the address cannot be used. */
+  static async open(options: MonitorOptions): Promise<Monitor> {
+    const monitor = new Monitor(options);
+    try {
+      await monitor.#listener.listen(options.address);
+    } catch (error) {
+      await monitor.close();
+      throw error;
+    }
+    return monitor;
+  }
+
+  /** The URL of the status page. */
   get url(): string {
-    const { hostname, port } = this.#listener.addr;
-    const scheme = this.#certificates === undefined ? "http" : "https";
-    return `${scheme}://${joinAddress({ host: hostname, port })}/`;
+    return this.#listener.url;
   }
 
   async close(): Promise<void> {
-    this.#certificates?.close();
+    if (this.options.certificates === undefined) this.#certificates?.close();
+    await this.#listener.close();
     this.#client?.close();
-    await this.#listener.shutdown();
   }
 
-  #listen({ host, port }: ReturnType<typeof splitAddress>): Deno.HttpServer<Deno.NetAddr> {
-    const { cert, key } = this.#certificates?.pems ?? {};
-    const options = { hostname: host, port, onListen: () => {}, ...cert && key ? { cert, key } : {} };
-    try {
-      return Deno.serve(options, (request) => this.#answer(request));
-    } catch (error) {
-      throw new KvError("refused", `cannot listen on ${this.options.address} for HTTP: ${messageOf(error)}`);
+  get #sources(): Source[] {
+    return this.options.servers.map((server) => sourceOf(server, this.#certificates));
+  }
+
+  async #reply({ path, authorization }: HttpRequest): Promise<HttpReply> {
+    if (path === "/livez") return { status: 200, body: "ok\n" };
+    if (path === "/readyz") {
+      const states = await Promise.all(this.#sources.map((source) => source.isReady()));
+      return states.includes(true) && !states.includes(false)
+        ? { status: 200, body: "ready\n" }
+        : { status: 503, body: "not ready: the server has not joined the cluster yet, or is stopping\n" };
     }
-  }
-
-  async #listenAgain(): Promise<void> {
-    const { hostname, port } = this.#listener.addr;
-    await this.#listener.shutdown();
-    this.#listener = this.#listen({ host: hostname, port });
-  }
-
-  async #answer(request: Request): Promise<Response> {
-    const { pathname } = new URL(request.url);
-    const { servers } = this.options;
-    if (pathname === "/livez") return new Response("ok\n");
-    if (pathname === "/readyz") {
-      const isReady = servers.every((server) => server.isReady);
-      return new Response(isReady ? "ready\n" : "it has not joined the cluster yet, or it is stopping\n", {
-        status: isReady ? 200 : 503,
-      });
+    const token = tokenIn(authorization);
+    if (!await this.#admits(token)) {
+      const headers = { "www-authenticate": 'Basic realm="kv: any user name, and a token as the password"' };
+      return { status: 401, body: "a token is needed: kv user add NAME --token\n", headers };
     }
-    if (!this.#mayLook(request)) {
-      const headers = {
-        "www-authenticate": 'Basic realm="kv: any name, and a token of kv user add --token"',
-      };
-      return new Response("a token is needed: kv user add NAME --token\n", { status: 401, headers });
-    }
-    if (pathname === "/metrics") return answer("text/plain; version=0.0.4", this.#metrics());
-    if (pathname === "/cluster.json") return answer("application/json", await this.#statusNow());
-    if (pathname === "/") return answer("text/html; charset=utf-8", page);
-    return new Response("there is only /, /cluster.json, /metrics, /livez and /readyz\n", { status: 404 });
+    if (path === "/metrics") return found("text/plain; version=0.0.4", await this.#metrics(token));
+    if (path === "/cluster.json") return found("application/json", await this.#clusterJson());
+    if (path === "/") return found("text/html; charset=utf-8", page);
+    return { status: 404, body: "not found; the paths are /, /cluster.json, /metrics, /livez and /readyz\n" };
   }
 
-  /** Prometheus sends a token by itself, browsers send it as a password. */
-  #mayLook(request: Request): boolean {
+  /** The first server that responds decides. Without any, nobody is admitted. */
+  async #admits(token: string): Promise<boolean> {
     if (this.#certificates === undefined) return true;
-    const [scheme, sent = ""] = (request.headers.get("authorization") ?? "").split(" ");
-    try {
-      const token = scheme === "Basic" ? atob(sent).replace(/^[^:]*:/, "") : sent;
-      const peer = { isMember: false, user: undefined, token };
-      for (const { access } of this.options.servers) access.admit(peer, "/kv.v1.Routing/Status");
-      return true;
-    } catch {
-      return false;
+    for (const source of this.#sources) {
+      const isAdmitted = await source.admits(token);
+      if (isAdmitted !== undefined) return isAdmitted;
     }
+    return false;
   }
 
-  /** Servers that share this process are told apart by their addresses. */
-  #metrics(): string {
-    const { servers } = this.options;
-    const merged = new Map<string, Metric>();
-    for (const server of servers) {
-      const more = servers.length > 1 ? { server: server.address } : {};
-      for (const metric of server.metrics()) {
-        const values = metric.values.map(([labels, value]) => [{ ...more, ...labels }, value] as const);
-        merged.set(metric.name, { ...metric, values: [...merged.get(metric.name)?.values ?? [], ...values] });
-      }
+  /** If the port stands for several servers, their samples get the label `server`. */
+  async #metrics(token: string): Promise<string> {
+    const sources = this.#sources;
+    const texts = await Promise.all(sources.map(async (source) => ({
+      text: await source.metrics(token) ?? "",
+      labels: sources.length > 1 ? { server: source.address } : {},
+    })));
+    const own: Metric[] = [
+      {
+        name: "kv_info",
+        kind: "gauge",
+        help: "The version of kv, as a label.",
+        values: [[{ version: VERSION }, 1]],
+      },
+    ];
+    if (this.#certificates !== undefined) {
+      const help = "Unix time at which the server's certificate, or a CA in its chain, expires.";
+      own.push(gauge("kv_certificate_expires_seconds", help, this.#certificates.expiresAtMs / 1000));
     }
-    const info: Metric = {
-      ...{ name: "kv_info", kind: "gauge", help: "The version of the program." },
-      values: [[{ version: VERSION }, 1]],
-    };
-    const endsMs = this.#certificates?.endsMs;
-    const ends = endsMs === undefined
-      ? []
-      : [gauge("kv_certificate_expires_seconds", "When the certificate ends, in Unix time.", endsMs / 1000)];
-    return textOf([info, ...ends, ...merged.values()]);
+    return textOf(own) + mergeTexts(texts, own.map(({ name }) => name));
   }
 
-  #statusNow(): Promise<string> {
+  #clusterJson(): Promise<string> {
     if (this.#status === undefined) {
       const { cluster, tls } = this.options;
       this.#client ??= connect(cluster().join(), { tls, logLevel: "error" });
@@ -144,12 +134,23 @@ export class Monitor {
         const ring = status.ring && ringToMessage({ ...status.ring, users: [] });
         return JSON.stringify({ ...verdict as object, servers, ring });
       });
-      setTimeout(() => this.#status = undefined, STATUS_MS);
+      setTimeout(() => this.#status = undefined, STATUS_CACHE_MS);
     }
     return this.#status;
   }
 }
 
-function answer(type: string, body: string): Response {
-  return new Response(body, { headers: { "content-type": type, "cache-control": "no-store" } });
+/** Prometheus sends a bearer token. A browser sends it as the password of basic authentication. */
+function tokenIn(authorization: string): string {
+  const [scheme = "", credentials = ""] = authorization.split(/ +/);
+  if (scheme.toLowerCase() !== "basic") return credentials;
+  try {
+    return atob(credentials).replace(/^[^:]*:/, "").trim();
+  } catch {
+    return "";
+  }
+}
+
+function found(type: string, body: string): HttpReply {
+  return { status: 200, body, headers: { "content-type": type } };
 }

@@ -80,9 +80,37 @@ export function textOf(metrics: readonly Metric[]): string {
   }).join("");
 }
 
+/**
+ * Merges outputs of {@link textOf}, adding each one's `labels` to its samples. The format wants the samples of a metric in
+ * one group, below one HELP and one TYPE line. Metrics named in `except` are left out.
+ */
+export function mergeTexts(
+  texts: readonly { readonly text: string; readonly labels: Labels }[],
+  except: readonly string[],
+): string {
+  const groups = new Map<string, string[]>();
+  for (const { text, labels } of texts) {
+    const added = pairsOf(labels);
+    for (const group of text.split(/^(?=# HELP )/m)) {
+      const [help = "", type = "", ...samples] = group.trimEnd().split("\n");
+      const name = help.split(" ")[2];
+      if (name === undefined || except.includes(name)) continue;
+      const labelled = samples.map((sample) =>
+        added === "" ? sample : sample.replace(/[{ ]/, (next) => next === "{" ? `{${added},` : `{${added}} `)
+      );
+      groups.set(name, [...groups.get(name) ?? [help, type], ...labelled]);
+    }
+  }
+  return [...groups.values()].map((lines) => `${lines.join("\n")}\n`).join("");
+}
+
 function line(name: string, labels: Labels, value: number): string {
+  const pairs = pairsOf(labels);
+  return `${name}${pairs === "" ? "" : `{${pairs}}`} ${value === Infinity ? "+Inf" : value}\n`;
+}
+
+function pairsOf(labels: Labels): string {
   const escaped = (text: string) =>
     text.replaceAll(/[\\"\n]/g, (each) => each === "\n" ? "\\n" : `\\${each}`);
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`);
-  return `${name}${pairs.length === 0 ? "" : `{${pairs.join(",")}}`} ${value}\n`;
+  return Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`).join(",");
 }

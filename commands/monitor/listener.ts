@@ -1,0 +1,113 @@
+/** An HTTP or HTTPS listener that reloads its certificate in place, and that no silent client can hold open. */
+
+import http from "node:http";
+import https from "node:https";
+import type { AddressInfo, Socket } from "node:net";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import type { Certificates } from "../../core/platform/certificates.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import type { Address, Cancel } from "../../core/platform/ports.ts";
+import { systemClock } from "../../core/platform/system.ts";
+
+export interface HttpRequest {
+  readonly path: string;
+  /** The header of this name; empty if it is missing. */
+  readonly authorization: string;
+}
+
+export interface HttpReply {
+  readonly status: number;
+  readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** A connection is closed if it takes this long to deliver a request, from its start or from the last reply. */
+const REQUEST_TIMEOUT_MS = 10_000;
+/** The time that requests in flight get when the listener closes. */
+const DRAIN_MS = 500;
+
+export class HttpListener {
+  readonly #server: http.Server | https.Server;
+  /** Every open TCP connection, with the timer that closes it. The key is the client's address. */
+  readonly #connections = new Map<string, { readonly socket: Socket; cancelTimeout: Cancel }>();
+  readonly #stopReloading: Cancel;
+
+  /** `reply` must not reject. */
+  constructor(
+    private readonly certificates: Certificates | undefined,
+    private readonly reply: (request: HttpRequest) => Promise<HttpReply>,
+  ) {
+    const serve = (request: http.IncomingMessage, response: http.ServerResponse) =>
+      void this.#serve(request, response);
+    const identity = () => ({ cert: certificates?.pems.cert, key: certificates?.pems.key });
+    const secure = certificates && https.createServer(identity(), serve);
+    this.#server = secure ?? http.createServer(serve);
+    this.#server.on("connection", (socket: Socket) => this.#track(socket));
+    this.#stopReloading = certificates?.onChange(() => secure?.setSecureContext(identity())) ?? (() => {});
+  }
+
+  /** Only after {@link listen}. */
+  get url(): string {
+    const { address, port } = this.#server.address() as AddressInfo;
+    return `${this.certificates === undefined ? "http" : "https"}://${joinAddress({ host: address, port })}/`;
+  }
+
+  /** Rejects with KvError `refused` if the address cannot be used. */
+  listen(address: Address): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#server.on("error", (error) => {
+        reject(new KvError("refused", `cannot listen on ${address} for HTTP: ${messageOf(error)}`));
+      });
+      this.#server.listen(splitAddress(address), resolve);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#stopReloading();
+    const cancel = systemClock.after(
+      DRAIN_MS,
+      () => this.#connections.forEach(({ socket }) => socket.destroy()),
+    );
+    await new Promise((resolve) => this.#server.close(resolve));
+    cancel();
+  }
+
+  #track(socket: Socket): void {
+    const key = clientOf(socket);
+    socket.on("error", () => {});
+    const connection = { socket, cancelTimeout: closeLater(socket) };
+    this.#connections.set(key, connection);
+    socket.once("close", () => {
+      connection.cancelTimeout();
+      if (this.#connections.get(key) === connection) this.#connections.delete(key);
+    });
+  }
+
+  async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    const key = clientOf(request.socket);
+    this.#connections.get(key)?.cancelTimeout();
+    const { host = "localhost", authorization = "" } = request.headers;
+    const url = URL.parse(request.url ?? "", `http://${host}`);
+    const { status, body, headers } = url === null
+      ? { status: 400, body: "the Host header or the path is malformed\n", headers: {} }
+      : await this.reply({ path: url.pathname, authorization });
+    response.writeHead(status, {
+      "content-type": "text/plain; charset=utf-8",
+      "cache-control": "no-store",
+      ...headers,
+    });
+    response.end(body);
+    const connection = this.#connections.get(key);
+    connection?.cancelTimeout();
+    if (connection !== undefined) connection.cancelTimeout = closeLater(connection.socket);
+  }
+}
+
+function closeLater(socket: Socket): Cancel {
+  return systemClock.after(REQUEST_TIMEOUT_MS, () => socket.destroy());
+}
+
+/** Identifies a connection. With TLS, a request has another socket object than the TCP connection below it. */
+function clientOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
+}

@@ -1,0 +1,92 @@
+/** The servers behind an HTTP port: those of this process, and the child processes of `kv up --zookeeper`. */
+
+import { once } from "node:events";
+import http from "node:http";
+import https from "node:https";
+import { text } from "node:stream/consumers";
+import { type Certificates, SERVER_NAME } from "../../core/platform/certificates.ts";
+import { type Metric, textOf } from "../../core/platform/metrics.ts";
+import type { Access, Address } from "../../core/platform/ports.ts";
+
+/** A server of this process. */
+export interface LocalServer {
+  /** Throws before the server listens. */
+  readonly address: Address;
+  readonly isReady: boolean;
+  readonly access: Access;
+  metrics(): Metric[];
+}
+
+/** A server in another process, with an HTTP port of its own. */
+export interface ChildServer {
+  readonly address: Address;
+  readonly url: string;
+}
+
+export type Monitored = LocalServer | ChildServer;
+
+/** What the HTTP port asks a server. Each result is undefined if the server does not respond. */
+export interface Source {
+  readonly address: Address;
+  isReady(): Promise<boolean | undefined>;
+  /** Whether the token is that of a user. */
+  admits(token: string): Promise<boolean | undefined>;
+  /** In the Prometheus text format. */
+  metrics(token: string): Promise<string | undefined>;
+}
+
+export function sourceOf(server: Monitored, certificates: Certificates | undefined): Source {
+  return "url" in server ? childSource(server, certificates) : localSource(server);
+}
+
+function localSource(server: LocalServer): Source {
+  return {
+    get address() {
+      return server.address;
+    },
+    isReady: () => Promise.resolve(server.isReady),
+    admits(token) {
+      try {
+        server.access.admit({ isMember: false, user: undefined, token }, "/kv.v1.Routing/Status");
+        return Promise.resolve(true);
+      } catch {
+        return Promise.resolve(false);
+      }
+    },
+    metrics: () => Promise.resolve(textOf(server.metrics())),
+  };
+}
+
+/** A frozen child must not make a scrape of the others time out. */
+const CHILD_TIMEOUT_MS = 2000;
+
+function childSource({ address, url }: ChildServer, certificates: Certificates | undefined): Source {
+  const ask = async (method: "GET" | "HEAD", path: string, token = "") => {
+    try {
+      const options = {
+        method,
+        headers: { authorization: `Bearer ${token}` },
+        agent: false,
+        signal: AbortSignal.timeout(CHILD_TIMEOUT_MS),
+      };
+      const request = certificates === undefined
+        ? http.request(url + path, options)
+        : https.request(url + path, { ...options, ca: certificates.pems.ca, servername: SERVER_NAME });
+      const [response] = await once(request.on("error", () => {}).end(), "response") as [
+        http.IncomingMessage,
+      ];
+      return { ok: response.statusCode === 200, text: await text(response) };
+    } catch {
+      return undefined;
+    }
+  };
+  return {
+    address,
+    isReady: async () => (await ask("HEAD", "readyz"))?.ok,
+    admits: async (token) => (await ask("HEAD", "", token))?.ok,
+    async metrics(token) {
+      const reply = await ask("GET", "metrics", token);
+      return reply?.ok ? reply.text : undefined;
+    },
+  };
+}
