@@ -1,6 +1,6 @@
 /** `kv cert`: creates a CA, and the server and user certificates that it signs. */
 
-import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
 import { newKeyPair, selfIssuer, signCertificate } from "./cert/sign.ts";
@@ -17,7 +17,6 @@ import { nameFault } from "../core/ring/users.ts";
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const DEFAULT_DAYS = 3650;
-const CA_NAME = "kv authority";
 const CA_KEY = "ca.key";
 /** Where `kv up --tls` keeps its CA by default. */
 const CA_OF_UP = "kv-data/certs";
@@ -87,8 +86,10 @@ function makeCa(directory: string, days: number): void {
     );
   }
   const keys = newKeyPair();
-  const request = { commonName: CA_NAME, publicKey: keys.publicKey, names: [], ...validity(days) };
-  const signed = signCertificate(request, selfIssuer(CA_NAME, keys));
+  // ZooKeeper 3.8 trusts only one CA of each name, and during a rotation it must trust two.
+  const commonName = `kv CA ${randomBytes(4).toString("hex")}`;
+  const request = { commonName, publicKey: keys.publicKey, names: [], ...validity(days) };
+  const signed = signCertificate(request, selfIssuer(commonName, keys));
   write(directory, { [CA_KEY]: toPem(keys.privateKey), [CERTIFICATE_FILES.ca]: signed });
 }
 

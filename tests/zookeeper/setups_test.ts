@@ -5,6 +5,7 @@ import { reached } from "./contract.ts";
 import { temporaryEnsemble } from "./ensemble.ts";
 import { Proxy } from "./proxy.ts";
 import { OpenSsl, SERVER } from "../unit/platform/openssl.ts";
+import { TestAuthority } from "../unit/rpc/certificates.ts";
 import { SessionLoop } from "../../core/cluster/session.ts";
 import { CoordinatorError, type Session } from "../../core/coordination/coordinator.ts";
 import { zookeeperCoordinator, type ZooKeeperOptions } from "../../core/coordination/zookeeper.ts";
@@ -86,6 +87,23 @@ Deno.test("ZooKeeper: a server with another subject than the others is told so a
     CoordinatorError,
     "require TLS",
   );
+});
+
+Deno.test("ZooKeeper: during a CA rotation it accepts the certificates of both CAs of kv cert", async () => {
+  using before = await TestAuthority.make();
+  using after = await TestAuthority.make();
+  const both = [before, after].map((ca) => ca.open("node").pems.ca).join("");
+  for (const ca of [before, after]) Deno.writeTextFileSync(`${ca.folder}/node/ca.crt`, both);
+  await using ensemble = await temporaryEnsemble(1, `${after.folder}/node`);
+  for (const ca of [before, after]) {
+    const session = await zookeeperCoordinator({
+      ...options(ensemble.addresses),
+      certificates: ca.open("node"),
+    }).open();
+    await session.ensurePath("/kv");
+    assertEquals(await session.children("/kv"), []);
+    await session.close();
+  }
 });
 
 Deno.test("ZooKeeper: one that requires a login is refused by name", async () => {

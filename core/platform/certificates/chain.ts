@@ -97,7 +97,7 @@ function isRoot({ issuer, subject }: Certificate): boolean {
   return issuer.equals(subject);
 }
 
-/** Names alone do not decide: every CA that `kv cert` makes has the same one. */
+/** Names alone do not decide: two CAs may have the same one. */
 function isIssuedBy(certificate: Certificate, ca: Certificate): boolean {
   if (!certificate.issuer.equals(ca.subject)) return false;
   const { authorityKeyId } = certificate, { subjectKeyId } = ca;
