@@ -1,4 +1,4 @@
-/** `kv user`: who may use the cluster, and which keys. */
+/** `kv user`: manages users and their rights on key prefixes. */
 
 import {
   clientFlags,
@@ -27,22 +27,22 @@ const ACCESS: Readonly<Record<string, KeyAccess>> = {
 const WORDS = Object.keys(ACCESS);
 
 export const userCommand: Command = {
-  summary: "say who may use the cluster, and which keys",
+  summary: "manage users and their rights",
   usage: "user list | user add|remove NAME | user allow NAME none|read|write|admin [PREFIX] [flags]",
   description:
-    `Users count in a cluster that has certificates: see kv cert. The certificate of a server may do
-everything, and so may an admin. Any other user may do nothing until you allow it.
+    `Rights are enforced in a cluster that uses TLS: see kv cert. A server certificate and an admin may do
+everything. Any other user may do nothing until you allow it.
 
-  list               prints the users and what they may do
-  add NAME           adds a user, who shows the certificate of this name. With --token it prints a
-                     token as well, once: the user sets KV_TOKEN to it, and needs only ca.crt
-  remove NAME        removes it. What it has open ends
-  allow NAME read    allows it to read all keys that begin with PREFIX; without PREFIX, all keys
-  allow NAME write   the same for reading and writing
-  allow NAME none    forbids these keys. Without PREFIX it takes all rights away
-  allow NAME admin   allows everything, also kv admin and kv user
+  list               prints the users and their rights
+  add NAME           adds a user, who authenticates with the certificate of that name. With --token it
+                     also prints a token, once: the user sets KV_TOKEN to it, and needs only ca.crt
+  remove NAME        removes the user, and ends the user's open streams and watches
+  allow NAME read    allows reading the keys that begin with PREFIX; without PREFIX, all keys
+  allow NAME write   allows reading and writing them
+  allow NAME none    denies access to them. Without PREFIX it revokes all rights
+  allow NAME admin   allows everything, including kv admin and kv user
 
-Of several prefixes the longest one counts. A list or a watch needs the right to read all of its keys.`,
+The longest matching prefix decides. A list or a watch needs read access to its whole range.`,
   examples: [
     "kv user add alice",
     "kv user allow alice write alice/",
@@ -51,13 +51,13 @@ Of several prefixes the longest one counts. A list or a watch needs the right to
   ],
   arity: [1, 4],
   choices: ["list", "add", "remove", "allow"],
-  flags: [...clientFlags, outputFlag, flag("token", "add: make a token for the user")],
+  flags: [...clientFlags, outputFlag, flag("token", "with add: create a token for the user")],
   async run(context) {
     const { args: [action, name, ...words], flags } = context;
     if (flags.boolean("token") && action !== "add") throw new UsageError("--token is only for kv user add");
     if (action === "list" && name === undefined) return await list(context);
     if (name === undefined || action === "list" || (action === "allow") !== words.length > 0) {
-      throw new UsageError(`type it as in: kv ${userCommand.usage.split(" [flags]")[0]}`);
+      throw new UsageError(`usage: kv ${userCommand.usage.split(" [flags]")[0]}`);
     }
     const fault = nameFault(name);
     if (fault !== undefined) throw new UsageError(printable(fault));
@@ -74,7 +74,9 @@ async function list(context: Context): Promise<number> {
   const { users = [] } = await client.ring();
   const lines = users.map((user) => `${[user.name, ...rightsOf(user)].join("\t")}\n`);
   const documents = users.map(({ name, admin, tokenHash, rules }) => ({
-    ...{ name, admin, token: tokenHash !== "" },
+    name,
+    admin,
+    token: tokenHash !== "",
     rules: rules.map(({ prefix, access }) => ({ ...jsonField("prefix", prefix), access: WORDS[access] })),
   }));
   printResult(context, documents, lines.join(""));
@@ -109,13 +111,13 @@ async function send(context: Context, request: ChangeUserRequest, token?: string
 }
 
 function rightIn([word = "", prefix = "", ...more]: readonly string[]): ChangeUserRequest["change"] {
-  if (more.length > 0) throw new UsageError("one prefix at a time");
+  if (more.length > 0) throw new UsageError("give at most one prefix");
   if (word === "admin" && prefix === "") return { $case: "admin", admin: true };
   const access = WORDS.includes(word) ? ACCESS[word] : undefined;
   if (access !== undefined) return { $case: "allow", allow: { prefix: bytesOf(prefix), access } };
   throw new UsageError(
     word === "admin"
-      ? "an admin may do everything: leave the prefix out"
-      : `"${printable(word)}" is no right: choose none, read, write or admin`,
+      ? "admin applies to all keys: omit the prefix"
+      : `"${printable(word)}" is not a right: choose none, read, write or admin`,
   );
 }

@@ -1,3 +1,5 @@
+/** A ZooKeeper ensemble on this machine, for `scripts/zk` and the tests. */
+
 import { ensureDirSync, existsSync } from "@std/fs";
 import { resolve } from "node:path";
 import { javaCommand, poll, type ServerMode, ZooKeeperServer } from "./zk_server.ts";
@@ -5,11 +7,11 @@ import { javaCommand, poll, type ServerMode, ZooKeeperServer } from "./zk_server
 const QUORUM_MS = 90_000;
 
 export interface EnsembleShape {
-  /** Number of servers; a single one runs alone. */
+  /** Number of servers; a single one runs standalone. */
   readonly nodes: number;
   /** Client port of the first; the others are 100, 200, ... above. */
   readonly basePort: number;
-  /** A folder with certificates, as an absolute path; absent: nothing is encrypted. */
+  /** The absolute path of a certificate directory; absent: no TLS. */
   readonly tls?: string | undefined;
 }
 
@@ -18,7 +20,7 @@ export class EnsembleError extends Error {
   override name = "EnsembleError";
 }
 
-/** The servers below one folder: `1/`, `2/`, ... with configuration, data, log and process, and `ensemble.json`. */
+/** The servers below one directory: `1/`, `2/`, ... with configuration, data, log and process, and `ensemble.json`. */
 export class Ensemble {
   readonly servers: readonly ZooKeeperServer[];
 
@@ -30,7 +32,7 @@ export class Ensemble {
     );
   }
 
-  /** The ensemble that was made in this folder, or undefined. */
+  /** The ensemble that was made in this directory, or undefined. */
   static find(folder: string): Ensemble | undefined {
     const path = resolve(folder);
     const file = `${path}/ensemble.json`;
@@ -89,7 +91,7 @@ export class Ensemble {
     }
   }
 
-  /** Ends the servers of this folder, whichever process started them. */
+  /** Stops the servers of this directory, whichever process started them. */
   async stop(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.stop()));
   }
@@ -98,7 +100,7 @@ export class Ensemble {
     return Promise.all(this.servers.map((server) => server.mode()));
   }
 
-  /** Number of the server that leads, or runs alone; undefined: there is no quorum. */
+  /** Number of the server that leads, or is standalone; undefined: there is no quorum. */
   async leader(): Promise<number | undefined> {
     const place = (await this.modes()).findIndex((mode) => mode === "leader" || mode === "standalone");
     return place < 0 ? undefined : place + 1;
@@ -126,6 +128,6 @@ export function isFree(port: number): boolean {
 function expectSame(folder: string, flag: string, found: number, asked: number | undefined): void {
   if (asked === undefined || asked === found) return;
   throw new EnsembleError(
-    `${folder} holds an ensemble with --${flag} ${found}, not ${asked}; choose another folder with --dir`,
+    `${folder} holds an ensemble with --${flag} ${found}, not ${asked}; choose another directory with --dir`,
   );
 }

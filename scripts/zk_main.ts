@@ -1,21 +1,23 @@
+/** The command line of `scripts/zk`. */
+
 import { parseArgs } from "@std/cli";
 import { Ensemble, EnsembleError, type EnsembleShape } from "./zk_ensemble.ts";
 import { MissingError } from "./zk_server.ts";
 
-const HELP = `A ZooKeeper ensemble on this machine.
+const HELP = `Runs a ZooKeeper ensemble on this machine.
 
-usage: scripts/zk start|stop|restart|status [--nodes N] [--base-port P] [--dir DIR] [--tls FOLDER]
+usage: scripts/zk start|stop|restart|status [--nodes N] [--base-port P] [--dir DIR] [--tls DIR]
 
   start     writes the configuration, starts the servers, waits until they serve
-  stop      ends the servers that start has started; exit code 3 when none were ever started in DIR
+  stop      stops the servers; exit code 3 when none were ever started in DIR
   restart   stop, then start
-  status    prints what each server does; exit code 3 when there is no quorum
+  status    prints each server's mode; exit code 3 when there is no quorum
 
   --nodes N      number of servers, 1 to 9 (default 3)
   --base-port P  client port of the first; P+100, P+200, ... of the others; each also takes the two ports
                  after its own (default 2181)
-  --dir DIR      folder of the servers' data (default zk-data)
-  --tls FOLDER   encrypt, with the certificates that kv cert node has made; clients need one, too
+  --dir DIR      directory for the servers' data (default zk-data)
+  --tls DIR      use TLS, with the certificates of kv cert node; clients need a certificate too
 
 example: scripts/zk start --base-port 3181 --dir /tmp/second-ensemble
 `;
@@ -46,7 +48,7 @@ async function main(args: string[]): Promise<number> {
     case "status":
       return await status(dir);
   }
-  throw new UsageError(`"${command}" is none of start, stop, restart, status`);
+  throw new UsageError(`"${command}" is not one of start, stop, restart, status`);
 }
 
 async function start(ensemble: Ensemble): Promise<number> {
@@ -77,7 +79,7 @@ async function status(dir: string): Promise<number> {
 }
 
 function missing(dir: string): number {
-  console.log(`no ensemble in ${dir}: name the folder that it was started with by --dir`);
+  console.log(`no ensemble in ${dir}: pass the --dir that it was started with`);
   return 3;
 }
 
@@ -85,11 +87,11 @@ function parse(args: string[]): Arguments {
   const flags = parseArgs(args, {
     string: ["nodes", "base-port", "dir", "tls"],
     unknown: (argument, key) => {
-      if (key !== undefined) throw new UsageError(`${argument} is no flag`);
+      if (key !== undefined) throw new UsageError(`${argument} is not a known flag`);
     },
   });
   const [command, ...rest] = flags._.map(String);
-  if (command === undefined || rest.length > 0) throw new UsageError("one command is wanted");
+  if (command === undefined || rest.length > 0) throw new UsageError("give exactly one command");
   const nodes = integer(flags, "nodes", 1, 9);
   const basePort = integer(flags, "base-port", 1024, 64_000);
   return {
@@ -111,7 +113,7 @@ function integer(
   if (text === undefined) return undefined;
   const value = Number(text);
   if (Number.isInteger(value) && value >= least && value <= most && text !== "") return value;
-  throw new UsageError(`--${name} is "${text}", not a whole number from ${least} to ${most}`);
+  throw new UsageError(`--${name} is "${text}", not an integer from ${least} to ${most}`);
 }
 
 try {

@@ -7,7 +7,7 @@ import { certificatesToPem, readCertificates, readPrivateKey } from "../core/pla
 /** The state that a server reports; undefined if it does not serve. */
 export type ServerMode = "leader" | "follower" | "standalone" | undefined;
 
-/** A frozen server never answers. */
+/** The timeout of a status query: a frozen server never replies. */
 const ASK_MS = 1000;
 const STOP_MS = 10_000;
 
@@ -17,7 +17,7 @@ export class ZooKeeperServer {
     readonly folder: string,
     readonly clientPort: number,
     readonly host = "127.0.0.1",
-    /** A folder with certificates; absent: nothing is encrypted. */
+    /** A certificate directory; absent: no TLS. */
     readonly tls?: string | undefined,
   ) {}
 
@@ -88,7 +88,7 @@ export class ZooKeeperServer {
     return /^Mode: (leader|follower|standalone)$/m.exec(await this.#srvr())?.[1] as ServerMode;
   }
 
-  /** The answer to ZooKeeper's four-letter word srvr, or "". */
+  /** The reply to ZooKeeper's four-letter word srvr, or "". */
   async #srvr(): Promise<string> {
     let connection: Deno.TcpConn | Deno.TlsConn | undefined;
     let limit: ReturnType<typeof setTimeout> | undefined;
@@ -115,7 +115,7 @@ export class ZooKeeperServer {
     return Deno.readTextFileSync(this.logPath).trimEnd().split("\n").slice(-5).join("\n");
   }
 
-  /** Clients must show a certificate, which also tells who they are. */
+  /** The TLS settings. Clients must present a certificate, whose subject is their identity. */
   #encryption(): string[] {
     return [
       `secureClientPort=${this.clientPort}`,
@@ -128,7 +128,7 @@ export class ZooKeeperServer {
       `ssl.keyStore.location=${this.#keyStore}`,
       "ssl.trustStore.type=PEM",
       `ssl.trustStore.location=${this.#trustStore}`,
-      // The servers among themselves.
+      // TLS between the ZooKeeper servers.
       "sslQuorum=true",
       "ssl.quorum.hostnameVerification=false",
       "ssl.quorum.keyStore.type=PEM",
@@ -177,14 +177,14 @@ function closeQuietly(connection: Deno.TcpConn | Deno.TlsConn | undefined): void
   try {
     connection?.close();
   } catch {
-    // Closed already, by the time limit or by reading to the end.
+    // Closed already, by the timeout or by reading to the end.
   }
 }
 
 /** Debian's packages put their jars here. The manifest of zookeeper.jar names all others that it needs. */
 const DEBIAN_JARS = "/usr/share/java";
 
-/** Debian's manifest names a jar in their place that lacks some of them. */
+/** TLS needs these. The Netty jar that Debian's manifest names lacks some of them. */
 const ENCRYPTION_JARS = [
   ...["buffer", "codec", "common", "handler", "resolver", "transport"],
   ...["transport-native-epoll", "transport-native-unix-common"],
@@ -215,7 +215,7 @@ export async function javaCommand(logFolder: string): Promise<JavaCommand> {
       "-Xshare:auto",
       "-XX:TieredStopAtLevel=1",
       "-XX:+UseSerialGC",
-      // Elections look again after 2 s at the latest: by default a server waits up to a minute for its peers.
+      // Elections retry within 2 s: by default a server waits up to a minute for its peers.
       "-Dzookeeper.fastleader.maxNotificationInterval=2000",
       "-Dzookeeper.cnxTimeout=2000",
       "-Dzookeeper.preAllocSize=4096",
@@ -245,7 +245,7 @@ function classPath(home: string | undefined): string {
   if (home) {
     if (existsSync(`${home}/lib`)) return `${home}/conf:${home}/lib/*`;
     throw new MissingError(
-      `ZOOKEEPER_HOME is "${home}", which has no folder "lib": name an unpacked release.`,
+      `ZOOKEEPER_HOME is "${home}", which has no directory "lib": name an unpacked release.`,
     );
   }
   if (existsSync(`${DEBIAN_JARS}/zookeeper.jar`)) {
@@ -255,20 +255,20 @@ function classPath(home: string | undefined): string {
   }
   throw new MissingError(
     "ZooKeeper is not installed. Debian, Ubuntu: apt-get install zookeeper. " +
-      "Elsewhere: unpack a release of ZooKeeper 3.8 and name its folder in ZOOKEEPER_HOME.",
+      "Elsewhere: unpack a release of ZooKeeper 3.8 and name its directory in ZOOKEEPER_HOME.",
   );
 }
 
-/** Identifies a process on this machine. A later process may have the same number, but not the same start. */
+/** Identifies a process on this machine. A later process may have the same PID, but not the same start time. */
 export interface ProcessIdentity {
   readonly pid: number;
   /** Field 22 of /proc/PID/stat: ticks from the machine's start to the process's. */
   readonly startTicks: number;
 }
 
-/** Undefined if there is no such process, or if it has ended and its parent has not yet collected it. */
+/** Undefined if there is no such process, or if it has ended and its parent has not yet reaped it. */
 export function identify(pid: number): ProcessIdentity | undefined {
-  // By a program: Deno itself reads below /proc only when it may do everything.
+  // Through cat: Deno reads /proc only with --allow-all.
   const { stdout } = new Deno.Command("cat", { args: [`/proc/${pid}/stat`], stderr: "null" }).outputSync();
   const stat = new TextDecoder().decode(stdout);
   if (stat === "") return undefined;
@@ -309,7 +309,7 @@ export function startDetached(program: string, args: readonly string[], log: str
   return identity;
 }
 
-/** Checks every 100 ms until `done`; false if the time has passed first. */
+/** Checks every 100 ms until `done`; false on timeout. */
 export async function poll(limitMs: number, done: () => boolean | Promise<boolean>): Promise<boolean> {
   const endMs = performance.now() + limitMs;
   while (!(await done())) {

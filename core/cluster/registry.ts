@@ -1,4 +1,4 @@
-/** The tree in the coordinator: where things stand in it, who is registered, and the ring document. */
+/** The layout of kv's tree in the coordinator: its paths, the servers' registrations, and the ring document. */
 
 import { CoordinatorError, parentOf, type Session } from "../coordination/coordinator.ts";
 import { KvError } from "../platform/errors.ts";
@@ -7,7 +7,7 @@ import { ringFromJson } from "../ring/document.ts";
 import { type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 
 export interface Paths {
-  /** In these three folders each live process has an ephemeral node, named by its address. */
+  /** Below these three paths each live process has an ephemeral node, named by its address. */
   readonly masters: string;
   readonly dataNodes: string;
   readonly standbys: string;
@@ -28,23 +28,23 @@ export function pathsBelow(root: string): Paths {
   };
 }
 
-/** Creates the folders of the tree. What is there may be from the time before the cluster had certificates. */
+/** Creates the parent nodes, and restricts their ACLs: they may date from before the cluster used TLS. */
 export async function ensurePaths(session: Session, paths: Paths): Promise<void> {
   const { masters, dataNodes, standbys, masterLock, registerLock, ring } = paths;
-  const folders = [masters, dataNodes, standbys, masterLock, registerLock];
-  await Promise.all(folders.map((path) => session.ensurePath(path)));
-  const all = [parentOf(ring), parentOf(masterLock), ...folders, ring];
+  const parents = [masters, dataNodes, standbys, masterLock, registerLock];
+  await Promise.all(parents.map((path) => session.ensurePath(path)));
+  const all = [parentOf(ring), parentOf(masterLock), ...parents, ring];
   await Promise.all(all.map((path) => session.protect(path)));
 }
 
-/** A ring as it stands in the coordinator. */
+/** A ring as stored in the coordinator. */
 export interface StoredRing {
   readonly ring: Ring;
   /** Version of the coordinator's node, for the compare-and-set. */
   readonly nodeVersion: number;
 }
 
-/** The coordinator has something in place of a ring, or the ring of another version of kv. */
+/** The ring node holds something that is not a ring, or a ring that this version of kv cannot read. */
 export class UnreadableRing extends KvError {
   override name = "UnreadableRing";
   constructor(cause: Error, readonly nodeVersion: number) {
@@ -72,7 +72,7 @@ export async function readRing(
   }
 }
 
-/** A data node owns slots, a standby only copies them. */
+/** A data node owns slots, a standby only replicates them. */
 export type NodeRole = "data" | "standby";
 
 /** The content of a process's ephemeral node. */
@@ -80,9 +80,9 @@ interface Registration {
   readonly ref: NodeRef;
   /** The master writes it here once the ring has it. */
   readonly label?: number | undefined;
-  /** The label that it had before, if it knows one. */
+  /** The node's previous label, if it had one. */
   readonly formerLabel?: number | undefined;
-  /** It was started as a standby. */
+  /** The node was started as a standby. */
   readonly standby?: boolean | undefined;
   /** Undefined: the host of its address. */
   readonly zone?: string | undefined;
@@ -106,16 +106,16 @@ export interface Registrations {
   readonly data: readonly Registered[];
 }
 
-/** Reads all registrations of nodes. Calls `changed` when one comes, goes or changes. */
+/** Reads all registrations of nodes. Calls `changed` when one is added, removed or changed. */
 export async function readRegistrations(
   session: Session,
   paths: Paths,
   changed: () => void,
 ): Promise<Registrations> {
-  const read = async (folder: string): Promise<Registered[]> => {
-    const addresses = await session.children(folder, changed);
+  const read = async (parent: string): Promise<Registered[]> => {
+    const addresses = await session.children(parent, changed);
     const found = await Promise.all(addresses.map(async (address) => {
-      const path = `${folder}/${address}`;
+      const path = `${parent}/${address}`;
       const node = await session.get(path, changed);
       const registration = node && parseRegistration(node.data);
       return registration && { ...registration, address, path, version: node.stat.version };
@@ -127,46 +127,46 @@ export async function readRegistrations(
 }
 
 /**
- * Registers this process in the folder, unless it is registered there. Returns what the registration says now. Rejects if
- * the address still belongs to another session, which will expire, or if a call fails: try again.
+ * Registers this process below `parent`, unless it is registered there, and returns the current registration. Rejects
+ * if a call fails, or if the address still belongs to another session, which will expire. The caller retries.
  */
 export async function ensurePresence(
   session: Session,
-  folder: string,
+  parent: string,
   address: Address,
   own: Registration,
   changed: () => void,
 ): Promise<Registered> {
-  const path = `${folder}/${address}`;
+  const path = `${parent}/${address}`;
   const found = await session.get(path, changed);
   if (found === undefined) {
     await session.create(path, formatRegistration(own), "ephemeral");
-    return await ensurePresence(session, folder, address, own, changed);
+    return await ensurePresence(session, parent, address, own, changed);
   }
   const registration = parseRegistration(found.data);
   if (found.stat.ephemeralOwner === session.id) {
     if (registration !== undefined && sameRef(registration.ref, own.ref)) {
       return { ...registration, address, path, version: found.stat.version };
     }
-    // A master has written what it had read of an earlier process: versions begin anew with each node.
+    // A master wrote back an earlier process's registration. Its compare-and-set passed because a new node restarts at version 0.
     await session.set(path, formatRegistration(own), found.stat.version);
-    return await ensurePresence(session, folder, address, own, changed);
+    return await ensurePresence(session, parent, address, own, changed);
   }
   if (registration?.ref.id === own.ref.id) {
-    // It is left from an earlier session of this very node, for nobody else can have its folder.
+    // An earlier session of this node left it: no other process can hold the node's data directory.
     await session.remove(path, found.stat.version);
   }
   throw new CoordinatorError("node-exists", path, "the address is registered by another session");
 }
 
-/** Removes the registration of this node from the folder, if there is one of this session or a former one. */
+/** Removes the registration of this node below `parent`, whichever of its sessions created it. */
 export async function removePresence(
   session: Session,
-  folder: string,
+  parent: string,
   address: Address,
   nodeId: string,
 ): Promise<void> {
-  const path = `${folder}/${address}`;
+  const path = `${parent}/${address}`;
   const found = await session.get(path);
   if (found !== undefined && parseRegistration(found.data)?.ref.id === nodeId) {
     await session.remove(path, found.stat.version);

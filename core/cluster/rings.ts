@@ -1,4 +1,4 @@
-/** The newest ring that a process knows: it is kept in memory, saved by nodes, and told to whoever asks. */
+/** The newest ring that a process knows: kept in memory, saved to disk by nodes, and served to clients. */
 
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -43,12 +43,12 @@ export class RingKeeper {
 }
 
 const SAVED_NAME = "ring.json";
-/** Saving costs two syncs of the file system, and clients' writes wait for them. So it happens at most so often. */
+/** Saving costs two fsyncs, and clients' writes wait for them, so it is rate-limited. */
 const SAVE_PERIOD_MS = 1000;
 
 /**
- * The newest ring on a node's disk. It shows if the coordinator went back in time, and can then replace the ring there.
- * If a ring cannot be saved, the one before shows it nearly as well.
+ * The newest ring on a node's disk. It reveals a coordinator that was rolled back, and can then replace the ring there.
+ * If a save fails, the previous ring serves that purpose nearly as well.
  */
 export class SavedRing {
   #next: Ring | undefined;
@@ -59,14 +59,14 @@ export class SavedRing {
   constructor(
     private readonly clock: Clock,
     private readonly disk: Disk,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly log: Log,
   ) {}
 
   /** Returns the ring of this cluster that was saved last, if there is one that can be read. */
   load(clusterId: string | undefined): Ring | undefined {
     try {
-      const content = readWhole(this.disk, `${this.folder}/${SAVED_NAME}`);
+      const content = readWhole(this.disk, `${this.directory}/${SAVED_NAME}`);
       const ring = content && ringFromJson(new TextDecoder().decode(content));
       return ring?.clusterId === clusterId ? ring : undefined;
     } catch (error) {
@@ -75,7 +75,7 @@ export class SavedRing {
     }
   }
 
-  /** Saves the ring soon, unless a newer one comes before. */
+  /** Saves the ring soon, unless a newer one supersedes it first. */
   save(ring: Ring): void {
     this.#next = ring;
     if (this.#cancel !== undefined || this.#saving !== undefined) return;
@@ -83,7 +83,7 @@ export class SavedRing {
     this.#cancel = this.clock.after(waitMs, () => this.#start());
   }
 
-  /** Saves at once if a ring waits for it. Resolves when that is done. */
+  /** Saves at once if a save is pending. Resolves when that is done. */
   async idle(): Promise<void> {
     if (this.#cancel !== undefined) this.#start();
     await this.#saving;
@@ -104,7 +104,7 @@ export class SavedRing {
     this.#notBeforeMs = this.clock.monotonicMs() + SAVE_PERIOD_MS;
     const content = new TextEncoder().encode(ringToJson(ring) + "\n");
     try {
-      await replaceFile(this.disk, this.folder, SAVED_NAME, [content]);
+      await replaceFile(this.disk, this.directory, SAVED_NAME, [content]);
     } catch (error) {
       this.log("debug", "the ring could not be saved", { error: messageOf(error) });
     }
@@ -148,16 +148,16 @@ function messageFor({ isAdmin }: Caller, ring: Ring): RingMessage {
   return { ...ringToMessage(ring), ...(isAdmin ? {} : { users: [] }) };
 }
 
-const BEAT_MS = 10_000;
-const BEAT = RingMessage.decode(new Uint8Array(0));
+const HEARTBEAT_MS = 10_000;
+const HEARTBEAT = RingMessage.decode(new Uint8Array(0));
 
 /**
- * Sends the known ring and each newer one. If several wait for a slow receiver, it sends only the newest. A beat now and
- * then spares the server the pings of its clients, which cost much more.
+ * Sends the known ring and each newer one. If several wait for a slow receiver, it sends only the newest. A periodic
+ * heartbeat makes the clients' pings unnecessary, which cost the server much more.
  */
 class RingWatch implements Incoming<WatchRingRequest> {
   #stop: Cancel = () => {};
-  readonly #stopBeats: Cancel;
+  readonly #stopHeartbeats: Cancel;
   #blocked = false;
   #waiting: Ring | undefined;
 
@@ -167,8 +167,8 @@ class RingWatch implements Incoming<WatchRingRequest> {
     private readonly outgoing: Outgoing<RingMessage>,
     private readonly caller: Caller,
   ) {
-    this.#stopBeats = clock.every(BEAT_MS, () => {
-      if (!this.#blocked) this.#blocked = !this.outgoing.send(BEAT);
+    this.#stopHeartbeats = clock.every(HEARTBEAT_MS, () => {
+      if (!this.#blocked) this.#blocked = !this.outgoing.send(HEARTBEAT);
     });
   }
 
@@ -188,7 +188,7 @@ class RingWatch implements Incoming<WatchRingRequest> {
 
   closed(): void {
     this.#stop();
-    this.#stopBeats();
+    this.#stopHeartbeats();
   }
 
   #send(ring: Ring): void {

@@ -1,29 +1,31 @@
+/** A server's session at the coordinator, and the reconciliation loop that runs on it. */
+
 import { ensurePaths, pathsBelow } from "./registry.ts";
 import { type Coordinator, hasFault, type Session, type SessionState } from "../coordination/coordinator.ts";
 import type { Config } from "../platform/config.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
 
-/** The pause after a pass that failed. Half of it is jitter. */
+/** The backoff after a failed pass. Half of it is jitter. */
 const RETRY_MS = 300;
 
-/** A warning is due after this number of failures in a row: about ten seconds. */
-const FAILURES_TOLD = 40;
+/** The loop logs a warning after this many consecutive failures: about ten seconds. */
+const FAILURES_BEFORE_WARNING = 40;
 
-/** The surroundings of a server: a master or a node. */
+/** The dependencies and settings of a master or a node. */
 export interface ServerOptions {
   readonly world: World;
   readonly coordinator: Coordinator;
   readonly config: Config;
   /** Where to listen; port 0 takes a free one. */
   readonly address: Address;
-  /** Others reach it there; undefined: where it listens. */
+  /** The address that clients and other servers use; undefined: the one it listens on. */
   readonly advertised?: Address | undefined;
 }
 
 /** A server's work at the coordinator. */
 export interface SessionUser {
-  /** Looks at all that may have changed, and does what has to be done. Passes never overlap. */
+  /** Reads the coordinator's state, and reconciles it with the server's. Passes never overlap. */
   pass(session: Session): Promise<void>;
   /** The session has ended: its ephemeral nodes are gone, or will be. */
   ended(): void;
@@ -32,10 +34,10 @@ export interface SessionUser {
 /** Keeps a session open at the coordinator, and runs a pass whenever something may have changed. */
 export class SessionLoop {
   #session: Session | undefined;
-  /** Since when the session has no connection. */
+  /** When the session lost its connection; Infinity while it has one. */
   #suspendedMs = Infinity;
-  /** The folders of the tree were there when this session first looked. */
-  #hasFolders = false;
+  /** This session has created or found the parent nodes of the tree. */
+  #hasParents = false;
   /** The number of passes that have failed in a row. */
   #failures = 0;
   #wanted = false;
@@ -43,7 +45,7 @@ export class SessionLoop {
   #halted = false;
   #cancelTimer: Cancel = () => {};
 
-  /** @param periodMs a pass comes by itself so often: watches are hints, and get lost */
+  /** @param periodMs the polling interval: watches are only hints, and can be lost */
   constructor(
     private readonly options: Pick<ServerOptions, "world" | "coordinator" | "config">,
     private readonly periodMs: number,
@@ -61,7 +63,7 @@ export class SessionLoop {
     return clock.monotonicMs() < (this.#session?.aliveUntilMs ?? this.#suspendedMs + sessionTimeoutMs);
   }
 
-  /** Asks for one more pass, any number of times at little cost. The first call opens the session. */
+  /** Requests another pass; concurrent requests are coalesced. The first call opens the session. */
   readonly wake = (): void => {
     this.#wanted = true;
     if (this.#running === undefined && !this.#halted) this.#running = this.#run();
@@ -85,8 +87,11 @@ export class SessionLoop {
         await this.#pass();
         this.#failures = 0;
       } catch (error) {
-        const level = ++this.#failures === FAILURES_TOLD ? "warn" : "debug";
-        log(level, "trying again at the coordinator", { error: messageOf(error), failures: this.#failures });
+        const level = ++this.#failures === FAILURES_BEFORE_WARNING ? "warn" : "debug";
+        log(level, "a coordinator call failed; retrying", {
+          error: messageOf(error),
+          failures: this.#failures,
+        });
         pauseMs = RETRY_MS / 2 + random.below(RETRY_MS / 2);
       }
     }
@@ -98,11 +103,11 @@ export class SessionLoop {
     const session = this.#session ?? await this.#open();
     if (this.#halted) return;
     try {
-      if (!this.#hasFolders) await ensurePaths(session, pathsBelow(this.options.config.root));
-      this.#hasFolders = true;
+      if (!this.#hasParents) await ensurePaths(session, pathsBelow(this.options.config.root));
+      this.#hasParents = true;
       await this.user.pass(session);
     } catch (error) {
-      if (hasFault(error, "no-node")) this.#hasFolders = false;
+      if (hasFault(error, "no-node")) this.#hasParents = false;
       throw error;
     }
   }
@@ -111,11 +116,11 @@ export class SessionLoop {
     const { coordinator, world: { log } } = this.options;
     const session = await coordinator.open().catch((error) => {
       if (this.#failures === 0) {
-        log("warn", "the coordinator does not answer; trying again", { error: messageOf(error) });
+        log("warn", "the coordinator is unreachable; retrying", { error: messageOf(error) });
       }
       throw error;
     });
-    this.#hasFolders = false;
+    this.#hasParents = false;
     this.#session = session;
     session.onState((state) => this.#changed(session, state));
     return session;

@@ -1,18 +1,20 @@
+/** The coordinator port: the part of ZooKeeper's model that kv uses, and the argument checks of all implementations. */
+
 import { COORDINATOR_BYTES_MAX } from "../platform/limits.ts";
 import type { Cancel } from "../platform/ports.ts";
 
 /**
- * The coordinator port: a small tree of versioned nodes. Ephemeral and sequential nodes, transactions and one-shot
+ * A small tree of versioned nodes. Ephemeral and sequential nodes, transactions and one-shot
  * watches have the same meaning as in Apache ZooKeeper. There are three implementations: `zookeeper.ts`,
- * `embedded.ts` (one process, saved to a file), and that of the simulation. All pass one contract test.
+ * `embedded.ts` (one process, saved to a file), and the simulation's. All pass one contract test.
  */
 export interface Coordinator {
-  /** Opens a session. Rejects with {@link CoordinatorError} `connection-loss` if no server answers in time. */
+  /** Opens a session. Rejects with {@link CoordinatorError} `connection-loss` if no server replies in time. */
   open(): Promise<Session>;
 }
 
 export interface Stat {
-  /** Counts the changes of the data since creation, from 0. */
+  /** The number of data changes since the node was created. */
   readonly version: number;
   /** The id of the session that owns this ephemeral node; "0" for persistent nodes. */
   readonly ephemeralOwner: string;
@@ -39,8 +41,8 @@ export type TreeOperation =
 export type SessionState = "connected" | "suspended" | "expired" | "closed";
 
 /**
- * A session. Its calls reject with {@link CoordinatorError}. After `connection-loss`, which also means that the time
- * limit has passed, nobody knows whether the operation was carried out.
+ * A session. Its calls reject with {@link CoordinatorError}. After `connection-loss`, which includes a timeout,
+ * the operation may or may not have been applied.
  */
 export interface Session {
   /** Hexadecimal; compare with {@link Stat.ephemeralOwner}. */
@@ -57,24 +59,24 @@ export interface Session {
   /** Creates the missing persistent nodes down to `path`. No other call creates parents. */
   ensurePath(path: string): Promise<void>;
   /**
-   * Keeps strangers from using the node, if it is there, and if the coordinator knows who they are. Nodes that this
-   * session creates need it not.
+   * Restricts an existing node to the cluster's servers, if the coordinator authenticates its clients. Nodes that this
+   * session creates are restricted already.
    */
   protect(path: string): Promise<void>;
-  /** Returns the path; that of a sequential node ends in ten digits. */
+  /** Returns the path. The path of a sequential node ends in ten digits. */
   create(path: string, data: string, mode: CreateMode): Promise<string>;
   /**
-   * Undefined if there is no such node. `changed` is called at most once: when the node has changed, came or went, or
-   * when that may have been missed. If a function is passed again, it stays one watch. So pass the same one at each
-   * look.
+   * Undefined if there is no such node. `changed` is called at most once: when the node is created, changed or
+   * removed, or when such an event may have been missed. Passing the same function again adds no second watch, so a
+   * caller that polls should reuse it.
    */
   get(path: string, changed?: () => void): Promise<NodeData | undefined>;
-  /** Sorted names of the children, or `no-node`. `changed` as in {@link get}, when a child comes or goes. */
+  /** Sorted names of the children, or `no-node`. `changed` as in {@link get}, when a child is created or removed. */
   children(path: string, changed?: () => void): Promise<string[]>;
   /** Rejects with `bad-version` if the node has another `version`. */
   set(path: string, data: string, version: number): Promise<void>;
   remove(path: string, version?: number): Promise<void>;
-  /** Carries out all steps or none. Rejects with the fault of the first step that failed. */
+  /** Applies all steps atomically. Rejects with the fault of the first step that failed. */
   transaction(operations: readonly TreeOperation[]): Promise<void>;
   /** Ends the session and removes its ephemeral nodes, at once if a server can be reached. Never rejects. */
   close(): Promise<void>;
@@ -103,19 +105,19 @@ export class CoordinatorError extends Error {
   }
 }
 
-/** Whether it is a {@link CoordinatorError} of this kind. */
+/** Whether `error` is a {@link CoordinatorError} with this fault. */
 export function hasFault(error: unknown, fault: CoordinatorFault): boolean {
   return error instanceof CoordinatorError && error.fault === fault;
 }
 
 const encoder = new TextEncoder();
 
-/** `/kv` of `/kv/ring`, `/` of `/kv`. */
+/** `/kv` for `/kv/ring`, and `/` for `/kv`. */
 export function parentOf(path: string): string {
   return path.slice(0, Math.max(1, path.lastIndexOf("/")));
 }
 
-/** `/kv/ring` of `/kv` and `ring`. */
+/** `/kv/ring` for `/kv` and `ring`. */
 export function childPath(parent: string, name: string): string {
   return parent === "/" ? `/${name}` : `${parent}/${name}`;
 }
@@ -125,20 +127,20 @@ export function childPath(parent: string, name: string): string {
  * characters
  */
 export function checkPath(path: string): void {
-  // deno-lint-ignore no-control-regex -- they are what is looked for
+  // deno-lint-ignore no-control-regex -- the pattern exists to reject them
   const wellFormed = /^(\/|(\/[^/\u0000-\u001f\u007f-\u009f]+)+)$/.test(path);
   if (!wellFormed || /\/\.\.?(\/|$)/.test(path)) {
     throw new CoordinatorError("bad-arguments", path, "not a path like /a/b of printable names");
   }
 }
 
-/** Refuses steps that the implementations would not carry out alike. */
+/** Rejects operations on which the implementations would differ. */
 export function checkOperation(operation: TreeOperation): void {
   checkPath(operation.path);
   checkSize([operation]);
   if ("version" in operation && operation.version !== undefined) {
     if (!Number.isInteger(operation.version) || operation.version < 0) {
-      const message = `version ${operation.version} was never read; name one that was`;
+      const message = `version ${operation.version} is invalid: pass a version that was read`;
       throw new CoordinatorError("bad-arguments", operation.path, message);
     }
   }

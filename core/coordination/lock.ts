@@ -1,11 +1,13 @@
+/** A fair distributed lock in the coordinator. It elects the active master, and serializes the registration of nodes. */
+
 import { childPath, CoordinatorError, hasFault, type Session } from "./coordinator.ts";
 import { known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 
-/** Everybody in the line looks again after this time, because a watch may be lost. Half of it is random. */
-const LOOK_AGAIN_MS = 4000;
-/** The pause before the next try after a lost connection. Half of it is random. */
+/** A request polls at this interval too, because a watch may be lost. Half of it is jitter. */
+const POLL_MS = 4000;
+/** The backoff after a lost connection. Half of it is jitter. */
 const RETRY_MS = 200;
 
 export type LockWorld = Pick<World, "clock" | "random" | "log">;
@@ -13,7 +15,7 @@ export type LockWorld = Pick<World, "clock" | "random" | "log">;
 /** `waiting` -> `held`; either -> `lost` or `released`, both final. */
 type LockState = "waiting" | "held" | "lost" | "released";
 
-/** The first in the line for a lock. */
+/** The request at the head of a lock's queue. */
 interface LockHolder {
   readonly path: string;
   /** The text that its {@link LockRequest} was given. */
@@ -21,12 +23,12 @@ interface LockHolder {
 }
 
 /**
- * A place in the line for a lock, by the recipe of ZooKeeper's documentation ("Locks"). Each request creates an
+ * A place in a lock's queue, by the recipe of ZooKeeper's documentation ("Locks"). Each request creates an
  * ephemeral sequential child `_c_<uuid>-lock-<ten digits>`. The lowest number holds the lock; every other request
- * watches only the one before it. If the answer to the create was lost, a request finds its node by the uuid.
+ * watches only the one before it. If the reply to the create was lost, a request finds its node by the uuid.
  *
- * A process may sleep after it has seen that it holds the lock, and lose it meanwhile. So whatever only the holder
- * may do is done in a transaction that also checks that {@link path} exists.
+ * A process may pause after it has seen that it holds the lock, and lose it meanwhile. So the holder fences each
+ * write: it uses a transaction that also checks that {@link path} exists.
  *
  * ```ts
  * const lock = new LockRequest(session, world, "/kv/lock/master", address);
@@ -40,7 +42,7 @@ export class LockRequest {
   /** Resolves when the lock is held. Rejects with {@link CoordinatorError} if it is lost or released before that. */
   readonly acquired = this.#acquired.promise;
   readonly #lost = Promise.withResolvers<string>();
-  /** Resolves with the reason when the lock, or the place in the line, is lost. Not after {@link release}. */
+  /** Resolves with the reason when the lock, or the place in the queue, is lost. Not after {@link release}. */
   readonly lost = this.#lost.promise;
 
   #state: LockState = "waiting";
@@ -50,10 +52,10 @@ export class LockRequest {
   readonly #finished: Promise<void>;
   /** Ends the present wait of the loop. */
   #wake: () => void = () => {};
-  /** The same function at each look, so that it is one watch. */
+  /** The same function for every poll, so that it stays one watch. */
   readonly #poke = () => this.#wake();
 
-  /** Joins the line at once, in the background. `data` says who waits. */
+  /** Joins the queue in the background. `data` identifies the requester. */
   constructor(
     private readonly session: Session,
     private readonly world: LockWorld,
@@ -74,7 +76,7 @@ export class LockRequest {
     return this.#path;
   }
 
-  /** Leaves the line. Resolves when the node is removed or the session has ended. Never rejects. */
+  /** Leaves the queue. Resolves when the node is removed or the session has ended. Never rejects. */
   release(): Promise<void> {
     this.#releasing = true;
     this.#poke();
@@ -86,7 +88,7 @@ export class LockRequest {
     try {
       await this.#retrying(() => this.session.ensurePath(this.lockPath));
       if (!this.#releasing) this.#path = await this.#createOwn();
-      while (!this.#releasing) await this.#retrying(() => this.#lookAndWait());
+      while (!this.#releasing) await this.#retrying(() => this.#pollAndWait());
       await this.#removeOwn();
       this.#end("released", "the lock was released");
     } catch (error) {
@@ -96,7 +98,7 @@ export class LockRequest {
     }
   }
 
-  /** Creates the node. If the connection was lost, the node may exist: it looks before it tries again. */
+  /** Creates the node. If the connection was lost, the node may exist: it searches for it before it retries. */
   async #createOwn(): Promise<string> {
     const create = () =>
       this.session.create(childPath(this.lockPath, this.#prefix), this.data, "ephemeral-sequential");
@@ -106,7 +108,7 @@ export class LockRequest {
       if (!hasFault(error, "connection-loss")) throw error;
     }
     for (;;) {
-      await this.#pause();
+      await this.#backOff();
       try {
         return (await this.#findOwn()) ?? await create();
       } catch (error) {
@@ -117,16 +119,16 @@ export class LockRequest {
 
   async #findOwn(): Promise<string | undefined> {
     // A read alone may miss the node, because the server may lag. A transaction goes through ZooKeeper's leader. When
-    // it is answered, the server has everything that was committed before.
+    // it returns, the server has everything that was committed before.
     await this.session.transaction([{ kind: "check", path: this.lockPath }]);
     const own = (await this.session.children(this.lockPath)).find((name) => name.startsWith(this.#prefix));
     return own && childPath(this.lockPath, own);
   }
 
-  async #lookAndWait(): Promise<void> {
-    const woken = this.#nextWake(LOOK_AGAIN_MS);
+  async #pollAndWait(): Promise<void> {
+    const woken = this.#nextWake(POLL_MS);
     try {
-      const watched = await this.#look();
+      const watched = await this.#poll();
       if (watched === undefined || await this.session.get(watched, this.#poke) === undefined) return;
       if (!this.#releasing) await woken;
     } finally {
@@ -135,25 +137,25 @@ export class LockRequest {
   }
 
   /** Returns the node to watch: the one before this request, or its own if it is the first. */
-  async #look(): Promise<string | undefined> {
-    const own = known(this.#path, "the node of a request in the line");
-    const line = await lineOf(this.session, this.lockPath);
-    for (const path of line) {
-      // A create whose answer was lost may be carried out later than the search for its node.
+  async #poll(): Promise<string | undefined> {
+    const own = known(this.#path, "the node of a queued request");
+    const queue = await queueOf(this.session, this.lockPath);
+    for (const path of queue) {
+      // A create whose reply was lost may be applied after the search for its node.
       if (path !== own && path.includes(this.#prefix)) await removeIfThere(this.session, path);
     }
-    const place = line.indexOf(own);
+    const place = queue.indexOf(own);
     if (place < 0) {
-      // The server may lag. The leader answers `no-node` if the node is really gone.
+      // The server may lag. The leader returns `no-node` if the node is really gone.
       await this.session.transaction([{ kind: "check", path: own }]);
-      await this.#pause();
+      await this.#backOff();
       return undefined;
     }
     if (place === 0 && this.#state === "waiting") {
       this.#state = "held";
       this.#acquired.resolve();
     }
-    return line[Math.max(0, place - 1)];
+    return queue[Math.max(0, place - 1)];
   }
 
   async #removeOwn(): Promise<void> {
@@ -166,23 +168,23 @@ export class LockRequest {
     }
   }
 
-  /** Tries again after lost connections. Other errors are thrown. */
+  /** Retries after lost connections. Other errors are thrown. */
   async #retrying(action: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
         return await action();
       } catch (error) {
         if (!hasFault(error, "connection-loss")) throw error;
-        await this.#pause();
+        await this.#backOff();
       }
     }
   }
 
-  #pause(): Promise<void> {
+  #backOff(): Promise<void> {
     return this.world.clock.sleep(this.#jittered(RETRY_MS));
   }
 
-  /** Resolves at the next wake or after a while. Call it before looking: so no wake is missed. */
+  /** Resolves at the next wake-up or after a timeout. Call it before reading, so that no wake-up is missed. */
   #nextWake(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.world.clock.after(this.#jittered(withinMs), resolve);
@@ -208,16 +210,16 @@ export class LockRequest {
   }
 }
 
-/** The first in the line for the lock, as it was a moment ago; undefined if nobody waits. */
+/** The holder of the lock, as of a moment ago; undefined if the queue is empty. */
 export async function lockHolder(session: Session, lockPath: string): Promise<LockHolder | undefined> {
-  for (const path of await lineOf(session, lockPath)) {
+  for (const path of await queueOf(session, lockPath)) {
     const node = await session.get(path);
     if (node !== undefined) return { path, data: node.data };
   }
   return undefined;
 }
 
-/** Removes a holder that has the lock for too long. Its request is `lost`. */
+/** Removes a holder that has kept the lock too long. Its request becomes `lost`. */
 export async function breakLock(session: Session, holder: LockHolder): Promise<void> {
   await removeIfThere(session, holder.path);
 }
@@ -231,7 +233,7 @@ async function removeIfThere(session: Session, path: string): Promise<void> {
 }
 
 /** The nodes of all requests, ordered by the ten digits at their end. */
-async function lineOf(session: Session, lockPath: string): Promise<string[]> {
+async function queueOf(session: Session, lockPath: string): Promise<string[]> {
   try {
     const numberOf = (name: string) => name.slice(-10);
     const names = (await session.children(lockPath)).filter((name) => name.startsWith("_c_"));

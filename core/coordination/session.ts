@@ -1,3 +1,5 @@
+/** The code that all implementations of a coordinator session share: state, argument checks and watches. */
+
 import {
   checkOperation,
   checkPath,
@@ -16,7 +18,7 @@ import { messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Cancel, Log } from "../platform/ports.ts";
 
-/** The common part of all sessions: state, listeners, checks of arguments, and calls that consist of others. */
+/** The base of every session: state, listeners, argument checks, and the calls that are composed of others. */
 export abstract class SessionBase implements Session {
   abstract readonly id: string;
   #state: SessionState = "connected";
@@ -24,7 +26,7 @@ export abstract class SessionBase implements Session {
 
   constructor(protected readonly log: Log) {}
 
-  /** The arguments of these four were checked. `carryOut` resolves with the path of the node. */
+  /** These four get checked arguments. `carryOut` resolves with the path of the node. */
   protected abstract carryOut(operation: TreeOperation): Promise<string>;
   protected abstract carryOutAll(operations: readonly TreeOperation[]): Promise<void>;
   protected abstract read(path: string, changed?: () => void): Promise<NodeData | undefined>;
@@ -46,7 +48,7 @@ export abstract class SessionBase implements Session {
     } catch (error) {
       if (hasFault(error, "node-exists")) return;
       if (!hasFault(error, "no-node")) throw error;
-      // Only now: kv may have no right to create anything above its root.
+      // Parents come last: kv may lack the permission to touch anything above its root.
       await this.ensurePath(parentOf(path));
       await this.ensurePath(path);
     }
@@ -93,13 +95,13 @@ export abstract class SessionBase implements Session {
     this.#listeners.tell(state);
   }
 
-  /** Calls a function of the user after the present step, so that it never runs within a call. */
+  /** Defers a callback to a microtask, so that it never runs inside a call of the session. */
   protected callLater(callback: () => void): void {
     queueMicrotask(() => {
       try {
         callback();
       } catch (error) {
-        this.log("error", "a listener of the coordinator failed", { error: messageOf(error) });
+        this.log("error", "a coordinator listener threw an error", { error: messageOf(error) });
       }
     });
   }
@@ -122,7 +124,7 @@ export abstract class SessionBase implements Session {
 
 type Callback = () => void;
 
-/** "node" waits until the node comes, goes or gets other data; "children" until a child comes or goes, or the node goes. */
+/** A "node" watch fires on create, set and remove. A "children" watch fires when the list changes or the node is removed. */
 export type Watched = "node" | "children";
 
 /** The one-shot watches of a session. A function that was added twice for the same node is one watch. */
@@ -135,7 +137,7 @@ export class Watches {
     this.#callbacks.set(key, callbacks.add(changed));
   }
 
-  /** Removes and returns the functions that wait for this. */
+  /** Removes and returns the callbacks of this watch. */
   take(what: Watched, path: string): Callback[] {
     const key = `${what} ${path}`;
     const callbacks = this.#callbacks.get(key) ?? [];
@@ -143,7 +145,7 @@ export class Watches {
     return [...callbacks];
   }
 
-  /** Removes and returns the functions that wait for this change, each once. */
+  /** Removes and returns the callbacks that this change triggers, each once. */
   takeFor({ kind, path }: Change): Callback[] {
     const taken = this.take("node", path);
     if (kind !== "set") taken.push(...this.take("children", parentOf(path)));
@@ -151,7 +153,7 @@ export class Watches {
     return [...new Set(taken)];
   }
 
-  /** Removes and returns all functions. After a lost connection, nobody knows which changes were missed. */
+  /** Removes and returns all callbacks: after a lost connection, any change may have been missed. */
   takeAll(): Callback[] {
     const all = new Set([...this.#callbacks.values()].flatMap((callbacks) => [...callbacks]));
     this.#callbacks.clear();

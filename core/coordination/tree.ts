@@ -1,8 +1,10 @@
+/** ZooKeeper's data model in memory, for the embedded coordinator and the simulation. */
+
 import { CoordinatorError, type NodeData, parentOf, type Stat, type TreeOperation } from "./coordinator.ts";
 import { known } from "../platform/assert.ts";
 
 /** The owner of persistent nodes. */
-const NOBODY = "0";
+const NO_SESSION = "0";
 
 /**
  * The tree in memory, with ZooKeeper's rules: versions count changes of the data, and ephemeral nodes have no
@@ -10,14 +12,14 @@ const NOBODY = "0";
  * calls make the same tree.
  */
 export class Tree {
-  /** By path. If a node is here, so is its parent. */
+  /** By path. Every node's parent is present too. */
   readonly #nodes = new Map<string, TreeNode>();
-  /** Names below each path of `#nodes`. */
+  /** The child names of each path in `#nodes`. */
   readonly #names = new Map<string, Set<string>>();
 
   /** @param saved the result of {@link persistentNodes} */
   constructor(saved: readonly TreeNode[] = []) {
-    this.#put({ path: "/", data: "", version: 0, owner: NOBODY, childrenCreated: 0 });
+    this.#put({ path: "/", data: "", version: 0, owner: NO_SESSION, childrenCreated: 0 });
     for (const node of saved) this.#put(node);
   }
 
@@ -32,7 +34,7 @@ export class Tree {
     return names && [...names].sort();
   }
 
-  /** Carries out all steps, or none if one of them throws {@link CoordinatorError}. */
+  /** Applies all steps, or none if one of them throws {@link CoordinatorError}. */
   apply(session: string, operations: readonly TreeOperation[]): Applied {
     const before: [path: string, node: TreeNode | undefined][] = [];
     const undo = () => {
@@ -72,11 +74,11 @@ export class Tree {
 
   /** Parents before children. */
   persistentNodes(): TreeNode[] {
-    return [...this.#nodes.values()].filter((node) => node.owner === NOBODY)
+    return [...this.#nodes.values()].filter((node) => node.owner === NO_SESSION)
       .sort((a, b) => (a.path < b.path ? -1 : 1));
   }
 
-  /** Decides the effect of an operation on the present tree. */
+  /** Computes the effect of an operation without applying it. */
   #effectOf(operation: TreeOperation, session: string): Effect {
     switch (operation.kind) {
       case "check":
@@ -98,19 +100,19 @@ export class Tree {
   #create({ path: asked, data, mode }: Extract<TreeOperation, { kind: "create" }>, session: string): Effect {
     const parent = this.#nodes.get(parentOf(asked));
     if (parent === undefined) throw new CoordinatorError("no-node", asked, "the parent does not exist");
-    if (parent.owner !== NOBODY) {
-      throw new CoordinatorError("bad-arguments", asked, "an ephemeral node has no children");
+    if (parent.owner !== NO_SESSION) {
+      throw new CoordinatorError("bad-arguments", asked, "an ephemeral node cannot have children");
     }
     const sequence = String(parent.childrenCreated).padStart(10, "0");
     const path = mode === "ephemeral-sequential" ? asked + sequence : asked;
     if (this.#nodes.get(path)) throw new CoordinatorError("node-exists", path);
-    const owner = mode === "persistent" ? NOBODY : session;
+    const owner = mode === "persistent" ? NO_SESSION : session;
     const made: TreeNode = { path, data, version: 0, owner, childrenCreated: 0 };
     return {
       writes: [[parent.path, { ...parent, childrenCreated: parent.childrenCreated + 1 }], [path, made]],
       result: { path, stat: statOf(made) },
       change: { kind: "created", path },
-      persistent: owner === NOBODY,
+      persistent: owner === NO_SESSION,
     };
   }
 
@@ -121,7 +123,7 @@ export class Tree {
       writes: [[path, made]],
       result: { path, stat: statOf(made) },
       change: { kind: "set", path },
-      persistent: old.owner === NOBODY,
+      persistent: old.owner === NO_SESSION,
     };
   }
 
@@ -133,7 +135,7 @@ export class Tree {
       writes: [[path, undefined]],
       result: { path, stat: undefined },
       change: { kind: "removed", path },
-      persistent: old.owner === NOBODY,
+      persistent: old.owner === NO_SESSION,
     };
   }
 
@@ -161,15 +163,15 @@ export class Tree {
   }
 }
 
-/** A node as it is kept and saved. */
+/** A node, in memory and in the saved file. */
 export interface TreeNode {
   readonly path: string;
   readonly data: string;
   /** Changes of `data` since creation. */
   readonly version: number;
-  /** Session of an ephemeral node, {@link NOBODY} of a persistent one. */
+  /** Session of an ephemeral node, {@link NO_SESSION} of a persistent one. */
   readonly owner: string;
-  /** Children ever created here; the number of the next sequential one. Never falls. */
+  /** Children ever created here; the number of the next sequential one. Never decreases. */
   readonly childrenCreated: number;
 }
 
@@ -179,7 +181,7 @@ export interface OperationResult {
   readonly stat: Stat | undefined;
 }
 
-/** A change that watches wait for. */
+/** A change that triggers watches. */
 export interface Change {
   readonly kind: "created" | "set" | "removed";
   readonly path: string;
@@ -190,12 +192,12 @@ interface Applied {
   readonly changes: readonly Change[];
   /** Whether a persistent node was changed. */
   readonly persistent: boolean;
-  /** Takes all steps back. Call it before anything else is applied. */
+  /** Rolls all steps back. Call it before anything else is applied. */
   undo(): void;
 }
 
 interface Effect {
-  /** In order; undefined removes. */
+  /** Applied in order; an undefined node is a removal. */
   readonly writes: readonly (readonly [path: string, node: TreeNode | undefined])[];
   readonly result: OperationResult;
   readonly change?: Change;

@@ -1,3 +1,5 @@
+/** The coordinator on Apache ZooKeeper: sessions that move between the servers of an ensemble. */
+
 import zookeeper from "node-zookeeper-client";
 import type { Acls, Client, Stat as ZooKeeperStat } from "node-zookeeper-client";
 import { Buffer } from "node:buffer";
@@ -16,21 +18,21 @@ import type { Certificates } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, Random, World } from "../platform/ports.ts";
 
-/** The pause between two rounds over the servers while none answers. Half of it is random. */
-const PAUSE_MS = 200;
+/** The backoff between two rounds over the servers while none responds. Half of it is jitter. */
+const BACKOFF_MS = 200;
 
 export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"> {
   /** host:port of each server. With three, one may fail. */
   readonly servers: readonly string[];
-  /** If a client is silent for so long, its ephemeral nodes go. The servers may set another time. */
+  /** The session timeout to ask for. The servers may grant a different one. */
   readonly sessionTimeoutMs: number;
-  /** If a server does not answer a call in time, or an attempt to connect, another one is used. */
+  /** The timeout of a call or a connection attempt. After it, the session moves to another server. */
   readonly callTimeoutMs: number;
-  /** With these, connections are encrypted, and only servers of the cluster may use its nodes. */
+  /** With these, connections use TLS, and ACLs restrict the nodes to the cluster's servers. */
   readonly certificates?: Certificates | undefined;
 }
 
-/** A ZooKeeper server that has just started needs long for its first encrypted connection. */
+/** A ZooKeeper server that has just started is slow on its first TLS handshake. */
 const FIRST_CONNECTION_MS = 5000;
 
 const REFUSAL_LOG_PERIOD_MS = 60_000;
@@ -57,14 +59,14 @@ export function zookeeperCoordinator(options: ZooKeeperOptions): Coordinator {
 }
 
 /**
- * A session that outlives its connections. When a connection ends, the session is suspended. It goes on at the next
- * server, by its id and password, unless that says that it has expired. Reads of the root keep an idle session alive:
- * the library's own pings do not notice a server that has stopped.
+ * A session that outlives its connections. When a connection ends, the session is suspended. It resumes at the next
+ * server, by its id and password, unless that server reports it as expired. Reads of the root keep an idle session alive:
+ * the library's own pings do not detect a frozen server.
  */
 class ZooKeeperSession extends SessionBase {
   override readonly id: string;
   readonly #watches = new Watches();
-  /** The functions that the library calls. There is one for each path, so that it keeps one watch. */
+  /** The callbacks given to the library: one per path, so that it keeps one watch. */
   readonly #watchers = new Map<string, () => void>();
   readonly #credentials: Credentials;
   #stopHeartbeat: Cancel = () => {};
@@ -88,17 +90,17 @@ class ZooKeeperSession extends SessionBase {
     for (const server of rotated(options.servers, options.random)) {
       try {
         const { certificates, callTimeoutMs } = options;
-        const limitMs = certificates === undefined
+        const timeoutMs = certificates === undefined
           ? callTimeoutMs
           : Math.max(FIRST_CONNECTION_MS, callTimeoutMs);
-        const connection = await ZooKeeperConnection.open({ ...options, server }, limitMs);
+        const connection = await ZooKeeperConnection.open({ ...options, server }, timeoutMs);
         return new ZooKeeperSession(options, connection);
       } catch (error) {
         last = error;
       }
     }
     const servers = options.servers.join(", ");
-    const message = `none of the ZooKeeper servers ${servers} answers (${messageOf(last)})`;
+    const message = `cannot connect to ZooKeeper at ${servers} (${messageOf(last)})`;
     throw new CoordinatorError("connection-loss", "/", message, { cause: last });
   }
 
@@ -189,7 +191,7 @@ class ZooKeeperSession extends SessionBase {
         if (!hasFault(error, "no-node")) throw error;
       }
       if (watcher === undefined) return undefined;
-      // Only this call leaves a watch where no node is. Meanwhile the node may have come.
+      // Only `exists` sets a watch on a missing node. The node may have been created meanwhile.
       const stat = await this.#call<ZooKeeperStat | null>(
         path,
         (client, done) => client.exists(path, watcher, done),
@@ -212,10 +214,10 @@ class ZooKeeperSession extends SessionBase {
     return connection.call(path, this.options.callTimeoutMs, start);
   }
 
-  #beat(limitMs: number): void {
+  #beat(timeoutMs: number): void {
     const exists = (client: Client, done: Parameters<Client["exists"]>[2]) => client.exists("/", done);
-    // If it fails, it has ended the connection, and nothing is left to do.
-    this.#connection?.call("/", Math.min(limitMs, this.options.callTimeoutMs), exists).catch(() => {});
+    // A failed call has closed the connection, which starts the reconnect.
+    this.#connection?.call("/", Math.min(timeoutMs, this.options.callTimeoutMs), exists).catch(() => {});
   }
 
   #use(connection: ZooKeeperConnection): void {
@@ -224,7 +226,7 @@ class ZooKeeperSession extends SessionBase {
     this.#stopHeartbeat();
     this.#stopHeartbeat = this.options.clock.every(beatMs, () => this.#beat(beatMs));
     this.become("connected");
-    // The watches were those of the old connection. Nobody knows what they have missed.
+    // The watches belonged to the old connection, and may have missed events.
     this.#watchers.clear();
     for (const callback of this.#watches.takeAll()) this.callLater(callback);
     connection.onEnd((expired) => {
@@ -254,7 +256,7 @@ class ZooKeeperSession extends SessionBase {
           options.log("warn", "cannot reconnect to ZooKeeper; retrying", { error: messageOf(error) });
         }
       }
-      await options.clock.sleep(PAUSE_MS / 2 + options.random.below(PAUSE_MS / 2));
+      await options.clock.sleep(BACKOFF_MS / 2 + options.random.below(BACKOFF_MS / 2));
     }
   }
 
@@ -294,7 +296,7 @@ const MODES: Readonly<Record<CreateMode, number>> = {
   "ephemeral-sequential": zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL,
 };
 
-/** The result beside an error. */
+/** A placeholder for the result of a failed call. */
 const NOTHING: NodeData = { data: "", stat: { version: -1, ephemeralOwner: "0" } };
 
 function statOf(stat: ZooKeeperStat): Stat {
@@ -306,7 +308,7 @@ function hex(eightBytes: Buffer): string {
   return eightBytes.readBigUInt64BE().toString(16);
 }
 
-/** All of them, beginning with any. */
+/** The items in their order, beginning at a random one. */
 function rotated<T>(items: readonly T[], random: Random): T[] {
   const first = random.below(items.length);
   return [...items.slice(first), ...items.slice(0, first)];

@@ -11,7 +11,7 @@ declare module "node-zookeeper-client" {
     readonly ephemeralOwner: Buffer;
   }
 
-  /** Tells who may use a node. */
+  /** A node's access control list. */
   export type Acls = readonly unknown[];
 
   /** The error that callbacks get. */
@@ -29,12 +29,12 @@ declare module "node-zookeeper-client" {
     commit(done: Done<[results: unknown]>): void;
   }
 
-  /** Not part of the package's documented face: what one needs to let go of a client without closing its session. */
+  /** Undocumented internals. kv needs them to supply its own socket, and to drop a client without closing its session. */
   export interface ConnectionManager extends EventEmitter {
     connect(): void;
     setState(state: number): void;
     onSocketConnected(): void;
-    /** Given everything that comes from the server. */
+    /** Receives all bytes from the server. */
     onSocketData(bytes: Buffer): void;
     onSocketDrain(): void;
     onSocketClosed(): void;

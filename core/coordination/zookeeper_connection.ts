@@ -1,3 +1,5 @@
+/** One connection to one ZooKeeper server, on top of node-zookeeper-client, with timeouts and clear errors. */
+
 import zookeeper from "node-zookeeper-client";
 import type { Client, ConnectionManager, Exception } from "node-zookeeper-client";
 import type { Buffer } from "node:buffer";
@@ -32,7 +34,7 @@ const QUOTA_EXCEEDED = -125;
 /** The library parses this, and would split an IPv6 address at its colons. kv opens the socket, so it is never used. */
 const UNUSED_ADDRESS = "unused:1";
 
-/** With these, a session can go on at any server. */
+/** With these, a session can resume at any server. */
 export interface Credentials {
   readonly id: Buffer;
   readonly password: Buffer;
@@ -55,14 +57,14 @@ type Done<T> = (error: Exception | null | undefined, value: T) => void;
 
 /**
  * A connection to one server. It ends at the first sign of trouble, and all its calls with it. Then the session may
- * go on in another connection.
+ * resume on another connection.
  *
- * Each connection has a client object of the library of its own. If that object lived longer, it would read
- * on in the middle of a packet, and send old calls late. It would also wait for ever for a silent server.
+ * Each connection has its own client object of the library. If that object reconnected, it would resume
+ * reading in the middle of a packet, and send old calls late. It would also wait for ever for a silent server.
  */
 export class ZooKeeperConnection {
   readonly #client: Client;
-  /** Each call under way has a function here that makes it fail. */
+  /** For each call in flight, the function that fails it. */
   readonly #pending = new Set<(error: CoordinatorError) => void>();
   #onEnd: (expired: boolean) => void = () => {};
   #ended = false;
@@ -79,9 +81,9 @@ export class ZooKeeperConnection {
   }
 
   /** Rejects with `connection-loss`, or with `session-expired` if the session has ended. */
-  static async open(options: ConnectionOptions, limitMs: number): Promise<ZooKeeperConnection> {
+  static async open(options: ConnectionOptions, timeoutMs: number): Promise<ZooKeeperConnection> {
     const connection = new ZooKeeperConnection(options);
-    await connection.#connect(limitMs);
+    await connection.#connect(timeoutMs);
     return connection;
   }
 
@@ -89,7 +91,7 @@ export class ZooKeeperConnection {
     return { id: this.#client.getSessionId(), password: this.#client.getSessionPassword() };
   }
 
-  /** The time that the server has set. */
+  /** The session timeout that the server has granted. */
   get sessionTimeoutMs(): number {
     return this.#client.getSessionTimeout();
   }
@@ -105,15 +107,15 @@ export class ZooKeeperConnection {
     else this.#onEnd = listener;
   }
 
-  /** Calls the library. If the server is silent for `limitMs`, the connection ends. */
-  call<T>(path: string, limitMs: number, start: (client: Client, done: Done<T>) => void): Promise<T> {
+  /** Calls the library. If the server is silent for `timeoutMs`, the connection ends. */
+  call<T>(path: string, timeoutMs: number, start: (client: Client, done: Done<T>) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#ended) return reject(this.#loss(path, "the connection has ended"));
       const fail = (error: CoordinatorError) => {
         cancel();
         reject(error);
       };
-      const cancel = this.options.clock.after(limitMs, () => this.#end(`no answer within ${limitMs} ms`));
+      const cancel = this.options.clock.after(timeoutMs, () => this.#end(`no reply within ${timeoutMs} ms`));
       const sentMs = this.options.clock.monotonicMs();
       this.#pending.add(fail);
       const done: Done<T> = (error, value) => {
@@ -133,22 +135,22 @@ export class ZooKeeperConnection {
   }
 
   /** Ends the session at the server, then the connection; never rejects. */
-  async closeSession(limitMs: number): Promise<void> {
+  async closeSession(timeoutMs: number): Promise<void> {
     if (this.#ended) return;
-    // The library has no answer to wait for: the server closes the connection after it.
-    await this.call("/", limitMs, (client) => client.close()).catch(() => {});
+    // The library has no reply to wait for: the server closes the connection after it.
+    await this.call("/", timeoutMs, (client) => client.close()).catch(() => {});
   }
 
-  /** Ends the connection. The session lives until its time has passed. */
+  /** Ends the connection. The session lives until its timeout. */
   drop(): void {
     this.#end("the connection was dropped");
   }
 
-  async #connect(limitMs: number): Promise<void> {
+  async #connect(timeoutMs: number): Promise<void> {
     const manager = this.#client.connectionManager;
     this.#guard(manager);
     manager.connect = () => this.#attach(manager);
-    const connected = this.call<void>("/", limitMs, (client, done) => {
+    const connected = this.call<void>("/", timeoutMs, (client, done) => {
       manager.on("state", (state: number) => {
         if (state === CONNECTED) done(null, undefined);
         if (state === SESSION_EXPIRED) this.#expired = true;

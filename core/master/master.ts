@@ -98,7 +98,7 @@ export class Master implements SessionUser {
       ...{
         name: "kv_cluster_slots",
         kind: "gauge",
-        help: "Slots of the cluster, as its active master sees them.",
+        help: "Slots by state. Only the active master reports them.",
       },
       values: slots.map(([state, count]) => [{ state }, count]),
     }];

@@ -1,3 +1,5 @@
+/** The `Disk` port on the real file system. */
+
 import { statfsSync, type StatsFs } from "node:fs";
 import { restBehind } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
@@ -20,39 +22,43 @@ export const systemDisk: Disk = {
     });
   },
   list: (path) =>
-    attempt(path, "cannot list the folder", () => [...Deno.readDirSync(path)].map((e) => e.name).sort()),
+    attempt(path, "cannot list the directory", () => [...Deno.readDirSync(path)].map((e) => e.name).sort()),
   exists(path): boolean {
     try {
       Deno.lstatSync(path);
       return true;
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) return false;
-      throw asDiskError(path, "cannot look at", error);
+      throw asDiskError(path, "cannot stat", error);
     }
   },
-  isShared: (path) => attempt(path, "cannot look at the file", () => Deno.lstatSync(path).nlink !== 1),
+  isShared: (path) => attempt(path, "cannot stat the file", () => Deno.lstatSync(path).nlink !== 1),
   prefetch: (path, offset, bytes) => pageCache.prefetch(() => readAndDrop(path, offset, bytes)),
   isCold: () => pageCache.isCold,
   makeFolder: (path) =>
-    attempt(path, "cannot make the folder", () => Deno.mkdirSync(path, { recursive: true })),
-  rename: (from, to) => attemptAside(to, `cannot rename ${from}`, () => Deno.rename(from, to)),
+    attempt(path, "cannot create the directory", () => Deno.mkdirSync(path, { recursive: true })),
+  rename: (from, to) => attemptAsync(to, `cannot rename ${from}`, () => Deno.rename(from, to)),
   renameNow: (from, to) => attempt(to, `cannot rename ${from}`, () => Deno.renameSync(from, to)),
   remove: (path) => attempt(path, "cannot remove", () => removeFile(path)),
   syncFolder: (path) =>
-    attemptAside(path, "cannot sync the folder", async () => {
-      using folder = await Deno.open(path);
-      await folder.sync();
+    attemptAsync(path, "cannot sync the directory", async () => {
+      using directory = await Deno.open(path);
+      await directory.sync();
     }),
   syncFolderNow: (path) =>
-    attempt(path, "cannot sync the folder", () => {
-      using folder = Deno.openSync(path);
-      folder.syncSync();
+    attempt(path, "cannot sync the directory", () => {
+      using directory = Deno.openSync(path);
+      directory.syncSync();
     }),
-  lock(folder, warn): Cancel {
-    const file = attempt(folder, "cannot lock", () => lockedFolder(folder) ?? lockedFile(folder, warn));
-    if (file === "locked") throw new DiskError("locked", folder, "another process holds the lock");
-    const doubt = freeSpaceDoubt(spaceOf(folder));
-    if (doubt !== undefined) warn(`${folder}: ${doubt}`);
+  lock(directory, warn): Cancel {
+    const file = attempt(
+      directory,
+      "cannot lock",
+      () => lockedDirectory(directory) ?? lockedFile(directory, warn),
+    );
+    if (file === "locked") throw new DiskError("locked", directory, "another process holds the lock");
+    const doubt = freeSpaceDoubt(spaceOf(directory));
+    if (doubt !== undefined) warn(`${directory}: ${doubt}`);
     let held = true;
     return () => {
       if (held) file.close();
@@ -107,14 +113,14 @@ async function readAndDrop(path: string, offset: number, bytes: number): Promise
   for (let left = bytes; left > 0;) left -= await file.read(dropped.subarray(0, left)) ?? left;
 }
 
-/** To free this much takes a file system a few milliseconds. A gigabyte takes it a second. */
+/** A file system frees this much in a few milliseconds. A gigabyte takes a second. */
 const FREED_AT_ONCE_BYTES = 4 << 20;
-const FREEING_RESTS = 2;
+const FREEING_THROTTLE = 2;
 
-/** The room of files that are gone is given back by one after the other. */
+/** Deleted files release their disk space one after the other. */
 let freeing = Promise.resolve();
 
-/** The name is gone when this returns. The room of a large file comes back later, beside the event loop. */
+/** Unlinks the file at once. A large one is then truncated in steps, off the event loop. */
 function removeFile(path: string): void {
   const { size } = Deno.lstatSync(path);
   const file = size > FREED_AT_ONCE_BYTES ? Deno.openSync(path, { write: true }) : undefined;
@@ -124,12 +130,12 @@ function removeFile(path: string): void {
 
 async function freeSteps(file: Deno.FsFile, sizeBytes: number): Promise<void> {
   try {
-    // Other names are backups, which keep what they have. Now nobody can make one any more.
+    // Other hard links are backups, which must keep their content. Without a name, the file can get no new link.
     for (let left = file.statSync().nlink === 0 ? sizeBytes : 0; left > 0;) {
       const startMs = systemClock.monotonicMs();
       left = Math.max(0, left - FREED_AT_ONCE_BYTES);
       await file.truncate(left);
-      if (left > 0) await restBehind(systemClock, startMs, FREEING_RESTS);
+      if (left > 0) await restBehind(systemClock, startMs, FREEING_THROTTLE);
     }
   } catch {
     // Closing it frees what is left.
@@ -138,9 +144,9 @@ async function freeSteps(file: Deno.FsFile, sizeBytes: number): Promise<void> {
   }
 }
 
-/** The folder, opened and locked; undefined where the file system cannot lock it, as over NFS. */
-function lockedFolder(folder: string): Deno.FsFile | "locked" | undefined {
-  const opened = Deno.openSync(folder);
+/** The directory, opened and locked; undefined where the file system cannot lock it, as over NFS. */
+function lockedDirectory(directory: string): Deno.FsFile | "locked" | undefined {
+  const opened = Deno.openSync(directory);
   try {
     return lockedOr(opened);
   } catch {
@@ -149,10 +155,10 @@ function lockedFolder(folder: string): Deno.FsFile | "locked" | undefined {
   }
 }
 
-function lockedFile(folder: string, warn: (message: string) => void): Deno.FsFile | "locked" {
-  const path = `${folder}/lock`;
+function lockedFile(directory: string, warn: (message: string) => void): Deno.FsFile | "locked" {
+  const path = `${directory}/lock`;
   warn(
-    `this file system cannot lock the folder ${folder}: ${path} is locked instead. Never delete that file`,
+    `this file system cannot lock the directory ${directory}: ${path} is locked instead. Never delete that file`,
   );
   return lockedOr(Deno.openSync(path, { write: true, create: true }));
 }
@@ -170,7 +176,7 @@ class SystemFile implements DiskFile {
   constructor(readonly path: string, readonly file: Deno.FsFile) {}
 
   sizeBytes(): number {
-    return attempt(this.path, "cannot look at the file", () => this.file.statSync().size);
+    return attempt(this.path, "cannot stat the file", () => this.file.statSync().size);
   }
 
   read(into: Uint8Array, offset: number): number {
@@ -239,7 +245,7 @@ function attempt<T>(path: string, what: string, call: () => T): T {
   }
 }
 
-async function attemptAside(path: string, what: string, call: () => Promise<void>): Promise<void> {
+async function attemptAsync(path: string, what: string, call: () => Promise<void>): Promise<void> {
   try {
     await call();
   } catch (error) {
@@ -247,7 +253,7 @@ async function attemptAside(path: string, what: string, call: () => Promise<void
   }
 }
 
-/** A failed sync is always `io`: nobody knows what was written. */
+/** A failed sync is always `io`: the state of the data on disk is unknown. */
 function asSyncError(path: string, cause: unknown): DiskError {
   return new DiskError("io", path, `fdatasync failed (${(cause as Error).message})`, { cause });
 }
@@ -260,7 +266,7 @@ function faultOf(error: unknown): DiskFault {
   if (error instanceof Deno.errors.NotFound) return "not-found";
   if (error instanceof Deno.errors.AlreadyExists) return "exists";
   const code = (error as { code?: string }).code;
-  // A sync takes the file away from others when there is no room for one more descriptor.
+  // Without a spare file descriptor, Deno lends the file to a sync exclusively, and other calls find it busy.
   if (error instanceof Deno.errors.Busy || code === "EMFILE" || code === "ENFILE") return "busy";
   return code === "ENOSPC" || code === "EDQUOT" || /os error (28|122)\b/.test((error as Error).message)
     ? "full"

@@ -1,11 +1,11 @@
-/** Measurements of a server, for Prometheus. To count must cost next to nothing: it is done for each operation. */
+/** A server's metrics, and their Prometheus text format. Recording is on the path of every operation, so it must be cheap. */
 
 import type { OwnTime } from "./own_time.ts";
 
 /** Upper bounds of the buckets. */
 const BOUNDS_MS = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000];
 
-/** How long something took each time. */
+/** A latency histogram with fixed buckets. */
 export class Histogram {
   /** By bucket; the last one has no bound. */
   readonly #counts = new Float64Array(BOUNDS_MS.length + 1);
@@ -18,7 +18,7 @@ export class Histogram {
     this.#sumMs += ms;
   }
 
-  /** This share of all took no longer; 0: there were none. */
+  /** The upper bound of the bucket that holds this quantile; 0 without observations. */
   quantileMs(share: number): number {
     const least = share * this.#counts.reduce((sum, each) => sum + each, 0);
     let count = 0;
@@ -26,7 +26,7 @@ export class Histogram {
     return least === 0 ? 0 : BOUNDS_MS[bucket] ?? 2 * BOUNDS_MS.at(-1)!;
   }
 
-  /** By bucket how often it took no longer, then the sum and the number of all. */
+  /** The cumulative count of each bucket, then the sum and the total count. */
   samples(): [suffix: string, labels: Labels, value: number][] {
     let count = 0;
     const buckets = Array.from(this.#counts, (here, bucket): [string, Labels, number] => {
@@ -43,7 +43,7 @@ export class Histogram {
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** All values of one name. */
+/** A metric family: all samples of one name. */
 export interface Metric {
   readonly name: string;
   readonly kind: "counter" | "gauge" | "histogram";
@@ -64,7 +64,7 @@ export function histogram(name: string, help: string, value: Histogram): Metric 
 }
 
 export function eventLoopDelay({ longestPauseMs }: Pick<OwnTime, "longestPauseMs">): Metric {
-  const help = "How long the process stood still at a time, within the last one to two minutes.";
+  const help = "Longest event loop stall in the last one to two minutes.";
   return gauge("kv_event_loop_delay_seconds", help, longestPauseMs / 1000);
 }
 

@@ -1,4 +1,4 @@
-/** The HTTP port: measurements that Prometheus reads, health, and the page as a browser shows it. */
+/** The HTTP port: metrics, health checks, and the page as a browser shows it. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
@@ -64,7 +64,7 @@ async function fetched(
   return [response.status, await response.text()];
 }
 
-Deno.test("HTTP: health, metrics, and a page that tells what is the matter", async (t) => {
+Deno.test("HTTP: health, metrics, and the status page", async (t) => {
   await withCluster([], async (url, addr) => {
     assertEquals(await fetched(`${url}livez`), [200, "ok\n"]);
     assertEquals(await fetched(`${url}readyz`), [200, "ready\n"]);
@@ -89,7 +89,7 @@ Deno.test("HTTP: health, metrics, and a page that tells what is the matter", asy
       },
     });
     await t.step({
-      name: "the page of a cluster that is well, and of one that is not",
+      name: "the page of a healthy cluster, and of a broken one",
       ignore: !hasChromium,
       fn: async () => {
         await eventually("the cluster is healthy", async () => {
@@ -98,7 +98,7 @@ Deno.test("HTTP: health, metrics, and a page that tells what is the matter", asy
         });
         assertMatch(
           await rendered(url),
-          /<h1 role="status">All is well<\/h1>[^]*137<\/text>[^]*slots, all served/,
+          /<h1 role="status">Healthy<\/h1>[^]*137<\/text>[^]*slots, all served/,
         );
         await checkBroken(url);
       },
@@ -106,7 +106,7 @@ Deno.test("HTTP: health, metrics, and a page that tells what is the matter", asy
   });
 });
 
-/** The same cluster, as it would look without one of its data nodes, and with a copy on its way. */
+/** The same cluster, as it would look without one of its data nodes, and with a transfer in progress. */
 async function checkBroken(url: string): Promise<void> {
   const [, page] = await fetched(url);
   const cluster = JSON.parse((await fetched(`${url}cluster.json`))[1]);
@@ -127,10 +127,10 @@ async function checkBroken(url: string): Promise<void> {
   const shown = await rendered(`http://127.0.0.1:${server.addr.port}/`);
   assertMatch(shown, /Some keys are unavailable<\/h1>/);
   assertMatch(shown, /slots &lt;0..34&gt;[^]*<code>kv data<\/code>/);
-  assertMatch(shown, /of 137 slots unavailable[^]*does not answer[^]*3 slots on the way to \S+, 30 s left/);
+  assertMatch(shown, /of 137 slots unavailable[^]*unreachable[^]*transferring 3 slots to \S+, 30 s left/);
 }
 
-Deno.test("HTTP: with certificates whoever looks needs a token; health does not", async () => {
+Deno.test("HTTP: with TLS everything but the health checks needs a token", async () => {
   await withCluster(["--tls"], async (url, addr, folder) => {
     const tls = `${folder}/cluster/certs/node`;
     const caCerts = [await Deno.readTextFile(`${tls}/ca.crt`)];
@@ -151,7 +151,7 @@ Deno.test("HTTP: with certificates whoever looks needs a token; health does not"
     );
     assertEquals(await status("", `Basic ${btoa(`anybody:${token}`)}`), 200);
     assertEquals(await status("cluster.json", "Bearer guess"), 401);
-    // A user who shows a certificate has no token. So an empty one is nobody's.
+    // A user with only a certificate has no token, and an empty token must not match that.
     assertEquals((await runKv(["user", "add", "alice", "--addr", addr, "--tls", tls])).code, 0);
     assertEquals(await status("cluster.json", `Basic ${btoa("alice:")}`), 401);
   });

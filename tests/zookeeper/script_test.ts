@@ -71,9 +71,9 @@ Deno.test("zk: says what is wrong with its arguments, and what is missing", asyn
   assertEquals((await zk("begin")).code, 2);
   assertStringIncludes(
     (await zk("start", "--nodes", "many")).err,
-    `--nodes is "many", not a whole number from 1 to 9`,
+    `--nodes is "many", not an integer from 1 to 9`,
   );
-  assertStringIncludes((await zk("start", "--fast")).err, "--fast is no flag");
+  assertStringIncludes((await zk("start", "--fast")).err, "--fast is not a known flag");
   assertStringIncludes((await zk("--help")).out, "usage: scripts/zk start|stop|restart|status");
   const dir = await Deno.makeTempDir();
   const { stderr } = await new Deno.Command(script, {

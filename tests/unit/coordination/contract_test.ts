@@ -179,7 +179,7 @@ Deno.test("session: passes that fail for long are told of once", async () => {
   loop.wake();
   await sim.drive(sim.sleep(60_000));
   await loop.stop();
-  assertEquals(warnings, ["trying again at the coordinator: no"]);
+  assertEquals(warnings, ["a coordinator call failed; retrying: no"]);
   await coordinator.close();
 });
 

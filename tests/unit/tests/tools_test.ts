@@ -170,7 +170,7 @@ Deno.test("scripts/zk stop: says when there is nothing to stop", () =>
     const { code, out } = await run("zk", ["stop", "--dir", folder], { KV_DENO: Deno.execPath() });
     assertEquals([code, out], [
       3,
-      `no ensemble in ${folder}: name the folder that it was started with by --dir\n`,
+      `no ensemble in ${folder}: pass the --dir that it was started with\n`,
     ]);
   }));
 
