@@ -194,6 +194,9 @@ async function serve(
   return exitCodeOf(error);
 }
 
+/** Precedes the URL of the HTTP port on standard error. Scripts and `kv up` parse it. */
+export const PAGE_LINE = "the cluster on a page: ";
+
 /** The HTTP port that --http asks for. */
 export async function openMonitor(
   { io, flags, config }: Pick<Context, "io" | "flags" | "config">,
@@ -206,7 +209,7 @@ export async function openMonitor(
   const address = serverAddress(text, flags, config);
   const { Monitor } = await import("./monitor/http.ts");
   const monitor = await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
-  io.err(`the cluster on a page: ${monitor.url}`);
+  io.err(PAGE_LINE + monitor.url);
   return monitor;
 }
 

@@ -1,7 +1,8 @@
 /** `kv up --zookeeper`: a process for each server, coordinated by ZooKeeper, which is started if it does not run. */
 
 import { type Io, linesOf, quietly } from "../framework/io.ts";
-import { realWorld, zookeeper } from "../servers.ts";
+import type { ChildServer } from "../monitor/sources.ts";
+import { PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
 import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
@@ -38,8 +39,9 @@ export async function startProcesses(plan: Plan, started: Started): Promise<Addr
 }
 
 function spawn(plan: Plan, name: string, args: readonly string[], started: Started): Child {
-  const child = new Child(name, [...args, ...sameSettings(plan, args[0]!)], plan.io);
+  const child = new Child(name, [...args, "--http=127.0.0.1:", ...sameSettings(plan, args[0]!)], plan.io);
   started.add(() => child.stop());
+  child.monitored().then((server) => started.servers.push(server), () => {});
   return child;
 }
 
@@ -67,6 +69,7 @@ class Child {
   readonly ended: Promise<number>;
   readonly #process: Deno.ChildProcess;
   readonly #lines: string[] = [];
+  readonly #url = Promise.withResolvers<string>();
   #stopping: Promise<void> | undefined;
   #changed = Promise.withResolvers<void>();
   #running = true;
@@ -84,7 +87,10 @@ class Child {
       detached: true,
     }).spawn();
     const printed = forEachLine(this.#process.stdout, (line) => this.#said(line));
-    const logged = forEachLine(this.#process.stderr, (line) => io.err(`[${name}] ${line}`));
+    const logged = forEachLine(this.#process.stderr, (line) => {
+      if (line.startsWith(PAGE_LINE)) this.#url.resolve(line.slice(PAGE_LINE.length));
+      else io.err(`[${name}] ${line}`);
+    });
     this.ended = Promise.all([this.#process.status, printed, logged]).then(([{ code }]) => {
       this.#running = false;
       this.#wake();
@@ -104,6 +110,12 @@ class Child {
       }
       await this.#changed.promise;
     }
+  }
+
+  /** The server's HTTP port, from which that of `kv up` gets the metrics. Resolves when the server has its address. */
+  async monitored(): Promise<ChildServer> {
+    const [firstLine, url] = await Promise.all([this.line(""), this.#url.promise]);
+    return { address: firstLine.split(" ").at(-1)!, url };
   }
 
   /** A node stays in the cluster: it starts again with all others. */

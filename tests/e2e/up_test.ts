@@ -132,6 +132,10 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
   const addr = await serving(up);
   const { out, err } = await runKv(["shell", "--addr", addr], { stdin: "put a 1\nget a\n" });
   assertEquals(out, "created\n1\n", err);
+  const [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
+  const metrics = await (await fetch(`${url}metrics`)).text();
+  assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
+  assertEquals(metrics.match(/^kv_event_loop_delay_seconds/gm)?.length, 6);
   up.signal("SIGTERM");
   assertEquals(await up.ended(), 0, up.err);
   assertEquals((await runKv(["get", "a", "--addr", addr, "--timeout-ms", "600"])).code, 3);
