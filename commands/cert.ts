@@ -11,7 +11,7 @@ import { certificatesToPem, readCertificates, readPrivateKey } from "../core/pla
 import type { Certificate } from "../core/platform/certificates/x509.ts";
 import { KvError, messageOf } from "../core/platform/errors.ts";
 import { environment } from "../core/platform/system.ts";
-import { printable } from "../core/platform/text.ts";
+import { excerpt } from "../core/platform/text.ts";
 import { nameFault } from "../core/ring/users.ts";
 
 const HOUR_MS = 3_600_000;
@@ -105,15 +105,15 @@ function nodeHolder(names: readonly string[]): Holder {
   const isHostName = (name: string) => /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/i.test(name);
   const wrong = names.find((name) => !isHostName(name) && (isIP(name) === 0 || name.includes("%")));
   if (wrong !== undefined) {
-    throw new UsageError(`"${printable(wrong)}" is neither a host name nor an IP address`);
+    throw new UsageError(`"${excerpt(wrong)}" is neither a host name nor an IP address`);
   }
   const all = new Set([SERVER_NAME, "localhost", "127.0.0.1", "::1", ...names]);
   return { subdirectory: "node", commonName: SERVER_NAME, names: [...all] };
 }
 
 function userHolder([name = "", ...more]: readonly string[]): Holder {
-  const fault = more.length > 0 ? "kv cert user takes one name" : nameFault(name);
-  if (fault !== undefined) throw new UsageError(printable(fault));
+  const fault = more.length > 0 ? "kv cert user takes one name" : nameFault(excerpt(name));
+  if (fault !== undefined) throw new UsageError(fault);
   if (name === "node") throw new UsageError('the directory "node" is for servers: choose another name');
   return { subdirectory: name, commonName: name, names: [nameOfUser(name)] };
 }

@@ -1,4 +1,4 @@
-/** `kv master`, `kv data` and `kv standby`: one server, until a signal ends it. */
+/** `kv master`, `kv data` and `kv standby`: each runs one server until a signal stops it. */
 
 import type { NodeRole } from "../core/cluster/registry.ts";
 import {
@@ -27,9 +27,9 @@ export const masterCommand: Command = {
   summary: "run a master",
   usage: "master [flags]",
   description:
-    `Runs a master. Masters replace servers that fail, and let others join and leave. One is active, the
-others wait to take over. It prints "waiting master ADDR" when it listens, and "ready master ADDR"
-when it has become the active one. SIGINT, SIGTERM or SIGHUP ends it.`,
+    `Runs a master. Masters run failovers, and manage joins and removals. One is active, and the others
+wait to take over. It prints "waiting master ADDR" when it listens, and "ready master ADDR" when it
+has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
   examples: ["kv master --addr :9666", "kv master --addr :9667 --cfg cfg.yaml"],
   flags: [
     flag(
@@ -51,7 +51,7 @@ when it has become the active one. SIGINT, SIGTERM or SIGHUP ends it.`,
 };
 
 const nodeFlags: readonly Flag[] = [
-  flag("data FOLDER", "folder for its data; it is created if it is missing"),
+  flag("data DIR", "the data directory; it is created if it is missing"),
   flag(
     "addr ADDR",
     "the address of this server; HOST: takes a free port, :9701 is port 9701 of this machine",
@@ -62,13 +62,12 @@ const nodeFlags: readonly Flag[] = [
 
 export const dataCommand: Command = {
   summary: "run a data node",
-  usage: "data --data FOLDER [flags]",
+  usage: "data --data DIR [flags]",
   description:
-    `Runs a data node. It prints "ready data ADDR" when it serves. If you start it again on its folder, at
-any address, it has its keys back.
-SIGINT, SIGTERM or SIGHUP ends it in good order, and it keeps its data. A second signal ends it at
-once, like a crash.
-To remove it from the cluster, use "kv admin drain": other servers take over its data first.`,
+    `Runs a data node. It prints "ready data ADDR" when it serves. Restarted on its directory, at any
+address, it has its keys again.
+SIGINT, SIGTERM or SIGHUP shuts it down gracefully. A second signal exits at once, like a crash. Both
+keep the data. To remove it from the cluster, use "kv admin drain": other nodes take over its data first.`,
   examples: [
     "kv data --addr 127.0.0.1: --data data/server1",
     "kv data --addr :9701 --data data/server2 --cfg cfg.yaml",
@@ -79,13 +78,12 @@ To remove it from the cluster, use "kv admin drain": other servers take over its
 
 export const standbyCommand: Command = {
   summary: "run a standby, which replaces a data node that fails",
-  usage: "standby --data FOLDER [flags]",
+  usage: "standby --data DIR [flags]",
   description:
-    `Runs a standby. It copies the data nodes, and replaces one that fails. It prints "ready standby ADDR"
-when it has joined the cluster, and "ready data ADDR" when it has replaced a data node.
-SIGINT, SIGTERM or SIGHUP ends it in good order, and it keeps its copies. A second signal ends it at
-once, like a crash.
-To remove it from the cluster, use "kv admin drain": it waits until no data node needs its copies.`,
+    `Runs a standby. It replicates the data nodes, and replaces one that fails. It prints "ready standby
+ADDR" when it has joined the cluster, and "ready data ADDR" when it has replaced a data node.
+SIGINT, SIGTERM or SIGHUP shuts it down gracefully. A second signal exits at once, like a crash. Both
+keep the data. To remove it from the cluster, use "kv admin drain": it waits until no slot needs it.`,
   examples: [
     "kv standby --addr 127.0.0.1: --data data/sb1",
     "kv standby --addr :9801 --data data/sb2 --cfg cfg.yaml",
@@ -110,16 +108,16 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   });
 }
 
-interface EncryptedWorld extends World {
-  /** Undefined: nothing is encrypted. */
+interface ServerWorld extends World {
+  /** Undefined: no TLS. */
   readonly certificates: Certificates | undefined;
 }
 
-/** The real world. `name` stands in each line of the log, such as "data". */
+/** The real ports of a server. `name`, such as "data", appears in each log line. */
 export async function realWorld(
   { logLevel, tls }: Pick<Config, "logLevel" | "tls">,
   name: string,
-): Promise<EncryptedWorld> {
+): Promise<ServerWorld> {
   const [
     { stderrLog, systemClock, systemRandom },
     { systemDisk },
@@ -148,21 +146,21 @@ async function serverOptions({ flags, config }: Context, name: string) {
   return { world, coordinator, config, address, advertised };
 }
 
-/** @throws KvError if others would reach a server that nobody has to log in to */
+/** @throws KvError if the server would be reachable from the network without authentication */
 export function serverAddress(text: string, flags: FlagValues, { tls }: Pick<Config, "tls">): Address {
-  // Others need not be able to use it if they are told another one.
+  // With --advertise, the listen address may be a wildcard.
   const address = flags.text("advertise") === undefined ? listenAddress(text) : parseAddress(text);
   if (tls !== "off" || flags.boolean("insecure") || isLoopback(address)) return address;
   throw new KvError(
     "refused",
-    `${address} may be reached by others, and without certificates everybody may do everything. ` +
-      "Make some with kv cert, and name their folder with --tls; or trust all who reach it, with --insecure",
+    `${address} is reachable from the network, and without TLS any client may do everything. ` +
+      "Create certificates with kv cert and pass their directory to --tls, or accept that with --insecure",
   );
 }
 
 /** The common part of `Master` and `DataNode`. */
 interface Server extends LocalServer {
-  /** Resolves when it has ended, with the reason if nobody asked for it. */
+  /** Resolves when the server has stopped, with the reason if that was not requested. */
   readonly stopped: Promise<Error | undefined>;
   stop(): Promise<void>;
 }
@@ -175,7 +173,7 @@ interface Server extends LocalServer {
 async function serve(
   server: Server,
   context: Context,
-  { certificates }: EncryptedWorld,
+  { certificates }: ServerWorld,
   start: () => Promise<void>,
 ): Promise<number> {
   const { io, flags } = context;
@@ -213,12 +211,12 @@ export async function openMonitor(
   return monitor;
 }
 
-/** The program that started us has ended, or wants us to end. */
+/** Resolves when the parent process has exited, or has closed the pipe to stop this one. */
 async function endOfInput(io: Io): Promise<"end of input"> {
   try {
     for await (const _ of io.stdin());
   } catch {
-    // It cannot be read any more: that is an end, too.
+    // A read error counts as the end of the input.
   }
   io.err("stopping: standard input has ended");
   return "end of input";
@@ -237,10 +235,10 @@ export function announceNode(node: DataNode, io: Io): void {
   node.onReady((role) => io.out(`ready ${role} ${node.address}\n`));
 }
 
-/** The ZooKeeper servers in the settings. */
+/** The coordinator on the ZooKeeper servers that the settings name. */
 export async function zookeeper(
   config: Config,
-  { clock, random, log, certificates }: EncryptedWorld,
+  { clock, random, log, certificates }: ServerWorld,
 ): Promise<Coordinator> {
   const { zookeeperCoordinator } = await import("../core/coordination/zookeeper.ts");
   const { zk: servers, sessionTimeoutMs, callTimeoutMs } = config;

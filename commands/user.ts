@@ -11,7 +11,7 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
-import { jsonField, printable } from "../core/platform/text.ts";
+import { excerpt, jsonField } from "../core/platform/text.ts";
 import { systemRandom } from "../core/platform/system.ts";
 import { hashOfToken } from "../core/platform/certificates.ts";
 import { nameFault } from "../core/ring/users.ts";
@@ -59,8 +59,8 @@ The longest matching prefix decides. A list or a watch needs read access to its 
     if (name === undefined || action === "list" || (action === "allow") !== words.length > 0) {
       throw new UsageError(`usage: kv ${userCommand.usage.split(" [flags]")[0]}`);
     }
-    const fault = nameFault(name);
-    if (fault !== undefined) throw new UsageError(printable(fault));
+    const fault = nameFault(excerpt(name));
+    if (fault !== undefined) throw new UsageError(fault);
     if (action === "add") return await add(context, name);
     const change: ChangeUserRequest["change"] = action === "remove"
       ? { $case: "remove", remove: true }
@@ -118,6 +118,6 @@ function rightIn([word = "", prefix = "", ...more]: readonly string[]): ChangeUs
   throw new UsageError(
     word === "admin"
       ? "admin applies to all keys: omit the prefix"
-      : `"${printable(word)}" is not a right: choose none, read, write or admin`,
+      : `"${excerpt(word)}" is not a right: choose none, read, write or admin`,
   );
 }
