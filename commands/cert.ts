@@ -40,7 +40,12 @@ A certificate expires with its CA at the latest. kv up --tls has its own CA: use
   choices: ["ca", "node", "user"],
   flags: [
     flag("dir DIR", "the CA's directory; the other directories are created in it", { default: "certs" }),
-    flag("days N", "validity in days", { min: 1, max: 36_500, default: String(DEFAULT_DAYS) }),
+    flag("days N", "validity in days", {
+      min: 1,
+      max: 36_500,
+      unitMs: DAY_MS,
+      default: String(DEFAULT_DAYS),
+    }),
   ],
   run({ args: [kind, ...names], flags, io }) {
     const directory = flags.required("dir");

@@ -137,9 +137,11 @@ export async function realWorld(
 }
 
 async function serverOptions({ flags, config }: Context, name: string) {
-  const address = serverAddress(flags.required("addr"), flags, config);
+  const address = serverAddress(flags.required("addr"), flags, config, name === "master" ? undefined : 0);
   const text = flags.text("advertise");
-  const advertised = text === undefined ? undefined : listenAddress(text);
+  const advertised = text === undefined
+    ? undefined
+    : listenAddress(text, { defaultPort: 0, isEncrypted: config.tls !== "off" });
   const world = await realWorld(config, name);
   const { withMigratedRing } = await import("../core/migration/ring.ts");
   const coordinator = withMigratedRing(await zookeeper(config, world), config.root, world.log);
@@ -147,9 +149,17 @@ async function serverOptions({ flags, config }: Context, name: string) {
 }
 
 /** @throws KvError if the server would be reachable from the network without authentication */
-export function serverAddress(text: string, flags: FlagValues, { tls }: Pick<Config, "tls">): Address {
+export function serverAddress(
+  text: string,
+  flags: FlagValues,
+  { tls }: Pick<Config, "tls">,
+  defaultPort?: number,
+): Address {
+  const options = { isEncrypted: tls !== "off", ...defaultPort === undefined ? {} : { defaultPort } };
   // With --advertise, the listen address may be a wildcard.
-  const address = flags.text("advertise") === undefined ? listenAddress(text) : parseAddress(text);
+  const address = flags.text("advertise") === undefined
+    ? listenAddress(text, options)
+    : parseAddress(text, options);
   if (tls !== "off" || flags.boolean("insecure") || isLoopback(address)) return address;
   throw new KvError(
     "refused",
@@ -192,6 +202,8 @@ async function serve(
   return exitCodeOf(error);
 }
 
+const HTTP_PORT = 9780;
+
 /** Precedes the URL of the HTTP port on standard error. Scripts and `kv up` parse it. */
 export const PAGE_LINE = "the cluster on a page: ";
 
@@ -204,7 +216,7 @@ export async function openMonitor(
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;
-  const address = serverAddress(text, flags, config);
+  const address = serverAddress(text, flags, config, HTTP_PORT);
   const { Monitor } = await import("./monitor/http.ts");
   const monitor = await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
   io.err(PAGE_LINE + monitor.url);

@@ -1,6 +1,6 @@
 /** `kv up --zookeeper`: a process for each server, coordinated by ZooKeeper, which is started if it does not run. */
 
-import { type Io, linesOf, quietly } from "../framework/io.ts";
+import { type Io, quietly } from "../framework/io.ts";
 import type { ChildServer } from "../monitor/sources.ts";
 import { PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
 import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
@@ -9,6 +9,7 @@ import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { SETTINGS } from "../../core/platform/settings.ts";
 import { environment } from "../../core/platform/system.ts";
+import { readLines } from "../../core/platform/text_input.ts";
 
 /** Resolves when a master is active and all nodes are ready; rejects when one cannot be. */
 export async function startProcesses(plan: Plan, started: Started): Promise<Address[]> {
@@ -156,8 +157,9 @@ function ownCommand(): [program: string, ...args: string[]] {
 }
 
 async function forEachLine(stream: ReadableStream<Uint8Array>, visit: (line: string) => void): Promise<void> {
-  const decoder = new TextDecoder();
-  for await (const line of linesOf(stream)) visit(decoder.decode(line));
+  for await (const line of readLines(stream, "the output of a child process")) {
+    visit(quietly(() => line.text()) ?? "(a line that is not UTF-8)");
+  }
 }
 
 /**

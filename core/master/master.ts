@@ -24,7 +24,7 @@ import { ringToMessage } from "../ring/document.ts";
 import { checkSameSettings, clusterSettingsOf } from "../ring/ring.ts";
 import { admin } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import { Health } from "../rpc/server.ts";
+import { Health } from "../rpc/health.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type { RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
