@@ -67,7 +67,7 @@ export const dataCommand: Command = {
     `Runs a data node. It prints "ready data ADDR" when it serves. Restarted on its directory, at any
 address, it has its keys again.
 SIGINT, SIGTERM or SIGHUP shuts it down gracefully. A second signal exits at once, like a crash. Both
-keep the data. To remove it from the cluster, use "kv admin drain": other nodes take over its data first.`,
+keep the data. To remove it from the cluster, use "kv admin drain": it first hands over its data.`,
   examples: [
     "kv data --addr 127.0.0.1: --data data/server1",
     "kv data --addr :9701 --data data/server2 --cfg cfg.yaml",
