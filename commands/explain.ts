@@ -1,6 +1,13 @@
 /** `kv explain`: where a key is. */
 
-import { clientFlags, type Command, ExitCode, outputFlag, printResult } from "./framework/command.ts";
+import {
+  clientFlags,
+  type Command,
+  ExitCode,
+  exitCodeOf,
+  outputFlag,
+  printResult,
+} from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
 import { nameOf } from "../core/client/insight/cluster_view.ts";
 import { jsonField } from "../core/platform/text.ts";
@@ -31,6 +38,7 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
     // The ring may still change while the key is read: everything printed belongs to this one.
     const [read] = await Promise.allSettled([client.get(key)]);
     const wasRead = read.status === "fulfilled";
+    if (!wasRead && exitCodeOf(read.reason) === ExitCode.usage) throw read.reason;
     const explanation = explain(ring, key, wasRead ? read.value?.version : undefined);
     printResult(context, explanation, explanationText(key, explanation, wasRead));
     if (!wasRead) throw read.reason;

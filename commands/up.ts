@@ -80,7 +80,7 @@ async function open(context: Context): Promise<number> {
   const io = unheeded(context.io);
   const script: Script = io.stdinIsTerminal ? Promise.resolve(undefined) : pendingScript(io);
   const hasScript = await Promise.race([script, systemClock.sleep(SCRIPT_WAIT_MS)]) !== undefined;
-  const plan = planOf({ ...context, io: { ...io, stdinIsTerminal: io.stdinIsTerminal || hasScript } });
+  const plan = planOf({ ...context, io }, io.stdinIsTerminal || hasScript);
   // SIGHUP comes when the terminal is closed.
   const signal = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const say = (line: string) => io.stdinIsTerminal && io.err(line);

@@ -253,8 +253,8 @@ const TTL_MS_MAX = 3000;
 /** Reads `get=50,put=50`. Kinds without a weight do not occur. */
 export function parseMix(text: string): Mix {
   const mix = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as Record<MixedKind, number>;
-  for (const part of text.split(",")) {
-    const [, name, weight] = part.match(/^([a-z-]+)=(\d+)$/) ?? [];
+  for (const part of text.trim().replace(/,$/, "").split(",")) {
+    const [, name, weight] = part.trim().toLowerCase().match(/^([a-z-]+) *= *(\d{1,9})$/) ?? [];
     if (name === undefined) {
       throw new UsageError(`--mix needs weights as in get=40,put=60, not "${part}"`);
     }

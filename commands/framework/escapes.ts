@@ -16,7 +16,11 @@ export function wordOf(bytes: Uint8Array): string {
   word = "";
   for (let from = 0; from < bytes.length; from += CHARACTERS_AT_ONCE) {
     const part = bytes.subarray(from, from + CHARACTERS_AT_ONCE);
-    word += String.fromCharCode(...Array.from(part, (byte) => FIRST_BYTE + byte));
+    word += Reflect.apply(
+      String.fromCharCode,
+      undefined,
+      new Uint16Array(part).map((byte) => FIRST_BYTE + byte),
+    );
   }
   return word;
 }

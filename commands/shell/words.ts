@@ -2,6 +2,7 @@
 
 import { UsageError } from "../framework/command.ts";
 import { wordOf } from "../framework/io.ts";
+import { VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
 import { excerpt } from "../../core/platform/text.ts";
 
 /** Twice what the longest command takes. The limit bounds the memory for a line of many short words. */
@@ -61,10 +62,18 @@ export function splitWords(line: string): Word[] {
     if (words.length === WORDS_MAX) {
       throw new UsageError(`the line has more than ${WORDS_MAX} words, the limit`);
     }
-    words.push({ text: quote === '"' && text.includes("\\") ? unescaped(text) : text, isQuoted });
+    const hasEscapes = quote === '"' && text.includes("\\");
+    // A character takes at least one byte, and an escape has at most four characters.
+    checkSize(hasEscapes ? text.length / 4 : text.length);
+    words.push({ text: hasEscapes ? unescaped(text) : text, isQuoted });
     at = next;
   }
   return words;
+}
+
+function checkSize(bytes: number): void {
+  if (bytes <= VALUE_BYTES_MAX) return;
+  throw new UsageError(`a word has more than ${VALUE_BYTES_MAX} bytes, more than any key or value may have`);
 }
 
 function closingQuote(line: string, opening: number): number {
@@ -81,6 +90,7 @@ function unescaped(text: string): string {
   const bytes = new TextEncoder().encode(text);
   let length = 0;
   for (let at = 0; at < bytes.length; length++) {
+    checkSize(length + 1);
     if (bytes[at] !== BACKSLASH) {
       bytes[length] = bytes[at++]!;
       continue;
@@ -103,7 +113,9 @@ function unescaped(text: string): string {
   return wordOf(bytes.subarray(0, length));
 }
 
+const HEX_DIGITS = Array.from({ length: 256 }, (_, byte) => parseInt(String.fromCharCode(byte), 16));
+
 /** NaN if the byte is no hexadecimal digit. */
 function hexDigit(byte = 0): number {
-  return parseInt(String.fromCharCode(byte), 16);
+  return HEX_DIGITS[byte]!;
 }

@@ -70,6 +70,7 @@ export function folderOf(flags: FlagValues): string {
 /** @throws KvError */
 export function planOf(
   { io, flags, config: given, typed }: Pick<Context, "io" | "flags" | "config" | "typed">,
+  hasShell: boolean = io.stdinIsTerminal,
 ): Plan {
   const folder = folderOf(flags);
   const config = flags.boolean("tls") ? { ...given, tls: `${folder}/certs/node` } : given;
@@ -89,12 +90,12 @@ export function planOf(
     fresh: nodes.filter(({ isNew }) => isNew),
     folder,
     makesCertificates: flags.boolean("tls"),
-    ...(io.stdinIsTerminal ? quiet(io, config, typed) : { io, config }),
+    ...(hasShell ? quiet(io, config, typed) : { io, config }),
     typed,
   };
 }
 
-/** At a terminal, messages that all is well would stand between the lines of the shell. */
+/** Routine messages of the servers would get between the results of the shell. */
 function quiet(io: Io, config: Config, typed: Context["typed"]): Pick<Plan, "io" | "config"> {
   const chatters = typed["log-level"] === undefined && config.logLevel === "info";
   return { io: { ...io, out: () => {} }, config: chatters ? { ...config, logLevel: "warn" } : config };
@@ -257,8 +258,10 @@ export class Started {
 /** Tells how to use these masters from another terminal. */
 export function howToReach(masters: readonly Address[], tls: string): string {
   const addresses = masters.map((address) => address.replace(/^127\.0\.0\.1(?=:)/, "")).join(",");
-  const certificates = tls === "off" ? "" : ` KV_TLS=${resolve(tls)}`;
-  return `kv is ready. In another terminal: export KV_ADDR=${addresses}${certificates}; ${ownName()} status`;
+  const certificates = tls === "off" ? "" : ` KV_TLS=${shellWord(resolve(tls))}`;
+  return `kv is ready. In another terminal: export KV_ADDR=${shellWord(addresses)}${certificates}; ${
+    shellWord(ownName())
+  } status`;
 }
 
 /** The name of this program as one would type it here. */
@@ -267,4 +270,9 @@ function ownName(): string {
   if (self === undefined) return "kv";
   const here = `${Deno.cwd()}/`;
   return self.startsWith(here) ? `./${self.slice(here.length)}` : self;
+}
+
+/** Quotes the text for sh, if it needs that. */
+function shellWord(text: string): string {
+  return /^[\w.,:/@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

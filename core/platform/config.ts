@@ -94,7 +94,7 @@ export function configOf(
     }
   }
   if (problems.length > 0) throw new ConfigError(problems);
-  const config = withReplicas(values as Config, given);
+  const config = withFittedTimes(withReplicas(values as Config, given), given);
   const broken = brokenRelations(config, given);
   if (broken.length > 0) throw new ConfigError(broken);
   return config;
@@ -104,6 +104,18 @@ export function configOf(
 function quotedScalar(raw: unknown): string {
   if (typeof raw === "string") return ` "${excerpt(raw)}"`;
   return typeof raw === "object" && raw !== null ? "" : ` ${raw}`;
+}
+
+/** Where a time was not given, its default yields to the timeout that it depends on. So a timeout works on its own. */
+function withFittedTimes(config: Config, given: Given): Config {
+  const { timeoutMs, sessionTimeoutMs, pingPeriodMs, callTimeoutMs, registerLockMs } = config;
+  const fitted = {
+    pingPeriodMs: Math.min(pingPeriodMs, Math.floor(timeoutMs / 2)),
+    callTimeoutMs: Math.min(callTimeoutMs, Math.floor(sessionTimeoutMs / 2)),
+    registerLockMs: Math.max(registerLockMs, 2 * sessionTimeoutMs),
+  };
+  const free = Object.entries(fitted).filter(([name]) => !given.has(name as SettingName));
+  return { ...config, ...Object.fromEntries(free) };
 }
 
 /** Turns `replicas: N` into `copies: N + 1`. For `replicas: 0`, see {@link replicationFactor}. */

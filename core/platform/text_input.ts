@@ -57,18 +57,20 @@ export class Line {
  * @throws KvError `too-large` or `invalid`; see also {@link isMissingFile}
  */
 export function readTextFile(path: string, bytesMax: number = FILE_BYTES_MAX): string {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
+  const reader = new LineReader(path, Infinity);
+  let [text, length] = ["", 0];
+  const append = (batches: Iterable<Line[]>) => {
+    for (const lines of batches) text += lines.map((line) => line.text()).join("\n") + "\n";
+  };
   for (const chunk of fileChunks(path)) {
     length += chunk.length;
     if (length > bytesMax) {
       throw new KvError("too-large", `${path} has more than ${bytesMax} bytes, the limit for this file`);
     }
-    chunks.push(chunk.slice());
+    append(reader.push(chunk));
   }
-  const reader = new LineReader(path, Infinity);
-  const lines = [...chunks.flatMap((chunk) => [...reader.push(chunk)]), ...reader.end()].flat();
-  return lines.map((line) => `${line.text()}\n`).join("");
+  append(reader.end());
+  return text;
 }
 
 /** Whether a function of this module threw `error` because the file does not exist. */

@@ -1,7 +1,14 @@
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { parseCommandLine } from "../../../commands/framework/command_line.ts";
 import { upCommand } from "../../../commands/up.ts";
-import { holdFolder, isFree, masterAddresses, planOf, Started } from "../../../commands/up/cluster.ts";
+import {
+  holdFolder,
+  howToReach,
+  isFree,
+  masterAddresses,
+  planOf,
+  Started,
+} from "../../../commands/up/cluster.ts";
 import { openEnsemble } from "../../../commands/up/processes.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -140,4 +147,11 @@ Deno.test("kv up --zookeeper of a program without scripts/zk says that it cannot
     if (self === undefined) Deno.env.delete("KV_SELF");
     else Deno.env.set("KV_SELF", self);
   }
+});
+
+Deno.test("the hint for another terminal is quoted for sh", () => {
+  assertStringIncludes(
+    howToReach(["[::1]:7"], "/a b/it's"),
+    String.raw`KV_ADDR='[::1]:7' KV_TLS='/a b/it'\''s';`,
+  );
 });

@@ -227,6 +227,13 @@ Deno.test("config: a broken relation names place, values, bound and the way out"
   );
 });
 
+Deno.test("config: each timeout works alone at its smallest and largest value", () => {
+  assertEquals(parseConfig("timeoutMs: 100", "f").pingPeriodMs, 50);
+  assertEquals(parseConfig("timeoutMs: 1h", "f").pingPeriodMs, 300);
+  assertEquals(parseConfig("sessionTimeoutMs: 500", "f").callTimeoutMs, 250);
+  assertEquals(parseConfig("sessionTimeoutMs: 1m", "f").registerLockMs, 120_000);
+});
+
 Deno.test("config: every relation holds at its bound and is refused one below it", () => {
   const widest: Record<string, unknown> = {
     sessionTimeoutMs: 4000,
@@ -234,7 +241,7 @@ Deno.test("config: every relation holds at its bound and is refused one below it
     reserveBytes: 2 ** 40,
   };
   for (const { larger, smaller, least } of RELATIONS) {
-    const base = { ...widest };
+    const base: Record<string, unknown> = { pingPeriodMs: 300, callTimeoutMs: 1000, ...widest };
     delete base[larger];
     const file = Object.entries(base).map(([name, value]) => `${name}: ${value}\n`).join("");
     const bound = least(
