@@ -15,7 +15,8 @@ import { bytesOf, jsonLine, oneLine, quoted, readValue } from "./framework/io.ts
 import { warnOfWildcard } from "./lists.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, Versioned, WriteOptions, WriteResult } from "../core/client/api.ts";
-import { messageOf } from "../core/platform/errors.ts";
+import { PartialFailure } from "../core/client/bulk.ts";
+import { KvError, messageOf } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
 const ttlFlag = flag("ttl TIME", "the value goes by itself after this time, such as 30s, 10m or 2d");
@@ -191,9 +192,16 @@ async function deleteAll(context: Context, prefix: string): Promise<number> {
   const explanation = `Keys that begin with ${quoted(bytesOf(prefix))} and will be deleted: ${count}.`;
   if (count === 0) warnOfWildcard(context.io, prefix);
   if (count > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
-  const deleted = await client.deleteAll(bytesOf(prefix));
-  printResult(context, { prefix, deleted }, `${deleted} deleted\n`);
-  return ExitCode.done;
+  const field = jsonField("prefix", bytesOf(prefix));
+  try {
+    const deleted = await client.deleteAll(bytesOf(prefix));
+    printResult(context, { ...field, deleted }, `${deleted} deleted\n`);
+    return ExitCode.done;
+  } catch (error) {
+    if (!(error instanceof PartialFailure)) throw error;
+    printResult(context, { ...field, deleted: error.count, incomplete: true }, `${error.count} deleted\n`);
+    throw new KvError(error.code, `${error.message}. Run the command again to delete the rest`);
+  }
 }
 
 function ttlOptions(flags: FlagValues): TtlOptions {

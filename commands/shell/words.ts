@@ -64,7 +64,7 @@ export function splitWords(line: string): Word[] {
     }
     const hasEscapes = quote === '"' && text.includes("\\");
     // A character takes at least one byte, and an escape has at most four characters.
-    checkSize(hasEscapes ? text.length / 4 : text.length);
+    if (words.length > 0) checkSize(hasEscapes ? text.length / 4 : text.length);
     words.push({ text: hasEscapes ? unescaped(text) : text, isQuoted });
     at = next;
   }
@@ -73,7 +73,9 @@ export function splitWords(line: string): Word[] {
 
 function checkSize(bytes: number): void {
   if (bytes <= VALUE_BYTES_MAX) return;
-  throw new UsageError(`a word has more than ${VALUE_BYTES_MAX} bytes, more than any key or value may have`);
+  throw new UsageError(
+    `an argument has more than ${VALUE_BYTES_MAX} bytes, more than any key or value may have`,
+  );
 }
 
 function closingQuote(line: string, opening: number): number {

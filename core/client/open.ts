@@ -29,7 +29,7 @@ export function openClient(
   const transport = transportWith({ clock, log, certificates, token });
   return createClient({
     ...others,
-    masters: clusterAddresses(addresses),
+    masters: clusterAddresses(addresses, certificates !== undefined),
     clock,
     random: systemRandom,
     transport,

@@ -1,6 +1,7 @@
 /** The real clock, random numbers and log; identifiers and pauses made from them. */
 
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
+import { printable } from "./text.ts";
 
 /** A timer with a longer delay fires at once, so longer delays are a chain of timers. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -100,11 +101,11 @@ export function timeOfUuidV7(id: Uint8Array): number {
   return id.subarray(0, 6).reduce((ms, byte) => ms * 256 + byte, 0);
 }
 
-/** An environment variable; undefined when it is empty or not set. */
+/** An environment variable without surrounding whitespace or a byte order mark; undefined if that leaves nothing. */
 export function environment(name: string): string | undefined {
   // Deno has `process`, too, but loads much of Node for it.
   const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-  return value || undefined;
+  return value?.trim() || undefined;
 }
 
 const ORDER: readonly LogLevel[] = ["debug", "info", "warn", "error"];
@@ -115,7 +116,7 @@ export function stderrLog(least: LogLevel, name: string): Log {
     if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
-      console.error(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`);
+      console.error(printable(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`));
     } catch {
       // Nobody reads the messages any more. That is no reason for a server to end.
     }

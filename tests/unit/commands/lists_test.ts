@@ -1,6 +1,8 @@
 /** The commands on many keys at once. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { PartialFailure } from "../../../core/client/bulk.ts";
+import { KvError } from "../../../core/platform/errors.ts";
 import { bytes, FakeClient, kv } from "./fake.ts";
 
 async function withKeys(...keys: string[]): Promise<FakeClient> {
@@ -64,6 +66,21 @@ Deno.test("del --prefix: says how many, and needs a yes", async () => {
   assertStringIncludes(String(stderr), '"a:" and will be deleted: 2');
   assertEquals((await run(client, "del", "--prefix", "a:", "--yes")).slice(0, 2), [0, "2 deleted\n"]);
   assertEquals((await run(client, "del"))[0], 2);
+});
+
+Deno.test("del --prefix: a failure halfway prints the count, and the outcome is unknown", async () => {
+  const client = await withKeys("a:1", "a:2");
+  const failure = new PartialFailure(
+    1,
+    new KvError("unavailable", "no owner"),
+    "stopped after deleting 1 key",
+  );
+  client.deleteAll = () => Promise.reject(failure);
+  const { code, stdout, stderr } = await kv(client, ["del", "--prefix", "a:", "--yes"]);
+  assertEquals([code, stdout], [5, "1 deleted\n"]);
+  assertStringIncludes(stderr, "stopped after deleting 1 key. Run the command again");
+  const json = await kv(client, ["del", "--prefix", "a:", "--yes", "--output", "json"]);
+  assertEquals(JSON.parse(json.stdout), { prefix: "a:", deleted: 1, incomplete: true });
 });
 
 Deno.test("watch: keys that are there, and changes", async () => {
