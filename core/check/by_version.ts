@@ -1,40 +1,42 @@
+/** The linearizability checker for one key. */
+
 import { classify } from "./classify.ts";
 import { checkCounter } from "./counter.ts";
 import { type Condition, describe, type KeyOperation, type Verdict, verdictOf } from "./history.ts";
 import { known } from "../platform/assert.ts";
 import { readVersions, type VersionedWrite } from "./versions.ts";
 
-/** The check of a key ends after so many. */
+/** The check of a key stops after this many violations. */
 const VIOLATIONS_MAX = 100;
 /** Each pending operation has one bit of a 32-bit integer. */
 const PENDING_MAX = 31;
 
 /**
- * Checks whether the history of a key is linearizable. Every reply carries a version, so the time is nearly linear in
- * the length of the history.
+ * Checks whether a key's history is linearizable. Every reply carries a version, so the time is nearly linear in the
+ * length of the history.
  *
  * The algorithm is Lowe's just-in-time linearization ("Testing for linearizability", 2017). It walks through calls
- * and returns in their order, and keeps the configurations that explain all returns so far. A configuration is a
- * state of the key, with the pending operations that are already placed in the order. Only a return makes it place
- * operations. Four rules keep the set small, and lose nothing:
+ * and returns in time order, and keeps the configurations that explain all returns so far. A configuration is a
+ * state of the key, plus the pending operations that are already placed in the linearization. Operations are placed
+ * only at a return. Four rules keep the set small without losing any solution:
  *
- * 1. *Versions give the order of writes.* If the version of a write is known, it has only one place in the order.
- *    So a configuration only counts how many of these writes are placed.
- * 2. *Reads are placed at once.* If a pending operation changes nothing and its answer fits the state, it is placed.
- *    This leaves the state as it is, and removes an obligation.
- * 3. *Unseen writes are counted.* A write of unknown outcome whose version nobody saw never returns. All such writes
- *    of one class (put or delete, and the condition) can replace each other. So a configuration only counts how many
- *    of a class it used. An unseen put helps only if there is no value: over a value, it would only forbid answers
- *    that were allowed. A delete helps only if there is a value. A conditional write that fits is used first: an
- *    unconditional one can still do everything later.
- * 4. *Dominated configurations are dropped.* Of two in the same state, one may have placed no less, and used no more
- *    of every class. Then it can do everything that the other can.
+ * 1. *Versions order the writes.* A write with a known version has only one possible position. So a configuration
+ *    only counts how many of these writes are placed.
+ * 2. *Reads are placed eagerly.* A pending operation that changes nothing is placed as soon as its reply fits the
+ *    state. That keeps the state and removes an obligation.
+ * 3. *Unseen writes are counted.* A write with an unknown outcome whose version no client saw never returns. All
+ *    such writes of one class (put or delete, and the condition) are interchangeable, so a configuration only counts
+ *    how many of each class it has used. An unseen put helps only if the key is absent: over a value, it would only
+ *    rule out replies that were allowed. An unseen delete helps only if the key exists. A conditional write that fits
+ *    is used first, because an unconditional one stays usable later.
+ * 4. *Dominated configurations are dropped.* Of two in the same state, one may have placed at least the same
+ *    operations and used no more of any class. It can then do everything that the other can.
  *
- * Some versions are known only from a condition. Such a version belongs to some unseen put, and uses one up when its
- * turn in the order comes. If only writes of unknown outcome named it, its turn may be left out.
+ * Some versions are known only from a condition. Such a version belongs to some unseen put, and uses one up when it
+ * is placed. If only writes with an unknown outcome named it, it may be skipped.
  *
- * Up to the first violation this is exact. To find further ones, the walk goes on as if the operation had never been
- * called. After a write, it goes on from the state that its answer claims.
+ * The result is exact up to the first violation. To find more, the walk continues as if that operation had never
+ * been called or, for a write, from the state that its reply claims.
  */
 export function checkByVersion(history: readonly KeyOperation[], configurationsMax = 20_000): Verdict {
   if (history.some(({ request }) => request.kind === "add")) return checkCounter(history);
@@ -66,7 +68,7 @@ interface Event {
   readonly operation: KeyOperation;
 }
 
-/** In order of time. Calls come before returns of the same time, because operations that touch overlap. */
+/** Sorted by time. At equal times calls come first, because operations that touch count as concurrent. */
 function eventsOf(history: readonly KeyOperation[], unseen: ReadonlySet<KeyOperation>): Event[] {
   const events: Event[] = [];
   for (const operation of history) {
@@ -83,30 +85,30 @@ function eventsOf(history: readonly KeyOperation[], unseen: ReadonlySet<KeyOpera
 
 /** The walk through the calls and returns of a key. */
 class Walk {
-  /** All configurations that explain the returns so far; empty if there is none. */
+  /** All configurations that explain the returns so far; empty after a violation. */
   configurations: Configuration[] = [{ placed: 0, value: "none", done: 0, used: new Map() }];
-  /** The most operations that were pending at once. */
+  /** The highest number of concurrent operations so far. */
   pendingMax = 0;
   /** Operations that were called and will return, with their bits in {@link Configuration.done}. */
   readonly #pending = new Map<KeyOperation, number>();
-  /** Writes of unknown outcome whose version was seen, once they are called. They never return. */
+  /** The writes with an unknown outcome whose version was seen, once they are called. They never return. */
   readonly #seen = new Set<KeyOperation>();
-  /** By class, the number of unseen writes that have been called. */
+  /** The number of unseen writes called so far, by class. */
   readonly #unseen = new Map<string, number>();
-  /** By class, the version in its condition. */
+  /** The version in each class's condition. */
   readonly #named = new Map<string, number>();
-  /** By write, its place in the order of versions. */
-  readonly #places: ReadonlyMap<KeyOperation | undefined, number>;
+  /** Each write's position in version order. */
+  readonly #positions: ReadonlyMap<KeyOperation | undefined, number>;
   /** The configurations before the last return. */
   #before: readonly Configuration[] = [];
-  /** The last place of a write that has returned. */
+  /** The highest position of a write that has returned. */
   #lastReturned = -1;
 
   constructor(readonly writes: readonly VersionedWrite[]) {
-    this.#places = new Map(writes.map(({ operation }, place) => [operation, place]));
+    this.#positions = new Map(writes.map(({ operation }, position) => [operation, position]));
   }
 
-  /** Called when a write of unknown outcome begins whose version nobody saw. */
+  /** Handles the call of a write with an unknown outcome whose version no client saw. */
   unseenCalled(operation: KeyOperation): void {
     const kind = classOf(operation);
     const { request } = operation;
@@ -129,7 +131,7 @@ class Walk {
     this.configurations = this.configurations.map((configuration) => this.#placeReads(configuration));
   }
 
-  /** False if no order of the operations explains the answer. */
+  /** Returns false if no linearization explains the reply. */
   returned(operation: KeyOperation): boolean {
     this.#before = this.configurations;
     const bit = 1 << known(this.#pending.get(operation), "the call of an operation that returns");
@@ -146,30 +148,30 @@ class Walk {
       merged.add({ ...this.#withoutSpent(configuration), done: configuration.done & ~bit });
     }
     this.configurations = merged.all();
-    this.#lastReturned = Math.max(this.#lastReturned, this.#places.get(operation) ?? -1);
+    this.#lastReturned = Math.max(this.#lastReturned, this.#positions.get(operation) ?? -1);
     return this.configurations.length > 0;
   }
 
   /**
-   * Goes on after an answer that nothing explains: without the operation, or, after a write, from the state that its
-   * answer claims. Then all pending operations count as placed, because their turn may be over.
+   * Continues after a violation: without the operation or, for a write, from the state that its reply claims. In
+   * that case all pending operations count as placed, because their position may have been passed.
    */
   resume(operation: KeyOperation): void {
-    const place = this.#places.get(operation);
-    if (place === undefined) {
+    const position = this.#positions.get(operation);
+    if (position === undefined) {
       this.configurations = [...this.#before];
       return;
     }
     let done = 0;
     for (const bit of this.#pending.values()) done |= 1 << bit;
-    const { deletes, version } = this.writes[place]!;
-    const placed = Math.max(place, this.#lastReturned) + 1;
+    const { deletes, version } = this.writes[position]!;
+    const placed = Math.max(position, this.#lastReturned) + 1;
     this.configurations = [{ placed, value: deletes ? "none" : version, done, used: new Map() }];
   }
 
   /**
-   * Forgets the used writes whose condition names a version that will never come back. Nobody can use another of
-   * them, so configurations that differ only in this are the same.
+   * Forgets the used writes whose condition names a version that can never return. No more of them can be used, so
+   * configurations that differ only in these are equivalent.
    */
   #withoutSpent(configuration: Configuration): Configuration {
     const { used, value, placed } = configuration;
@@ -196,7 +198,7 @@ class Walk {
     return next;
   }
 
-  /** Places the next write in the order of versions, if it has been called and its answer fits. */
+  /** Places the next write in version order, if it has been called and its reply fits. */
   #placeWrite(from: Configuration): Configuration | undefined {
     const write = this.writes[from.placed];
     if (write === undefined) return undefined;
@@ -233,7 +235,7 @@ class Walk {
     return done === configuration.done ? configuration : { ...configuration, done };
   }
 
-  /** Whether the operation changes nothing and its answer fits the state. */
+  /** Whether the operation changes nothing and its reply fits the state. */
   #reads(state: Configuration, { answer, request }: KeyOperation): boolean {
     if (answer.kind === "absent") return state.value === "none";
     if (answer.kind === "value") return state.value === answer.version;
@@ -255,23 +257,23 @@ function classOf({ request }: KeyOperation): string {
   return condition.kind === "absent" ? `${kind} if absent` : `${kind} if ${condition.version}`;
 }
 
-/** An explanation of all returns so far. */
+/** One explanation of all returns so far. */
 interface Configuration {
   /** The number of versioned writes that are placed. */
   readonly placed: number;
-  /** The version of the present value; "unseen" if nobody saw the version. */
+  /** The key's current version; "unseen" if no client saw it. */
   readonly value: number | "unseen" | "none";
   /** The bits of the pending operations that are placed. */
   readonly done: number;
-  /** By class, the number of unseen writes that were used. */
+  /** The number of unseen writes used, by class. */
   readonly used: ReadonlyMap<string, number>;
 }
 
-/** Configurations of which none dominates another. */
+/** A set of configurations in which none dominates another. */
 class Antichain {
   readonly #groups = new Map<string, Configuration[]>();
 
-  /** False if another one can do everything that this one can; then it is not added. */
+  /** Adds the configuration unless another one dominates it. Returns whether it was added. */
   add(configuration: Configuration): boolean {
     const key = `${configuration.placed} ${configuration.value}`;
     const group = this.#groups.get(key) ?? [];

@@ -1,11 +1,12 @@
+/** Explains a linearizability violation as a lost write, a duplicated write or a stale read. */
+
 import { conditionText, type KeyOperation, type Violation, type ViolationKind } from "./history.ts";
 import { known } from "../platform/assert.ts";
 import type { VersionedWrite, Versions } from "./versions.ts";
 
 /**
- * Finds the kind of a violation. That it is one is proven already: no order of the operations explains the
- * answer. The kind follows from the newest write answered or seen before the call, because the operation
- * should have met it.
+ * Classifies a proven violation. The kind follows from the newest write that was acknowledged or seen before the
+ * call, because the operation should have observed that write.
  */
 export function classify(operation: KeyOperation, versions: Versions): Violation {
   const expected = newestBefore(operation, versions);
@@ -19,9 +20,9 @@ export function classify(operation: KeyOperation, versions: Versions): Violation
 interface Finding {
   readonly kind: ViolationKind;
   readonly reason: string;
-  /** Undefined if it is the operation itself. */
+  /** Undefined if the culprit is the operation itself. */
   readonly culprit?: KeyOperation | undefined;
-  /** A further operation that shows it. */
+  /** Another operation that demonstrates the violation. */
   readonly shownBy?: KeyOperation | undefined;
 }
 
@@ -30,14 +31,14 @@ const UNEXPLAINED: Finding = {
   reason: "no order of the operations explains the last of these",
 };
 
-/** For an operation that changed nothing. */
+/** Classifies the reply of an operation that changed nothing. */
 function ofObserver(
   operation: KeyOperation,
   expected: VersionedWrite | undefined,
   versions: Versions,
 ): Finding {
   const { request } = operation;
-  const seen = known(told(operation), "the version in the answer of an observer");
+  const seen = known(versionIn(operation), "the version in the answer of an observer");
   const put = versions.writes.find(({ version }) => version === seen);
   if (request.kind === "put" && put !== undefined && put.operation === undefined) {
     const reason =
@@ -61,13 +62,13 @@ function ofObserver(
 function seenAfterGone(operation: KeyOperation, expected: VersionedWrite, { operations }: Versions): Finding {
   const writtenAt = expected.operation?.returnAt ?? 0;
   const shownBy = operations.find((other) =>
-    told(other) === 0 && other.callAt > writtenAt && other.returnAt < operation.callAt
+    versionIn(other) === 0 && other.callAt > writtenAt && other.returnAt < operation.callAt
   );
   if (shownBy === undefined) return UNEXPLAINED;
   return { kind: "stale", reason: "the key was without a value before", shownBy };
 }
 
-/** For a write that took effect. */
+/** Classifies the reply of a write that took effect. */
 function ofWrite(
   { request, returnAt }: KeyOperation,
   { version, existed }: { readonly version: number; readonly existed: boolean },
@@ -79,7 +80,7 @@ function ofWrite(
   );
   if (later?.operation !== undefined) {
     const reason = `a write that was called later has the lower version ${later.version}`;
-    // All writes from here to the newest are lost. The newest stands for them.
+    // All writes from this one to the newest are lost. The newest represents them.
     const culprit = newestBefore(later.operation, versions)?.operation;
     return { kind: "lost", reason, culprit, shownBy: later.operation };
   }
@@ -99,28 +100,27 @@ function ofWrite(
   return condition === "" ? UNEXPLAINED : lost(`a later write found its condition true:${condition}`);
 }
 
-/** The newest write that any answer before the call shows. */
+/** The newest write that any reply before the call shows. */
 function newestBefore(
   { callAt }: KeyOperation,
   { operations, writes }: Versions,
 ): VersionedWrite | undefined {
   let newest = 0;
   for (const operation of operations) {
-    if (operation.returnAt < callAt) newest = Math.max(newest, told(operation) ?? 0);
+    if (operation.returnAt < callAt) newest = Math.max(newest, versionIn(operation) ?? 0);
   }
   return writes.findLast(({ version }) => version <= newest);
 }
 
-/** The version in the answer, 0 for "no value"; undefined if it has none. */
-function told({ answer }: KeyOperation): number | undefined {
+/** The version in the reply: 0 if the key was absent, and undefined if the reply has none. */
+function versionIn({ answer }: KeyOperation): number | undefined {
   if (answer.kind === "absent") return 0;
   return "version" in answer ? answer.version : undefined;
 }
 
 /**
- * Whether a write that one answer missed is still there. Answers up to the next write decide that. It is
- * "gone" if none shows it, and one of three is true: another answer misses it too, the next write was decided
- * without it, or no answer follows.
+ * Whether a write that one reply missed still exists, judged by the replies up to the next write. It is "gone" if
+ * none of them shows it, and either another reply misses it too, the next write ignored it, or no reply follows.
  */
 function fateOf(
   write: VersionedWrite,
@@ -128,7 +128,7 @@ function fateOf(
   operations: readonly KeyOperation[],
 ): "kept" | "gone" | "unclear" {
   const state = write.deletes ? 0 : write.version;
-  const existenceTells = (told(missedBy) === 0) !== write.deletes;
+  const existenceDecides = (versionIn(missedBy) === 0) !== write.deletes;
   const writtenAt = write.operation?.returnAt ?? 0;
   let missedTwice = false;
   for (const operation of operations.toSorted((a, b) => a.callAt - b.callAt)) {
@@ -136,10 +136,10 @@ function fateOf(
     const later = callAt > missedBy.returnAt;
     if (!later && (callAt <= writtenAt || returnAt >= missedBy.callAt)) continue;
     if (later && answer.kind === "written") {
-      if (!existenceTells) return missedTwice ? "gone" : "unclear";
+      if (!existenceDecides) return missedTwice ? "gone" : "unclear";
       return answer.existed === !write.deletes ? "kept" : "gone";
     }
-    const seen = told(operation);
+    const seen = versionIn(operation);
     if (later && seen === state) return "kept";
     if (seen !== undefined && answer.kind !== "written") missedTwice = seen !== state;
   }

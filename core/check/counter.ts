@@ -1,6 +1,8 @@
+/** The linearizability checker for keys that clients only increment and read. */
+
 import { type KeyOperation, type Verdict, verdictOf, type Violation, type ViolationKind } from "./history.ts";
 
-/** An answer that tells what the number was; 0 for no value. */
+/** A reply that shows the counter's value; 0 if the key was absent. */
 interface Seen {
   readonly operation: KeyOperation;
   readonly sum: number;
@@ -8,16 +10,16 @@ interface Seen {
 }
 
 /**
- * Checks whether the history of a number is linearizable to which clients add 1. Each add has a sum of its own, which is its
- * place in the order. So it is enough to look at three things:
+ * Checks whether the history of a counter is linearizable. Each add of 1 returns a unique sum, which is its position
+ * in the order. So three conditions suffice:
  *
- * 1. No two adds have the same sum, and no sum has two versions.
- * 2. Whoever asks after an answer is told no less, and an add is told more.
- * 3. Sums that no answered add has belong to adds of unknown outcome. There must have been as many.
+ * 1. No two adds return the same sum, and no sum has two versions.
+ * 2. An operation called after a reply sees at least that sum, and an add returns more.
+ * 3. Sums that no acknowledged add returned belong to adds with an unknown outcome, and there are enough of those.
  */
 export function checkCounter(history: readonly KeyOperation[]): Verdict {
   const seen = history.flatMap(seenBy);
-  return verdictOf([...doubled(seen), ...outOfOrder(seen), ...unexplained(seen, history)]);
+  return verdictOf([...repeatedSums(seen), ...outOfOrder(seen), ...unexplained(seen, history)]);
 }
 
 function seenBy(operation: KeyOperation): Seen[] {
@@ -36,7 +38,7 @@ function violation(
   return { kind, culprit, reason, operations: [culprit, ...others].sort((a, b) => a.callAt - b.callAt) };
 }
 
-function doubled(seen: readonly Seen[]): Violation[] {
+function repeatedSums(seen: readonly Seen[]): Violation[] {
   const found: Violation[] = [];
   const adds = new Map<number, Seen>();
   const first = new Map<number, Seen>();
@@ -83,11 +85,11 @@ function unexplained(seen: readonly Seen[], history: readonly KeyOperation[]): V
   );
   const sums = seen.filter(({ adds }) => adds).map(({ sum }) => sum).sort((a, b) => a - b);
   const found: Violation[] = [];
-  let answered = 0;
+  let acknowledged = 0;
   for (const { sum, operation } of seen.toSorted((a, b) => a.sum - b.sum)) {
-    while (answered < sums.length && sums[answered]! <= sum) answered++;
-    const missing = sum - answered;
-    // Most numbers have none.
+    while (acknowledged < sums.length && sums[acknowledged]! <= sum) acknowledged++;
+    const missing = sum - acknowledged;
+    // Most histories have no missing sums.
     if (missing <= 0 || missing <= unknown.filter(({ callAt }) => callAt < operation.returnAt).length) {
       continue;
     }

@@ -1,4 +1,4 @@
-/** The history of a key: the requests of clients and the answers that they got. The checkers read it. */
+/** The input of the linearizability checkers: the history of one key, with each client request and its reply. */
 
 import { KvError } from "../platform/errors.ts";
 
@@ -6,12 +6,12 @@ export type Condition = { readonly kind: "absent" } | { readonly kind: "version"
 
 export type Request =
   | { readonly kind: "get" }
-  /** Values are unique: no two puts of a history write the same. */
+  /** Values are unique: no two puts in a history write the same one. */
   | {
     readonly kind: "put";
     readonly value: string;
     readonly condition?: Condition | undefined;
-    /** The value goes by itself after this time, see {@link endOfValue}. */
+    /** The key expires after this time: see {@link endOfValue}. */
     readonly ttlMs?: number | undefined;
   }
   | { readonly kind: "delete"; readonly condition?: Condition | undefined }
@@ -19,23 +19,23 @@ export type Request =
   | { readonly kind: "add"; readonly condition?: undefined };
 
 export type Answer =
-  /** A get found a value, or an add made it. `version` is that of the write that made it. */
+  /** A get found a value, or an add produced it. `version` is that of the write that stored it. */
   | { readonly kind: "value"; readonly value: string; readonly version: number }
   /** A get or a delete found nothing. */
   | { readonly kind: "absent" }
-  /** A write took effect. `version` is its own; `existed`: there was a value before. */
+  /** A write took effect with this version. `existed` says whether the key had a value before. */
   | { readonly kind: "written"; readonly version: number; readonly existed: boolean }
-  /** A conditional write changed nothing. `version` is that of the present value, 0 if there is none. */
+  /** A conditional write changed nothing. `version` is the key's current version, or 0 if it is absent. */
   | { readonly kind: "condition-failed"; readonly version: number }
-  /** It may have happened, once, at any time after the call. */
+  /** The operation may take effect at most once, at any time after the call. */
   | { readonly kind: "unknown" }
-  /** It has not happened and never will. */
+  /** The operation has not taken effect and never will. */
   | { readonly kind: "failed" };
 
 export interface KeyOperation {
   readonly request: Request;
   readonly answer: Answer;
-  /** Times of call and return, or their positions in the history. Operations that touch overlap. */
+  /** The times of call and return, or their positions in the history. Operations that touch count as concurrent. */
   readonly callAt: number;
   readonly returnAt: number;
   /** For messages only. */
@@ -43,20 +43,19 @@ export interface KeyOperation {
 }
 
 /**
- * - `lost`: an acknowledged write or delete is missing. No later answer shows it, or another write was decided
- *   without it.
- * - `duplicated`: a write took effect twice, or only a second execution of it explains its answer.
- * - `stale`: an answer is older than an answer before its call. Later answers show that nothing is lost.
- * - `other`: a failed write is seen, or a value that nobody wrote, or an answer that fits no order at all.
+ * - `lost`: an acknowledged write or delete is missing. No later reply shows it, or another write ignored it.
+ * - `duplicated`: a write took effect twice, or only a second execution explains its reply.
+ * - `stale`: a reply is older than one from before its call. Later replies show that nothing is lost.
+ * - `other`: a failed write is visible, a value was never written, or a reply fits no order at all.
  */
 export type ViolationKind = "lost" | "duplicated" | "stale" | "other";
 
 export interface Violation {
   readonly kind: ViolationKind;
-  /** The write that is lost or doubled; otherwise the operation with the impossible answer. */
+  /** The lost or duplicated write; otherwise the operation with the impossible reply. */
   readonly culprit: KeyOperation;
   readonly reason: string;
-  /** The few operations that show it, in the order of their calls. */
+  /** The few operations that demonstrate it, in call order. */
   readonly operations: readonly KeyOperation[];
 }
 
@@ -65,13 +64,13 @@ export type Verdict =
   | {
     readonly kind: "violation";
     readonly reason: string;
-    /** The general checker names none. */
+    /** Empty if the verdict comes from the general checker. */
     readonly violations: readonly Violation[];
   }
-  /** There are too many possibilities to decide. */
+  /** The search space is too large. */
   | { readonly kind: "gave-up"; readonly reason: string };
 
-/** Judges a key by the violations that were found. */
+/** The verdict for a key with these violations. */
 export function verdictOf(violations: readonly Violation[]): Verdict {
   const [first] = violations;
   if (first === undefined) return { kind: "linearizable" };
@@ -79,14 +78,14 @@ export function verdictOf(violations: readonly Violation[]): Verdict {
   return { kind: "violation", reason: `${first.kind}: ${first.reason}${operations}`, violations };
 }
 
-/** The client that deletes values whose time is over, in a history. */
+/** The pseudo-client that deletes expired keys in a history. */
 export const TIME = "time";
-/** A value may go after this share of its time: clocks run at different rates. */
+/** A key may expire after this share of its TTL, because clocks drift. */
 export const SURE_SHARE = 0.9;
 
 /**
- * The end of a value that goes by itself. Nobody is told when that is. So in a history it is a delete of unknown outcome,
- * which {@link TIME} asks for after {@link SURE_SHARE} of the value's time.
+ * Models a key's expiry. No client learns when it happens, so it is a delete with an unknown outcome, which {@link
+ * TIME} calls after {@link SURE_SHARE} of the TTL.
  */
 export function endOfValue(answer: Answer): Request {
   if (answer.kind !== "written") return { kind: "delete" };
@@ -129,7 +128,7 @@ interface WriteReply {
 
 const decoder = new TextDecoder();
 
-/** The answer of a get that returned `found`, the client's `Versioned`. */
+/** The reply of a get that returned `found`, the client's `Versioned`. */
 export function answerOfGet(
   found: { readonly value: Uint8Array; readonly version: number } | undefined,
 ): Answer {
@@ -137,19 +136,19 @@ export function answerOfGet(
   return { kind: "value", value: decoder.decode(found.value), version: found.version };
 }
 
-/** The answer of an add that returned. */
+/** The reply of an add that returned. */
 export function answerOfAdd({ sum, version }: { readonly sum: number; readonly version: number }): Answer {
   return { kind: "value", value: String(sum), version };
 }
 
-/** The answer of a write that returned. */
+/** The reply of a write that returned. */
 export function answerOfWrite({ outcome, version }: WriteReply): Answer {
   if (outcome === "not-found") return { kind: "absent" };
   if (outcome === "condition-failed") return { kind: outcome, version };
   return { kind: "written", version, existed: outcome !== "created" };
 }
 
-/** The answer of an operation that threw. Undefined: a client must never throw this error. */
+/** The reply of an operation that threw. Undefined for an error that the client must never throw. */
 export function answerOfError(error: unknown): Answer | undefined {
   if (!(error instanceof KvError) || error.code === "internal") return undefined;
   return { kind: error.code === "outcome-unknown" ? "unknown" : "failed" };

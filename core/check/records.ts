@@ -1,4 +1,4 @@
-/** The operations of a run: in little memory, and as lines of a file. */
+/** Stores the operations of a run compactly in memory, and reads and writes them as the lines of a history file. */
 
 import type { Answer, Condition, KeyOperation, Request } from "./history.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -8,11 +8,11 @@ export interface OperationRecord {
   readonly key: string;
   readonly request: Request;
   readonly answer: Answer;
-  /** The epoch in which a write was answered, if it is known. */
+  /** The epoch in which a write was acknowledged, if it is known. */
   readonly epoch?: number | undefined;
-  /** The code of the error if the operation failed or its outcome is unknown. */
+  /** The error code, if the operation failed or its outcome is unknown. */
   readonly error?: string | undefined;
-  /** Microseconds since a moment that is the same for the whole run. */
+  /** Microseconds, on one clock for the whole run. */
   readonly callUs: number;
   readonly returnUs: number;
 }
@@ -26,14 +26,14 @@ const CALL = 0, RETURN = 1, KEY = 2, CLIENT = 3, SHAPE = 4, VALUE = 5, NAMED = 6
 const ROW = 8;
 const CHUNK_ROWS = 1 << 14;
 
-/** Keeps each operation in 64 bytes, without its error code and epoch: no verdict needs them. */
+/** Stores each operation in 64 bytes. It drops the error code and the epoch, which the checker does not need. */
 export class Records {
   #size = 0;
   readonly #chunks: Float64Array[] = [];
-  readonly #keys = new Texts();
-  readonly #clients = new Texts();
-  /** Values that are no numbers. Those of `kv bench check` are numbers, and take no room here. */
-  readonly #strangeValues = new Texts();
+  readonly #keys = new Interner();
+  readonly #clients = new Interner();
+  /** The values that are not numbers. Those of `kv bench check` are numbers, and need no entry here. */
+  readonly #textValues = new Interner();
 
   get size(): number {
     return this.#size;
@@ -94,12 +94,12 @@ export class Records {
 
   #value(row: number): string {
     const number = this.#cell(row, VALUE);
-    return number >= 0 ? String(number) : this.#strangeValues.textOf(-1 - number);
+    return number >= 0 ? String(number) : this.#textValues.textOf(-1 - number);
   }
 
   #numberOf(value: string): number {
     const number = Number(value);
-    return number >= 0 && String(number) === value ? number : -1 - this.#strangeValues.idOf(value);
+    return number >= 0 && String(number) === value ? number : -1 - this.#textValues.idOf(value);
   }
 
   #cell(row: number, column: number): number {
@@ -111,8 +111,8 @@ function conditionOf(kind: typeof CONDITIONS[number], version: number): Conditio
   return kind === "none" ? undefined : kind === "absent" ? { kind } : { kind, version };
 }
 
-/** Gives numbers to texts. */
-class Texts {
+/** Interns strings. */
+class Interner {
   readonly #ids = new Map<string, number>();
   readonly #texts: string[] = [];
 
@@ -133,7 +133,7 @@ class Texts {
 }
 
 /**
- * An operation as a line of JSON, with its end:
+ * Formats an operation as a line of JSON, with its newline:
  *
  * ```
  * {"client":"c3","key":"check-6f1c-12","request":"put","value":"811","ifVersion":77,
@@ -142,12 +142,12 @@ class Texts {
  *
  * `request` is get, put, delete or add. `value` is the one that was written or found, or the sum. The condition of a write is
  * `ifAbsent` (true) or `ifVersion`. `answer` is one of the kinds of {@link Answer}. After "unknown" and "failed",
- * `error` has the code of the error. A value that goes by itself is deleted by the client "time", see `endOfValue`.
+ * `error` has the code of the error. A value that expires is deleted by the client "time", see `endOfValue`.
  */
 export function lineOf(record: OperationRecord): string {
   const { client, key, request, answer, epoch, error, callUs, returnUs } = record;
   const condition = request.kind === "get" ? undefined : request.condition;
-  // JSON leaves out what is undefined.
+  // JSON.stringify omits undefined fields.
   const line = {
     client,
     key,
@@ -167,7 +167,7 @@ export function lineOf(record: OperationRecord): string {
 }
 
 /**
- * The operation of a line. `place` is for the error message.
+ * Parses a line of a history file. `place` names the line in an error.
  *
  * @throws KvError `invalid`
  */

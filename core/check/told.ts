@@ -1,25 +1,27 @@
+/** Checks the events of a watch against the history of a key. */
+
 import type { KeyOperation } from "./history.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 
-/** A change of a key as a watch has told it. "gap": changes may be missing here. */
+/** A watch event for one key. After a "gap", earlier changes may have been skipped. */
 export type Told =
   | { readonly type: "put"; readonly value: string; readonly version: number }
   | { readonly type: "delete"; readonly version: number }
   | { readonly type: "gap" };
 
-/** A write that was answered, and changed the key. */
-interface Answered {
+/** An acknowledged write that changed the key. */
+interface Acknowledged {
   readonly version: number;
   readonly callAt: number;
 }
 
 /**
- * Checks what a watch has told of a key. Changes come in the order of their versions, each is one that somebody wrote, and
- * no answered one is missing.
+ * Checks a watch's events for a key: they are in version order, each matches a write, and no acknowledged write is
+ * missing.
  *
- * @param readyAt the time from which on all changes are told; before, the key may have been listed
- * @param through the watch must have told all changes up to this version, or a later one
- * @returns the reason if something is wrong
+ * @param readyAt the time from which the watch must report every change; earlier ones may be covered by its listing
+ * @param through the watch must have reported all changes through this version
+ * @returns the reason if the events are wrong
  */
 export function checkTold(
   history: readonly KeyOperation[],
@@ -27,14 +29,14 @@ export function checkTold(
   readyAt: number,
   through: number,
 ): string | undefined {
-  const answered = history.flatMap(answeredBy).sort((a, b) => a.version - b.version);
+  const acknowledged = history.flatMap(acknowledgedBy).sort((a, b) => a.version - b.version);
   const versions = versionsOf(history);
   let [last, isGap, next] = [0, false, 0];
-  /** Finds an answered write that should have been told before this version. */
+  /** Finds an acknowledged write that the watch should have reported before this version. */
   const missed = (before: number) => {
-    let found: Answered | undefined;
-    for (; next < answered.length && answered[next]!.version < before; next++) {
-      const each = answered[next]!;
+    let found: Acknowledged | undefined;
+    for (; next < acknowledged.length && acknowledged[next]!.version < before; next++) {
+      const each = acknowledged[next]!;
       if (!isGap && each.version > last && (last > 0 || each.callAt > readyAt)) found ??= each;
     }
     return found;
@@ -53,16 +55,16 @@ export function checkTold(
     }
     [last, isGap] = [version, false];
   }
-  const untold = missed(through + 1);
-  return untold && `version ${untold.version} was never told`;
+  const unreported = missed(through + 1);
+  return unreported && `version ${unreported.version} was never told`;
 }
 
-function answeredBy({ request, answer, callAt }: KeyOperation): Answered[] {
+function acknowledgedBy({ request, answer, callAt }: KeyOperation): Acknowledged[] {
   const wrote = answer.kind === "written" || request.kind === "add" && answer.kind === "value";
   return wrote ? [{ version: answer.version, callAt }] : [];
 }
 
-/** By value the version under which it was written; none for a write that had no effect. */
+/** The version with which each value was written; empty for a write that had no effect. */
 function versionsOf(history: readonly KeyOperation[]): ReadonlyMap<string, readonly number[]> {
   const versions = new Map<string, readonly number[]>();
   for (const { request, answer } of history) {
@@ -74,7 +76,7 @@ function versionsOf(history: readonly KeyOperation[]): ReadonlyMap<string, reado
   return versions;
 }
 
-/** The news of a watch on one key, in a file behind the operations. */
+/** The watch events of one key, as stored in a history file after the operations. */
 export interface ToldLine {
   readonly told: string;
   /** See `Watched`. */
@@ -82,16 +84,19 @@ export interface ToldLine {
   readonly changes: readonly Told[];
 }
 
-/** Lines of operations begin otherwise. */
+/** No operation's line starts like this. */
 const LINE_BEGIN = '{"told":';
 
-/** `{"told":"check-6f1c-12","readyUs":81200,"changes":[{"type":"put","version":80,"value":"811"}]}`, with its end. */
+/**
+ * Formats a line, with its newline:
+ * `{"told":"check-6f1c-12","readyUs":81200,"changes":[{"type":"put","version":80,"value":"811"}]}`.
+ */
 export function lineOfTold({ told, readyUs, changes }: ToldLine): string {
   return JSON.stringify({ told, readyUs, changes }) + "\n";
 }
 
 /**
- * Undefined: the line has something else. `place` is for the error message.
+ * Parses such a line; undefined if it is a different kind of line. `place` names it in an error.
  *
  * @throws KvError `invalid`
  */

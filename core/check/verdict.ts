@@ -1,3 +1,5 @@
+/** Checks the history of a whole run, and summarizes it: violations, availability and latency. */
+
 import { build, type Histogram } from "hdr-histogram-js";
 import { checkByVersion } from "./by_version.ts";
 import {
@@ -11,7 +13,7 @@ import {
 import type { Records } from "./records.ts";
 import { checkTold, type Told } from "./told.ts";
 
-/** Conditional writes are counted by themselves. */
+/** Conditional writes are counted separately. */
 export type OperationKind = Request["kind"] | "put-if" | "delete-if";
 
 export interface KeyViolation extends Violation {
@@ -19,10 +21,10 @@ export interface KeyViolation extends Violation {
 }
 
 /**
- * - `passed`: every key is linearizable, and was read after all else.
- * - `violated`: some key is not.
- * - `not shown`: no violation was found, but the checker gave up on a key, or one was not read at the end.
- * - `unreachable`: no operation was answered.
+ * - `passed`: every key is linearizable, and was read after its last write.
+ * - `violated`: some key is not linearizable, or a watch was wrong.
+ * - `not shown`: no violation was found, but the checker gave up on a key, or a key was not read at the end.
+ * - `unreachable`: no operation got a reply.
  */
 export type Outcome = "passed" | "violated" | "not shown" | "unreachable";
 
@@ -33,7 +35,7 @@ export interface RunVerdict {
   readonly durationUs: number;
   readonly operations: number;
   readonly keys: number;
-  /** By kind of operation and kind of answer, the number of operations. */
+  /** The number of operations, by kind of operation and kind of reply. */
   readonly answers: Readonly<Partial<Record<OperationKind, Partial<Record<Answer["kind"], number>>>>>;
   /** Writes that may or may not have taken effect. */
   readonly unknown: number;
@@ -42,39 +44,39 @@ export interface RunVerdict {
   readonly longestPause: Pause | undefined;
   /** Includes failed operations and those of unknown outcome. */
   readonly longestOperationUs: number;
-  /** Includes only operations that were answered; undefined if there were none. */
+  /** Of the operations that got a reply; undefined if none did. */
   readonly latency: Readonly<Record<"reads" | "writes", Percentiles | undefined>>;
-  /** Keys that nobody read after their last write had ended. That write may be missing. */
+  /** The keys that were not read after their last write had returned. That write could be lost unnoticed. */
   readonly unread: number;
-  /** A lost or doubled write is counted once, however many answers show it. */
+  /** A lost or duplicated write counts once, however many replies show it. */
   readonly violations: Readonly<Record<ViolationKind, number>>;
-  /** The first violation of each kind and key, at most {@link EXAMPLES_MAX}. */
+  /** The first violation of each kind for each key, at most {@link EXAMPLES_MAX} in all. */
   readonly examples: readonly KeyViolation[];
-  /** Changes that a watch has told; undefined: there was none. */
+  /** The number of watch events; undefined if the run had no watch. */
   readonly told: number | undefined;
-  /** Keys of which the watch has not told all, or something wrong, with the reason. */
+  /** The keys for which the watch missed or misreported a change, with the reason. */
   readonly mistold: readonly { readonly key: string; readonly reason: string }[];
-  /** Keys that the checker gave up on, with the reason. */
+  /** The keys that the checker gave up on, with the reason. */
   readonly gaveUp: readonly { readonly key: string; readonly reason: string }[];
 }
 
 const EXAMPLES_MAX = 10;
 
-/** The news of a watch on all keys of a run. */
+/** The events of a watch on all keys of a run. */
 export interface Watched {
-  /** From then on it told each change; in the time of the history. */
+  /** The time, by the history's clock, from which the watch reported every change. */
   readonly readyAt: number;
   readonly byKey: ReadonlyMap<string, readonly Told[]>;
 }
 
-/** Checks every key for linearizability, beginning without a value. It checks about 200,000 operations a second. */
+/** Checks every key for linearizability. Each key is assumed to be absent at the start. */
 export function judge(records: Records, watched?: Watched): RunVerdict {
-  const judging = new Judging(watched);
-  for (const [key, operations] of records.byKey()) judging.key(key, operations);
-  return judging.verdict();
+  const checker = new RunChecker(watched);
+  for (const [key, operations] of records.byKey()) checker.key(key, operations);
+  return checker.verdict();
 }
 
-class Judging {
+class RunChecker {
   #operations = 0;
   #keys = 0;
   #unread = 0;
@@ -87,17 +89,17 @@ class Judging {
   readonly #violations: Record<ViolationKind, number> = { lost: 0, duplicated: 0, stale: 0, other: 0 };
   readonly #examples: KeyViolation[] = [];
   readonly #gaveUp: { key: string; reason: string }[] = [];
-  readonly #mistold: { key: string; reason: string }[] = [];
-  #told = 0;
+  readonly #watchFaults: { key: string; reason: string }[] = [];
+  #watchEvents = 0;
 
   constructor(private readonly watched: Watched | undefined) {}
 
   key(key: string, operations: readonly KeyOperation[]): void {
     this.#keys++;
-    const asked = operations.filter(({ client }) => client !== TIME);
-    if (!readAtEnd(asked)) this.#unread++;
-    asked.forEach((operation) => this.#count(operation));
-    const pause = pauseOf(key, asked);
+    const ofClients = operations.filter(({ client }) => client !== TIME);
+    if (!readAtEnd(ofClients)) this.#unread++;
+    ofClients.forEach((operation) => this.#count(operation));
+    const pause = pauseOf(key, ofClients);
     if (pause !== undefined && pause.lengthUs > (this.#longestPause?.lengthUs ?? -1)) {
       this.#longestPause = pause;
     }
@@ -122,15 +124,15 @@ class Judging {
       unread: this.#unread,
       violations: this.#violations,
       examples: this.#examples,
-      told: this.watched && this.#told,
-      mistold: this.#mistold,
+      told: this.watched && this.#watchEvents,
+      mistold: this.#watchFaults,
       gaveUp: this.#gaveUp,
     };
   }
 
   #outcome(): Outcome {
     const violations = Object.values(this.#violations).reduce((sum, number) => sum + number, 0);
-    if (violations + this.#mistold.length > 0) return "violated";
+    if (violations + this.#watchFaults.length > 0) return "violated";
     const nothing = this.#operations === this.#answered("unknown") + this.#answered("failed");
     if (nothing && this.#operations > 0) return "unreachable";
     return nothing || this.#gaveUp.length > 0 || this.#unread > 0 ? "not shown" : "passed";
@@ -139,9 +141,9 @@ class Judging {
   #checkWatch(key: string, operations: readonly KeyOperation[]): void {
     if (this.watched === undefined) return;
     const told = this.watched.byKey.get(key) ?? [];
-    this.#told += told.length;
+    this.#watchEvents += told.length;
     const reason = checkTold(operations, told, this.watched.readyAt, Infinity);
-    if (reason !== undefined) this.#mistold.push({ key, reason });
+    if (reason !== undefined) this.#watchFaults.push({ key, reason });
   }
 
   #answered(kind: Answer["kind"]): number {
@@ -206,7 +208,7 @@ function pauseOf(key: string, operations: readonly KeyOperation[]): Pause | unde
   return pauses.longest(operations.reduce((last, { returnAt }) => Math.max(last, returnAt), 0));
 }
 
-/** For this time, no operation on the key was answered. */
+/** An interval in which no operation on the key got a reply. */
 export interface Pause {
   readonly key: string;
   readonly fromUs: number;
@@ -214,13 +216,13 @@ export interface Pause {
 }
 
 /**
- * Measures how long keys are unavailable: from the call of an operation on a key to the next answer to *any*
- * operation on it. Failures and unknown outcomes are no answers. Tell it calls and answers in the order of time.
+ * Measures how long keys are unavailable: from a call on a key to the next reply to *any* operation on it. Failures
+ * and unknown outcomes are not replies. Report calls and replies in time order.
  */
 export class Pauses {
   /** The longest pause that has ended. */
   #longest: Pause | undefined;
-  /** By key, the time since when somebody waits. */
+  /** For each key, the time of the oldest call since its last reply. */
   readonly #waiting = new Map<string, number>();
 
   called(key: string, atUs: number): void {
@@ -248,7 +250,7 @@ function longer(a: Pause | undefined, b: Pause): Pause {
   return a === undefined || b.lengthUs > a.lengthUs ? b : a;
 }
 
-/** To three digits. */
+/** Accurate to three significant digits. */
 export interface Percentiles {
   readonly p50Us: number;
   readonly p99Us: number;
@@ -257,7 +259,7 @@ export interface Percentiles {
 
 const HOUR_US = 3_600_000_000;
 
-/** Makes one for latencies from a microsecond to an hour. */
+/** Creates a histogram for latencies from a microsecond to an hour. */
 export function histogram(): Histogram {
   return build({
     lowestDiscernibleValue: 1,

@@ -1,3 +1,5 @@
+/** The first stage of the checker: assigns versions to the writes in a key's history. */
+
 import { describe, type KeyOperation, type Violation, type ViolationKind } from "./history.ts";
 import { KvError } from "../platform/errors.ts";
 
@@ -5,47 +7,47 @@ import { KvError } from "../platform/errors.ts";
 export interface VersionedWrite {
   readonly version: number;
   readonly deletes: boolean;
-  /** Undefined if only conditions name the version. Some write of unknown outcome made it. */
+  /** Undefined if only conditions name the version. Some write with an unknown outcome created it. */
   readonly operation: KeyOperation | undefined;
-  /** No answer shows that the version ever existed. */
+  /** No reply proves that the version ever existed. */
   readonly optional: boolean;
 }
 
 export interface Versions {
-  /** In order of version. */
+  /** Sorted by version. */
   readonly writes: readonly VersionedWrite[];
-  /** Writes of unknown outcome whose version nobody saw. */
+  /** The writes with an unknown outcome whose version no client saw. */
   readonly unseen: ReadonlySet<KeyOperation>;
-  /** Answers that contradict the versions of others. */
+  /** Replies that contradict the versions in other replies. */
   readonly violations: readonly Violation[];
   /** All operations except those of the violations. */
   readonly operations: readonly KeyOperation[];
 }
 
 /**
- * Finds the version of each write, in its own answer or in that of a get that saw its value. It also finds
- * values without an effective write, writes with two versions, and versions with two writes.
+ * Finds each write's version, in its own reply or in that of a get that saw its value. Also detects values without a
+ * successful write, writes with two versions, and versions with two writes.
  *
  * @throws KvError `invalid` if two puts write the same value
  */
 export function readVersions(history: readonly KeyOperation[]): Versions {
-  const reading = new Reading(history);
-  history.forEach((operation) => reading.readValue(operation));
-  const bad = reading.bad;
+  const reader = new VersionReader(history);
+  history.forEach((operation) => reader.readValue(operation));
+  const bad = reader.bad;
   const operations = bad.size === 0 ? history : history.filter((operation) => !bad.has(operation));
   const unseen = operations.filter((operation) =>
     operation.answer.kind === "unknown" && operation.request.kind !== "get" &&
-    !reading.versionOf.has(operation)
+    !reader.versionOf.has(operation)
   );
   return {
-    writes: reading.inOrder(operations),
+    writes: reader.inOrder(operations),
     unseen: new Set(unseen),
-    violations: reading.violations,
+    violations: reader.violations,
     operations,
   };
 }
 
-class Reading {
+class VersionReader {
   readonly writers = new Map<string, KeyOperation>();
   readonly versionOf = new Map<KeyOperation, number>();
   readonly byVersion = new Map<number, KeyOperation>();
@@ -63,7 +65,7 @@ class Reading {
         }
         this.writers.set(request.value, operation);
       }
-      if (answer.kind === "written") this.#give(operation, answer.version);
+      if (answer.kind === "written") this.#assign(operation, answer.version);
     }
   }
 
@@ -71,22 +73,22 @@ class Reading {
     const { answer } = operation;
     if (answer.kind !== "value") return;
     const writer = this.writers.get(answer.value);
-    if (writer === undefined) return this.#wrong("other", operation, "nobody wrote this value");
+    if (writer === undefined) return this.#report("other", operation, "nobody wrote this value");
     if (this.bad.has(writer)) return void this.bad.add(operation);
     if (writer.answer.kind === "condition-failed") {
       const reason =
         "the write is seen, though a second execution of it answered that its condition was false";
-      return this.#wrong("duplicated", writer, reason, operation);
+      return this.#report("duplicated", writer, reason, operation);
     }
     if (writer.answer.kind !== "unknown" && writer.answer.kind !== "written") {
-      return this.#wrong("other", operation, "a write is seen that had failed", writer);
+      return this.#report("other", operation, "a write is seen that had failed", writer);
     }
     const known = this.versionOf.get(writer);
     if (known !== undefined && known !== answer.version) {
       const reason = `the write took effect at version ${known} and again at version ${answer.version}`;
-      return this.#wrong("duplicated", writer, reason, operation);
+      return this.#report("duplicated", writer, reason, operation);
     }
-    if (known === undefined) this.#give(writer, answer.version);
+    if (known === undefined) this.#assign(writer, answer.version);
   }
 
   /** The versioned writes in order, including those that only conditions name. */
@@ -110,22 +112,22 @@ class Reading {
     return [...writes.values()].sort((a, b) => a.version - b.version);
   }
 
-  #give(operation: KeyOperation, version: number): void {
+  #assign(operation: KeyOperation, version: number): void {
     const other = this.byVersion.get(version);
     this.versionOf.set(operation, version);
     this.byVersion.set(version, operation);
     if (other === undefined) return;
-    // Two owners, or one whose log was cut, gave the same place to two writes. Only one of them can be there.
+    // Two owners, or one whose log was truncated, gave two writes the same LSN. Only one of them can have survived.
     const both = other.answer.kind === "written" && operation.answer.kind === "written";
-    this.#wrong(both ? "lost" : "other", other, "two writes have the same version", operation);
+    this.#report(both ? "lost" : "other", other, "two writes have the same version", operation);
     this.bad.add(other);
   }
 
-  #wrong(kind: ViolationKind, culprit: KeyOperation, reason: string, shownBy?: KeyOperation): void {
+  #report(kind: ViolationKind, culprit: KeyOperation, reason: string, shownBy?: KeyOperation): void {
     const operations = shownBy === undefined ? [culprit] : [culprit, shownBy];
     operations.sort((a, b) => a.callAt - b.callAt);
     this.violations.push({ kind, culprit, reason, operations });
-    // The impossible answer is left out. The write that it contradicts stays.
+    // Drop the impossible reply, and keep the write that it contradicts.
     this.bad.add(shownBy?.answer.kind === "value" ? shownBy : culprit);
   }
 }

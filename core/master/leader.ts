@@ -1,3 +1,5 @@
+/** The control loop of the active master. */
+
 import {
   formatRegistration,
   type Paths,
@@ -49,7 +51,7 @@ import { cluster } from "../rpc/server_messages.ts";
 import type { ChangeUserRequest, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
 
-/** How long a node may take to accept a ring. */
+/** The timeout for sending a ring to a node. */
 const CALL_TIMEOUT_MS = 1000;
 
 interface LeaderOptions {
@@ -57,22 +59,22 @@ interface LeaderOptions {
   readonly config: Config;
   readonly paths: Paths;
   readonly rings: RingKeeper;
-  /** The master's own; the ring names it as its writer. */
+  /** The master's address, which the ring names as its writer. */
   readonly address: Address;
   readonly session: Session;
   readonly time: OwnTime;
-  /** Path of the master's node in the lock `master`. */
+  /** The path of the master's node in the lock `master`. */
   readonly lockNode: string;
-  /** Asks for one more pass. */
+  /** Schedules another pass. */
   readonly wake: () => void;
 }
 
-/** A change of the ring that a node or an operator asks for. */
+/** A change to the ring that a node or an operator requests. */
 export type RingRequest =
-  /** `refused` is filled by the decision. */
+  /** The decision fills `refused`. */
   | { readonly kind: "propose"; readonly request: ProposeRequest; readonly refused: RefusedProposal[] }
   | { readonly kind: "leave"; readonly ref: NodeRef }
-  /** Even shares of the slots, or back to the rule. */
+  /** Evens out the nodes' shares of the slots, or with `undo` returns to the nearest-label rule. */
   | { readonly kind: "rebalance"; readonly undo: boolean }
   | { readonly kind: "user"; readonly request: ChangeUserRequest }
   | { readonly kind: "raise"; readonly above: number }
@@ -86,19 +88,19 @@ interface Waiting {
 }
 
 /**
- * The active master at work, while it holds the lock. It looks, asks, decides, writes and tells, again and again.
- * Nothing that is kept here would help a successor: it finds all it needs in the coordinator and at the nodes.
+ * The active master's work while it holds the lock: read the coordinator, inspect nodes, decide, write the ring, and
+ * publish it. It keeps no state that a successor needs, because everything is in the coordinator or on the nodes.
  */
 export class Leader {
   readonly #writer: RingWriter;
   readonly #watch: NodeWatch;
-  /** Requests that came since the last decision. Together they cost one write of the ring. */
+  /** The requests since the last decision. They are batched into one write of the ring. */
   #waiting: Waiting[] = [];
-  /** The ring as last read or written here; undefined if a write has failed since. */
+  /** The ring as last read or written; undefined after a failed write. */
   #stored: StoredRing | undefined;
   #registered: Registrations = { all: [], data: [] };
   #inCharge = false;
-  /** Why it writes nothing until an operator says which ring counts. */
+  /** Why this master writes nothing until an operator chooses the valid ring. */
   halted: string | undefined = undefined;
   #registerHolder: { readonly path: string; readonly sinceMs: number } | undefined;
 
@@ -108,29 +110,29 @@ export class Leader {
     this.#watch = new NodeWatch({ ...world, time, changed: wake });
   }
 
-  /** Whether it has written the ring, and goes on doing so. */
+  /** Whether this master has written the ring and is not halted. */
   get inCharge(): boolean {
     return this.#inCharge && this.halted === undefined;
   }
 
-  /** See {@link slotStates}; undefined while it is not in charge. */
+  /** See {@link slotStates}. Undefined while this master is not in charge. */
   get slots(): ReturnType<typeof slotStates> | undefined {
     return this.inCharge ? slotStates(this.#view()) : undefined;
   }
 
-  /** Whether it has not reached most of the nodes for long, so that another master may do better. */
+  /** Whether most nodes have been unreachable for a while, so that another master may do better. */
   get cutOff(): boolean {
     return this.#watch.cutOff;
   }
 
-  /** Ends its work: another master may lead by now. */
+  /** Stops all work, because another master may be active by now. */
   stop(): void {
     this.#inCharge = false;
     this.#watch.stop();
     this.#rejectWaiting(notInCharge());
   }
 
-  /** Resolves with the ring as it is after the decision; rejects with the reason if the request is refused. */
+  /** Resolves with the ring after the decision, or rejects with the reason for a refusal. */
   request(request: RingRequest): Promise<Ring> {
     const mayServe = this.inCharge || (request.kind === "accept" && this.halted !== undefined);
     if (!mayServe) return Promise.reject(notInCharge());
@@ -144,12 +146,12 @@ export class Leader {
     if (suspect !== undefined) void this.#watch.suspect(suspect);
   }
 
-  /** Tells those who wait to ask again: it may take long until the coordinator is back. */
+  /** Fails the waiting requests so that their callers retry. The coordinator may be down for a long time. */
   passFailed(error: unknown): void {
     this.#rejectWaiting(notWritten(error));
   }
 
-  /** Reads who is registered. Breaks the lock `register` if its holder hangs and keeps others out. */
+  /** Reads the registrations. Also breaks the lock `register` if its holder hangs. */
   async look(): Promise<Registrations> {
     const { session, paths, wake } = this.options;
     const [registered] = await Promise.all([
@@ -160,8 +162,8 @@ export class Leader {
   }
 
   /**
-   * Decides until there is nothing left to do. `stored` and `registered` were read just before. Rejects with a
-   * {@link CoordinatorError} if the coordinator does not answer, or another master leads.
+   * Makes decisions until none is left. `stored` and `registered` must be fresh. Rejects with a {@link
+   * CoordinatorError} if the coordinator does not reply or another master is active.
    */
   async pass(stored: StoredRing | undefined, registered: Registrations): Promise<void> {
     const { config } = this.options;
@@ -171,7 +173,7 @@ export class Leader {
     while (await this.#step()) this.#follow(await this.look());
   }
 
-  /** Writes nothing until an operator says which ring counts: the coordinator's cannot be read. */
+  /** Halts because the coordinator's ring cannot be read. Nothing is written until an operator chooses a ring. */
   async halt({ message, nodeVersion }: UnreadableRing, registered: Registrations): Promise<void> {
     const { config, address, world: { log } } = this.options;
     const blank = createRing(clusterSettingsOf(config), "unknown", address, "unknown", config);
@@ -184,19 +186,19 @@ export class Leader {
     await this.serve();
   }
 
-  /** Asks, decides, writes and tells. Returns false if there was nothing to do. */
+  /** Makes and publishes one decision. Returns false if there was nothing to do. */
   async #step(): Promise<boolean> {
     await this.serve();
     if (this.halted !== undefined) return false;
     const view = this.#view();
     const answers = await this.#watch.ask(toAsk(view));
     const decision = reconcile(view, answers);
-    if (decision !== undefined) await this.#carryOut(decision);
-    await this.#tellLabels();
+    if (decision !== undefined) await this.#execute(decision);
+    await this.#writeLabels();
     return decision !== undefined;
   }
 
-  /** Decides on the requests that came since. Nothing else is read before: owners wait for it. */
+  /** Decides the waiting requests. It reads nothing from the coordinator first, because owners are blocked on it. */
   async serve(): Promise<void> {
     if (this.#stored === undefined || this.#waiting.length === 0) return;
     const waiting = this.#waiting.splice(0);
@@ -240,12 +242,14 @@ export class Leader {
     }
     const { node, by, slots } = request;
     log("warn", "an owner is forced on slots: acknowledged writes may be lost", {
-      ...{ node: node?.id, by, slots: slots.map(({ slot }) => slot).join() },
+      node: node?.id,
+      by,
+      slots: slots.map(({ slot }) => slot).join(),
     });
     await this.#write(change);
   }
 
-  /** Serves the operator who says which ring counts, and nobody else. */
+  /** A halted master serves only `accept`. */
   async #serveHalted(waiting: readonly Waiting[]): Promise<void> {
     for (const { request, resolve, reject } of waiting) {
       try {
@@ -270,11 +274,13 @@ export class Leader {
     const version = Math.max(...known) + 1;
     const stored = await this.#writer.replace(this.#current, accepted, version);
     log("warn", "an operator has replaced the coordinator's ring by the one that the nodes know", {
-      ...{ before: before.version, accepted: accepted.version, ring: version },
+      before: before.version,
+      accepted: accepted.version,
+      ring: version,
     });
     this.halted = undefined;
     this.#inCharge = true;
-    this.#tell(stored);
+    this.#publish(stored);
     return stored.ring;
   }
 
@@ -300,11 +306,11 @@ export class Leader {
     };
   }
 
-  /** Hears all who answer before its first write: they may know that the coordinator went back in time. */
+  /** Inspects all nodes before the first write, because they may know that the coordinator was rolled back. */
   async #takeCharge(): Promise<void> {
     await this.#watch.askAll();
     const { ring } = this.#current;
-    // This write also ends whatever the master before has left half-done.
+    // This write also fences any write of the previous master that is still in flight.
     await this.#write(ring);
     this.#inCharge = true;
     const { config: { promiseMs, copies }, world: { log } } = this.options;
@@ -316,8 +322,8 @@ export class Leader {
   }
 
   /**
-   * Halts, and throws, if somebody has accepted a ring that is not of the coordinator's history. A node of another cluster
-   * only is refused, unless the coordinator has no cluster: it may have lost it.
+   * Halts and throws if any process has a ring outside the coordinator's history. A node of another cluster is
+   * merely refused, unless the coordinator's ring is blank: then the coordinator may have lost its data.
    */
   async #checkHistory(): Promise<void> {
     const { world: { log }, rings, address: self } = this.options;
@@ -329,7 +335,7 @@ export class Leader {
     for (const { address, ring: taken } of [...own, ...met]) {
       const why = contradiction(ring, taken);
       if (why === undefined) continue;
-      // The ring read here may be an old one; it is not when the coordinator says so.
+      // Our copy of the ring may just be stale. Halt only if the coordinator confirms that it is current.
       await this.#writer.confirm(this.#current);
       this.halted =
         `${address} has taken ${why}; was the coordinator restored from an old copy, or emptied, or is this a copy of a cluster that runs?`;
@@ -338,7 +344,7 @@ export class Leader {
     }
   }
 
-  async #carryOut(decision: Decision | Refusal): Promise<void> {
+  async #execute(decision: Decision | Refusal): Promise<void> {
     const { log } = this.options.world;
     if ("change" in decision) {
       await this.#write(decision.change);
@@ -352,11 +358,14 @@ export class Leader {
 
   async #write(change: RingChange): Promise<void> {
     await this.#checkHistory();
-    this.#tell(await this.#writer.write(this.#current, change));
+    this.#publish(await this.#writer.write(this.#current, change));
   }
 
-  /** Tells the nodes the new ring at once; they would find it in the coordinator, later. Thousands of clients come after. */
-  #tell(stored: StoredRing): void {
+  /**
+   * Pushes the new ring to the nodes, which is faster than their watch on the coordinator. The many clients come
+   * second.
+   */
+  #publish(stored: StoredRing): void {
     const { world: { clock, transport, log }, rings } = this.options;
     const { ring } = stored;
     this.#stored = stored;
@@ -370,10 +379,10 @@ export class Leader {
   }
 
   /**
-   * Writes the labels into the registrations of data nodes. A standby that has got a label registers anew by itself. Until then
-   * its old registration stays, for without one it would be lost after one late answer.
+   * Writes the labels into the data nodes' registrations. A standby that got a label registers again by itself. Its
+   * old registration stays until then, because without one a single late reply would make it count as lost.
    */
-  async #tellLabels(): Promise<void> {
+  async #writeLabels(): Promise<void> {
     const { nodes } = this.#current.ring;
     for (const registered of this.#registered.data) {
       const listed = nodes.find((node) => sameRef(node.ref, registered.ref));
@@ -382,7 +391,7 @@ export class Leader {
     }
   }
 
-  /** If the registration went or changed meanwhile, the next pass looks at it again. */
+  /** If the registration has changed or gone meanwhile, the next pass tries again. */
   async #changeRegistration(before: Registered, change: Partial<Registered>): Promise<void> {
     const text = formatRegistration({ ...before, ...change });
     try {
@@ -410,13 +419,13 @@ export class Leader {
   }
 }
 
-/** A change that the master makes by itself, and what it is, for the log. */
+/** A change that the master makes on its own, with a description for the log. */
 interface Decision {
   readonly what: string;
   readonly change: RingChange;
 }
 
-/** The processes that must answer before {@link reconcile} can decide; nobody if there is nothing to decide. */
+/** The processes that {@link reconcile} needs fresh replies from; none if there is nothing to decide. */
 export function toAsk(view: View): NodeRef[] {
   const { data, standbys } = candidates(view);
   const back = returned(view);
@@ -424,7 +433,7 @@ export function toAsk(view: View): NodeRef[] {
   return [...asked, ...toAskForPromotion(view)];
 }
 
-/** Decides on one thing; undefined if there is nothing left to do. First come those who are back, last those who join. */
+/** Makes the most urgent decision; undefined if none is left. Restarted nodes come first, and joining nodes last. */
 export function reconcile(view: View, answers: Inspections): Decision | Refusal | undefined {
   const steps: readonly [what: string, decide: () => RingChange | Refusal | undefined][] = [
     ["processes are back", () => relist(view, answers)],
@@ -447,12 +456,12 @@ function withCopies({ ring, copies }: View): RingChange | undefined {
   return { ...ring, copies };
 }
 
-/** Why the ring keeps its number of copies. */
+/** Why the ring cannot take this replication factor; undefined if it can. */
 function tooManyCopies(ring: Ring, copies: number): string | undefined {
   return copies <= ring.copies ? undefined : tooLarge({ ...ring, copies });
 }
 
-/** The ring as the request would have it, or why that is refused. Forced owners are not decided here. */
+/** The ring after the request, or a string if it is refused. Forced owners are decided elsewhere. */
 function changedBy(
   request: RingRequest,
   judged: Judged,
@@ -484,7 +493,7 @@ function withUser(ring: Ring, request: ChangeUserRequest): Ring | string {
   return tooLarge(changed) ?? changed;
 }
 
-/** The answer of a master that may not write the ring. */
+/** The error of a master that may not write the ring. */
 export function notInCharge(): KvError {
   return new KvError("unavailable", "this master is not the active one, or does not know yet whether it is");
 }

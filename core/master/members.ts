@@ -1,4 +1,4 @@
-/** Decides who joins the ring, who is listed again after a restart, and who is removed. */
+/** Membership: decides which nodes join the ring, which are relisted after a restart, and which are removed. */
 
 import type { Registered } from "../cluster/registry.ts";
 import { answerOf, type Inspections, isIn, newestById, type RingChange, type View } from "./view.ts";
@@ -25,25 +25,27 @@ export interface Refusal {
 }
 
 /**
- * Gives a label to the first new data node that has answered. The node gets that of a standby which stands in for a
- * data node. If there is none, it gets the middle of the widest gap. The new node owns no slot yet: the owners hand
- * theirs over.
+ * Gives a label to the first new data node that has replied. It gets the label of a standby that stands in for a
+ * data node, or else its own former label, or else the middle of the widest gap. It gets its slots later, by
+ * hand-over.
  */
 export function join(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { data } = candidates(view);
-  const foreign = stranger(view, data, answers);
+  const foreign = foreignNode(view, data, answers);
   if (foreign !== undefined) return foreign;
-  const candidate = data.find(({ ref }) => isWell(answers, ref));
+  const candidate = data.find(({ ref }) => isHealthy(answers, ref));
   if (candidate === undefined) return undefined;
   const former = candidate.label ?? candidate.formerLabel;
   const standIn = standInFor(view.ring, former);
   const ring = standIn === undefined ? view.ring : withoutLabel(view.ring, standIn);
   const taken = ring.nodes.map((node) => node.label);
-  // If it comes back late, it has old copies of the slots around its former label.
-  const wish = standIn?.label ?? former;
-  const label = wish === undefined || taken.includes(wish) ? nextLabel(taken, ring.settings.msn) : wish;
+  // A node that returns late still has stale replicas of the slots around its former label.
+  const preferred = standIn?.label ?? former;
+  const label = preferred === undefined || taken.includes(preferred)
+    ? nextLabel(taken, ring.settings.msn)
+    : preferred;
   if (label === undefined) {
-    // Who is silent may be given up soon.
+    // A silent node may soon be given up, which frees its label.
     if (ring.nodes.some(({ ref }) => answerOf(view.known, ref) === undefined)) return undefined;
     const reason = `all ${taken.length} labels of the ring are taken; a new cluster may have a larger msn`;
     return { candidate, reason };
@@ -53,13 +55,13 @@ export function join(view: View, answers: Inspections): RingChange | Refusal | u
   return reason === undefined ? joined : { candidate, reason };
 }
 
-/** A standby that has the label of a data node; the one at the candidate's former label if there is one. */
+/** Finds a standby that holds a data node's label, preferably the candidate's former label. */
 function standInFor({ nodes }: Ring, former: number | undefined): RingNode | undefined {
   const standIns = nodes.filter(({ standIn }) => standIn);
   return standIns.find(({ label }) => label === former) ?? standIns[0];
 }
 
-/** The ring in which a stand-in is a standby again. It serves its slots until the new data node has caught up. */
+/** Makes a stand-in a standby again. It serves its slots until the new data node has caught up. */
 function withoutLabel(ring: Ring, standIn: RingNode): Ring {
   return { ...withStandby(ring, standIn), nodes: ring.nodes.filter((node) => node !== standIn) };
 }
@@ -69,13 +71,13 @@ function withStandby(ring: Ring, added: Registered | RingNode): Ring {
   return { ...ring, standbys };
 }
 
-/** Lists all new standbys that have answered, as many as there is room for. */
+/** Lists the new standbys that have replied, as many as fit into the ring document. */
 export function listStandbys(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { standbys: unlisted } = candidates(view);
-  const foreign = stranger(view, unlisted, answers);
+  const foreign = foreignNode(view, unlisted, answers);
   if (foreign !== undefined) return foreign;
   let listed = view.ring;
-  for (const candidate of unlisted.filter(({ ref }) => isWell(answers, ref))) {
+  for (const candidate of unlisted.filter(({ ref }) => isHealthy(answers, ref))) {
     const longer = withStandby(listed, candidate);
     const reason = tooLarge(longer);
     if (reason !== undefined) return listed === view.ring ? { candidate, reason } : listed;
@@ -84,29 +86,33 @@ export function listStandbys(view: View, answers: Inspections): RingChange | Ref
   return listed === view.ring ? undefined : listed;
 }
 
-/** Data nodes without a label and standbys that are not listed. They must answer before they join. */
+/** The data nodes without a label, and the standbys that are not listed. They must reply before they can join. */
 export function candidates({ ring, registered }: View): { data: Registered[]; standbys: Registered[] } {
   const labelled = new Set(ring.nodes.map(({ ref }) => ref.id));
   const listed = new Set(ring.standbys.map(({ ref }) => ref.id));
-  // A standby may have registered as a data node, since the ring in its folder gives it a label.
+  // A standby may have registered as a data node, because the ring in its data directory gives it a label.
   const unlabelled = [...newestById(registered).values()].filter(({ ref }) => !labelled.has(ref.id));
   return {
-    // Who is listed as an earlier process is listed anew first.
+    // A node that is listed with an earlier incarnation must be relisted first.
     data: unlabelled.filter((each) => !each.standby && !(listed.has(each.ref.id) && isOutdated(ring, each))),
     standbys: unlabelled.filter(({ standby, ref }) => standby && !listed.has(ref.id)),
   };
 }
 
-/** A process that was replaced because it is stuck must not join again. */
-function isWell(answers: Inspections, ref: NodeRef): boolean {
+/** A process that was replaced because it is stuck must not rejoin. */
+function isHealthy(answers: Inspections, ref: NodeRef): boolean {
   return answerOf(answers, ref)?.stuck === false;
 }
 
 /**
- * Refuses a process whose folder is of another cluster, as its answer shows. If the coordinator's ring is blank, the
- * process may know better: then the master halts instead.
+ * Refuses a process whose data directory belongs to another cluster. If the coordinator's ring is blank, the process
+ * may be right, so the master halts instead.
  */
-function stranger({ ring }: View, asking: readonly Registered[], answers: Inspections): Refusal | undefined {
+function foreignNode(
+  { ring }: View,
+  asking: readonly Registered[],
+  answers: Inspections,
+): Refusal | undefined {
   if (isBlank(ring)) return undefined;
   const clusterOf = ({ ref }: Registered) => answerOf(answers, ref)?.ring?.clusterId ?? ring.clusterId;
   const candidate = asking.find((each) => clusterOf(each) !== ring.clusterId);
@@ -118,8 +124,8 @@ function stranger({ ring }: View, asking: readonly Registered[], answers: Inspec
 }
 
 /**
- * Lists restarted processes anew, in sync where their copies are still good. That is safe once the new process has
- * answered and the old one has ended.
+ * Relists restarted processes. They stay in sync wherever their replicas are intact. That is safe once the new
+ * process has replied and the old one has ended.
  */
 export function relist(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { ring } = view;
@@ -146,14 +152,15 @@ export function relist(view: View, answers: Inspections): RingChange | Refusal |
   };
 }
 
-/** Registered processes that the ring lists as they were before. They must answer before that changes. */
+/** The registered processes whose ring entry is outdated. They must reply before they are relisted. */
 export function returned({ ring, registered }: View): Registered[] {
   return [...newestById(registered).values()].filter((each) => isOutdated(ring, each));
 }
 
 /**
- * The listed processes of these nodes that may still run, because the folder was copied. One at the same address has
- * ended: the new one listens there. Another one has ended when it does not answer and its registration is gone.
+ * The listed processes of these nodes that may still be running, because a data directory was cloned. One at the
+ * same address has ended, since the new process listens there. Any other has ended once it is silent and its
+ * registration is gone.
  */
 export function rivalsOf(view: View, returned: readonly Registered[]): RingNode[] {
   const { ring, registered, lost, ended } = view;
@@ -172,7 +179,10 @@ function whyRefused(clone: Registered, { address }: RingNode): string {
     `Start the one at ${clone.address} with an empty folder, or stop the one at ${address} first`;
 }
 
-/** A process that registers does not leave: the mark is from before, or the process was given up. */
+/**
+ * A registered process is not leaving: such a mark predates its restart, or it was given up while it was
+ * unreachable.
+ */
 function isOutdated(ring: Ring, { ref, address }: Registered): boolean {
   const older = (other: NodeRef) => other.id === ref.id && other.incarnation < ref.incarnation;
   return [...ring.nodes, ...ring.standbys].some((listed) =>
@@ -181,8 +191,9 @@ function isOutdated(ring: Ring, { ref, address }: Registered): boolean {
 }
 
 /**
- * Removes a member from the in-sync set if its copy is damaged. An owner stays the owner, in a new epoch. Promotion
- * decides whether another copy replaces it. If none can, the slot tells what is wrong.
+ * Updates a slot for restarted members, and removes those with a corrupt replica from the in-sync set. An owner
+ * stays the owner, in a new epoch: failover decides whether to replace it, and if none can, its errors name the
+ * corruption.
  */
 function renew(
   entry: SlotEntry,
@@ -207,13 +218,13 @@ function renew(
   return { ...entry, owner, isr, epoch: entry.epoch + (ownerChanged ? 1 : 0), isrSeq: entry.isrSeq + 1 };
 }
 
-/** Raises the level when all members are registered, and know a higher one. */
+/** Raises the ring's feature level once all members are registered and support a higher one. */
 export function withLevel({ ring, registered }: View, own = AUTOMATIC_LEVEL): RingChange | undefined {
   const level = Math.min(own, commonLevel(ring, newestById(registered)));
   return level > ring.level ? { ...ring, level } : undefined;
 }
 
-/** The highest level that all members know; 0 while one of them is not registered. `newest` is by node id. */
+/** The highest level that all members support; 0 while any is unregistered. `newest` is keyed by node ID. */
 export function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>): number {
   const levels = membersOf(ring).map(({ ref }) => {
     const found = newest.get(ref.id);
@@ -222,21 +233,21 @@ export function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>)
   return Math.min(...levels);
 }
 
-/** If a slot has one copy left, a silent node that should have another is given up after this time. */
+/** If a slot is down to one replica, a silent node that should hold another is given up after only this long. */
 const LAST_COPY_MS = 5000;
 
 /**
- * Removes members that have left. Marks those that are silent for too long as leaving, so that others are chosen for
- * their slots. A member stays listed while it is in sync with a slot: nobody else may have it.
+ * Removes members that have left, and marks those that have been silent too long as leaving, so that placement picks
+ * others. A member stays listed while it is in any in-sync set, because it may hold the only replica.
  */
 export function removeGone(view: View, answers: Inspections): RingChange | undefined {
   const { ring } = view;
   const registered = new Set(view.registered.map(({ ref }) => ref.id));
   const staying = membersOf(ring).filter(({ leaving }) => !leaving).map(({ ref }) => ref);
   const gone = staying.filter(({ id }) => isGone(view, id));
-  // The last data nodes keep their labels while nobody can take their slots.
+  // The last data nodes keep their labels while no other node can take their slots.
   const hasSuccessor = ring.nodes.some(({ ref, leaving }) => !leaving && !isIn(gone, ref.id)) ||
-    candidates(view).data.some(({ ref }) => isWell(answers, ref));
+    candidates(view).data.some(({ ref }) => isHealthy(answers, ref));
   const givenUp = hasSuccessor ? gone : gone.filter(({ id }) => !ring.nodes.some(({ ref }) => ref.id === id));
   const marked = <T extends RingMember>(member: T): T =>
     isIn(givenUp, member.ref.id) ? { ...member, leaving: true } : member;
@@ -248,13 +259,13 @@ export function removeGone(view: View, answers: Inspections): RingChange | undef
   return isSame ? undefined : { ...ring, nodes, standbys: listed };
 }
 
-/** Whether the process is silent for so long that its copies are made anew. */
+/** Whether the process has been silent for so long that its replicas should be rebuilt. */
 function isGone(view: View, id: string): boolean {
   const silentMs = view.silentMs.get(id) ?? 0;
   return silentMs >= view.healAfterMs || silentMs >= LAST_COPY_MS && leavesOneCopy(view, id);
 }
 
-/** Whether a slot that the process should have has one living copy, and another node could make a second one. */
+/** Whether one of the process's slots has a single live replica, and another node could hold a second one. */
 function leavesOneCopy({ ring, lost }: View, id: string): boolean {
   const living = membersOf(ring).filter(({ ref, leaving }) => !leaving && !lost.has(ref.id));
   const { wanted, copies } = placementOf(ring);

@@ -1,3 +1,5 @@
+/** The master's failure detector. */
+
 import type { Registered } from "../cluster/registry.ts";
 import { type Inspection, type Inspections, type Loss, newestById } from "./view.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
@@ -9,30 +11,33 @@ import { cluster } from "../rpc/server_messages.ts";
 
 const WATCH_PERIOD_MS = 250;
 const DEADLINE_MS = 400;
-/** An answer may have come and wait behind an alarm that is so late. */
-const ANSWER_LATE_MS = 100;
-/** A master that reaches less than half of the ring's registered processes for so long is itself cut off. */
+/** If the timeout fires this late, the master itself was stalled, and the reply may be waiting to be read. */
+const TIMER_LATE_MS = 100;
+/** A master that cannot reach most registered ring members for this long is itself partitioned. */
 const CUT_OFF_MS = 3000;
-/** A new master waits so long for processes that it has not met. The time begins again whenever one comes up. */
+/**
+ * A new master waits this long for processes that it has never reached. Each newly reached process restarts the
+ * wait.
+ */
 const FIRST_CONTACT_MS = 5000;
-/** It waits no longer than this after the first one came up. */
+/** The limit of that wait, from the first process that was reached. */
 const GATHERING_MS = 30_000;
-/** A suspicion counts for so long. */
+/** How long a node's report of a silent process stays valid. */
 const SUSPICION_MS = 1000;
-/** A process that is suspected is dead if it has not answered for so long, and was quick before. */
+/** A suspected process that used to reply quickly is dead after this much silence. */
 const SILENCE_MS = 400;
-/** Without any other sign it is merely busy, and gets so much time to answer. */
+/** Without a report, a silent process may just be busy, and gets this long. */
 const BUSY_MS = 3000;
-/** A process that took over a lost owner's slots gets so much. All clients of the lost owner come to it at once. */
-const HEIR_MS = 10_000;
+/** The grace period for the successor of a lost owner, because all of that owner's clients arrive at once. */
+const SUCCESSOR_GRACE_MS = 10_000;
 
 interface NodeWatchOptions extends Pick<World, "clock" | "transport" | "log"> {
   readonly time: OwnTime;
-  /** Called when something has changed that decisions depend on. */
+  /** Called when an input of the master's decisions has changed. */
   readonly changed: () => void;
 }
 
-/** The ring that a process has told to be its newest. */
+/** A process, and the newest ring that it has reported. */
 export interface Met {
   readonly ref: NodeRef;
   readonly address: Address;
@@ -40,20 +45,20 @@ export interface Met {
 }
 
 /**
- * Inspects the processes of the ring and those that are registered, hears suspicions, and judges who is lost. A wrong
- * judgement costs a moment and no data: promises and epochs see to that.
+ * Inspects the ring's members and the registered processes, collects suspicions, and decides which are lost. A wrong
+ * decision costs a short pause but no data, thanks to leases and epochs.
  */
 export class NodeWatch {
   readonly #time: OwnTime;
   readonly #stopTicking: Cancel;
   #watched = new Map<string, Watched>();
   #ring: Ring | undefined;
-  /** Until then a process that has never answered is waited for. A cluster that starts as a whole takes its time. */
+  /** Until this time, a process that has never replied is not lost. A cluster that starts all at once needs a while. */
   #gatheredMs: number;
   #firstArrivalMs: number | undefined;
   #cutOffSinceMs: number | undefined;
   /** The state of all processes at the last call of `changed`. */
-  #told = "";
+  #notifiedState = "";
 
   constructor(private readonly options: NodeWatchOptions) {
     this.#time = options.time;
@@ -65,11 +70,11 @@ export class NodeWatch {
     this.#stopTicking();
   }
 
-  /** Watches the processes of the ring and the registered ones from now on, and no others. */
+  /** Sets the processes to watch: the ring's members and the registered ones. */
   follow(ring: Ring, registered: readonly Registered[]): void {
     const before = this.#watched;
     this.#watched = new Map();
-    // Also those of a node that somebody has copied: the copy has the newer registration.
+    // This includes a node whose data directory was cloned, although the clone has the newer registration.
     const registrations = new Set(registered.map(({ ref }) => keyOf(ref)));
     const watch = (ref: NodeRef, address: Address, inRing: boolean): Watched => {
       const key = keyOf(ref);
@@ -80,24 +85,24 @@ export class NodeWatch {
     for (const { ref, address } of newestById(registered).values()) watch(ref, address, false);
     for (const { ref, address, standIn = false } of membersOf(ring)) {
       const seen = watch(ref, address, true);
-      // The master before may have died right after the promotion.
-      if (standIn && this.#ring === undefined) seen.heirSinceMs = this.#time.nowMs();
+      // The previous master may have died right after the failover.
+      if (standIn && this.#ring === undefined) seen.successorSinceMs = this.#time.nowMs();
     }
-    this.#noteHeirs(ring, before);
+    this.#noteSuccessors(ring, before);
     this.#ring = ring;
   }
 
-  #noteHeirs({ slots }: Ring, before: ReadonlyMap<string, Watched>): void {
+  #noteSuccessors({ slots }: Ring, before: ReadonlyMap<string, Watched>): void {
     for (const [slot, { owner }] of slots.entries()) {
       const former = this.#ring?.slots[slot]?.owner;
       if (owner === undefined || former === undefined || owner.id === former.id) continue;
-      const heir = this.#watched.get(keyOf(owner));
+      const successor = this.#watched.get(keyOf(owner));
       const wasLost = before.get(keyOf(former))?.loss !== undefined;
-      if (heir !== undefined && wasLost) heir.heirSinceMs = this.#time.nowMs();
+      if (successor !== undefined && wasLost) successor.successorSinceMs = this.#time.nowMs();
     }
   }
 
-  /** By id: the processes of the ring that are lost. */
+  /** The ring members that are lost, by node ID. */
   lost(): Map<string, Loss> {
     const nowMs = this.#time.nowMs();
     const lost = new Map<string, Loss>();
@@ -114,19 +119,19 @@ export class NodeWatch {
     return lost;
   }
 
-  /** The processes that are not at their address any more, by `keyOf`. */
+  /** The processes that are no longer at their address, by `keyOf`. */
   ended(): Set<string> {
     return new Set([...this.#watched].flatMap(([key, { gone }]) => gone ? [key] : []));
   }
 
-  /** By id: how long each dead process of the ring has not answered. */
+  /** How long each dead ring member has not replied, by node ID. */
   silentMs(): Map<string, number> {
     const nowMs = this.#time.nowMs();
     const dead = [...this.#watched.values()].filter(({ inRing, loss }) => inRing && loss === "dead");
     return new Map(dead.map(({ ref, failingSinceMs = nowMs }) => [ref.id, nowMs - failingSinceMs]));
   }
 
-  /** The answers of the processes that answered the last time. */
+  /** The replies of the processes whose last inspection succeeded. */
   known(): Inspections {
     return new Map(
       [...this.#watched.values()].flatMap(({ ref, answer, failingSinceMs }) =>
@@ -135,27 +140,27 @@ export class NodeWatch {
     );
   }
 
-  /** The newest ring of each process that has told it. */
+  /** The newest ring of each process that has reported one. */
   met(): Met[] {
     return [...this.#watched.values()].flatMap(({ ref, address, answer }) =>
       answer?.ring === undefined ? [] : [{ ref, address, ring: answer.ring }]
     );
   }
 
-  /** Whether this master has not reached most of the ring's registered processes for long. */
+  /** Whether most registered ring members have been unreachable for a while. */
   get cutOff(): boolean {
     const since = this.#cutOffSinceMs;
     return since !== undefined && this.#time.nowMs() - since >= CUT_OFF_MS;
   }
 
-  /** Asks all that are watched, once. */
+  /** Inspects every watched process once. */
   async askAll(): Promise<void> {
     await Promise.all([...this.#watched.values()].map((each) => this.#inspect(each)));
   }
 
   /**
-   * Returns the answers of those who answer, all given after this call. A process that is known to be silent is not
-   * asked, because it would hold up all others. The next round shows whether it is back.
+   * Returns fresh replies from these processes. One that is known to be silent is skipped, because its timeout would
+   * delay the decision. The periodic inspection notices when it is back.
    */
   async ask(refs: readonly NodeRef[]): Promise<Inspections> {
     const asked = new Set(refs.map((ref) => this.#watched.get(keyOf(ref))));
@@ -169,34 +174,34 @@ export class NodeWatch {
     return new Map(answers.flatMap((answer) => answer === undefined ? [] : [[keyOf(answer.ref), answer]]));
   }
 
-  /** Looks at once after a process of which a node reports that it does not answer. */
+  /** Inspects a process at once, because a node has reported it as silent. */
   async suspect(ref: NodeRef): Promise<void> {
     const seen = this.#watched.get(keyOf(ref));
     if (seen === undefined) return;
     seen.suspectedMs = this.#time.nowMs();
     seen.metAlive = true;
     await this.#inspect(seen);
-    this.#tell();
+    this.#notify();
   }
 
   #tick(): void {
     const all = [...this.#watched.values()];
     for (const seen of all) if (!seen.asking) void this.#inspectInTurn(seen);
-    // After a restart the ring still lists the earlier processes. A new ring lists nobody.
+    // After a restart the ring still lists the earlier incarnations. A new ring lists no node.
     const listed = new Set(all.filter(({ inRing }) => inRing).map(({ ref }) => ref.id));
     const counts = ({ registered, ref }: Watched) => registered && (listed.size === 0 || listed.has(ref.id));
     const registered = all.filter(counts);
     const failing = registered.filter(({ failingSinceMs }) => failingSinceMs !== undefined);
     if (failing.length * 2 <= registered.length) this.#cutOffSinceMs = undefined;
     else this.#cutOffSinceMs ??= this.#time.nowMs();
-    this.#tell();
+    this.#notify();
   }
 
   async #inspectInTurn(seen: Watched): Promise<void> {
     seen.asking = true;
     await this.#inspect(seen);
     seen.asking = false;
-    this.#tell();
+    this.#notify();
   }
 
   async #inspect(seen: Watched, isSecond = false): Promise<Inspection | undefined> {
@@ -217,12 +222,13 @@ export class NodeWatch {
       return answer;
     } catch (error) {
       const tookMs = clock.monotonicMs() - startMs;
-      if (tookMs > DEADLINE_MS + ANSWER_LATE_MS) return undefined;
+      if (tookMs > DEADLINE_MS + TIMER_LATE_MS) return undefined;
       seen.failingSinceMs ??= startOwnMs;
       seen.gone = error instanceof UnreachableError
         ? error.absence !== undefined
         : error instanceof KvError && error.code === "refused";
-      // A connection also breaks if a busy process answers no ping. The next one shows whether anybody is there.
+      // A connection also breaks when a busy process misses a keepalive. A second attempt shows whether it still
+      // listens.
       const hasBroken = !seen.gone && tookMs < DEADLINE_MS / 2;
       return hasBroken && !isSecond ? await this.#inspect(seen, true) : undefined;
     }
@@ -234,7 +240,7 @@ export class NodeWatch {
     this.#gatheredMs = Math.min(nowMs + FIRST_CONTACT_MS, this.#firstArrivalMs + GATHERING_MS);
   }
 
-  #tell(): void {
+  #notify(): void {
     const lost = [...this.lost()].map(([id, loss]) => `${id} ${loss}`);
     const answering = [...this.#watched.values()].map(({ ref, failingSinceMs, answer }) =>
       failingSinceMs === undefined && answer !== undefined
@@ -242,41 +248,41 @@ export class NodeWatch {
         : ""
     );
     const now = [...lost, ...answering, ...this.ended(), this.cutOff].join(";");
-    if (now === this.#told) return;
-    this.#told = now;
+    if (now === this.#notifiedState) return;
+    this.#notifiedState = now;
     this.options.changed();
   }
 }
 
-/** A process, and what the master has seen and heard of it. All times are those of {@link OwnTime}. */
+/** What the master knows about one process. All times are {@link OwnTime}. */
 export class Watched {
   address: Address = "";
   registered = false;
   inRing = false;
   asking = false;
-  /** As it was judged last. */
+  /** The latest result of {@link judge}. */
   loss: Loss | undefined;
-  /** It has answered to this master, or a node told that it had been alive. */
+  /** It has replied to this master, or a node has reported that it was alive. */
   metAlive = false;
   answer: Inspection | undefined;
-  /** Since when it has not answered, if it did not the last time. */
+  /** When the current run of failed inspections began. */
   failingSinceMs: number | undefined;
-  /** The last call found nobody at its address, or another process. */
+  /** The last call found no listener at its address, or another process. */
   gone = false;
   readonly patience = new Patience();
-  /** When a node last reported that it does not answer. */
+  /** When a node last reported it as silent. */
   suspectedMs: number | undefined;
-  /** When it took over slots of a lost owner. */
-  heirSinceMs = -Infinity;
+  /** When it took over slots from a lost owner. */
+  successorSinceMs = -Infinity;
 
   constructor(readonly ref: NodeRef) {}
 
-  /** Whether it is lost. That it does not answer says little; it takes a second witness, or time. */
+  /** Whether the process is lost. Silence alone proves little: it takes a second witness, or more time. */
   judge(nowMs: number, gatheredMs: number): Loss | undefined {
     if (this.failingSinceMs === undefined) return this.answer?.stuck ? "stuck" : undefined;
     if (!this.metAlive && nowMs < gatheredMs) return undefined;
     if (this.gone) return "dead";
-    if (this.answer !== undefined && nowMs - this.heirSinceMs < HEIR_MS) return undefined;
+    if (this.answer !== undefined && nowMs - this.successorSinceMs < SUCCESSOR_GRACE_MS) return undefined;
     const suspected = this.suspectedMs !== undefined && nowMs - this.suspectedMs <= SUSPICION_MS;
     const allowedMs = suspected ? this.patience.ms(SILENCE_MS, nowMs) : BUSY_MS;
     return nowMs - this.failingSinceMs >= allowedMs ? "dead" : undefined;

@@ -1,4 +1,7 @@
-/** Carries out what only an operator may decide: forced owners, and a ring that replaces the coordinator's. */
+/**
+ * The operations that only an operator may request: forcing an owner, replacing the coordinator's ring, raising
+ * versions.
+ */
 
 import type { Met } from "./node_watch.ts";
 import { answerOf, type Inspections, isLost, newestById, type RingChange, type View } from "./view.ts";
@@ -28,29 +31,28 @@ import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 const CALL_TIMEOUT_MS = 1000;
 const NEW_OWNER = "the new owner";
 
-/** The way to the nodes. */
+/** How the master reaches the nodes. */
 interface Nodes extends Pick<World, "clock" | "transport"> {
   readonly ask: (refs: readonly NodeRef[]) => Promise<Inspections>;
 }
 
 /**
- * Forces an owner on slots of which no complete copy is alive. Acknowledged writes are lost if the new owner does not
- * have them. So it is refused wherever the cluster can still help itself. Resolves when the owners before have
- * confirmed that they answer nothing any more, or the operator has vouched for it. Rejects with `refused` and the
- * reason.
+ * Forces an owner on slots that have no live, complete replica. Acknowledged writes that the new owner lacks are
+ * lost, so this is refused wherever the cluster can still recover by itself. Resolves once the previous owners have
+ * confirmed that they stopped serving, or the operator has vouched for that. Rejects with `refused` and the reason.
  */
 export async function force(view: View, request: ForceOwnerRequest, nodes: Nodes): Promise<RingChange> {
   const { transport, clock } = nodes;
   const refusal = forceRefusal(view, await nodes.ask(toAskForForce(view, request)), request);
   if (refusal !== undefined) throw new KvError("refused", refusal);
   if (!request.acceptEmpty) await checkNotEmpty(view, request, transport);
-  // An owner cannot take back that it has stopped. So all are asked for nothing first, to see whether they answer.
+  // Stopping cannot be undone. So first send all owners an empty request, to see whether they all reply.
   if (!request.ownerIsDead) await stopOwners(view, request, [], transport);
   await stopOwners(view, request, request.slots, transport);
   return forced(view, request, clock.wallMs());
 }
 
-/** The processes that must answer before: the new owner, and all whose copies would be discarded. */
+/** The processes to inspect first: the new owner, and all whose replicas would be discarded. */
 export function toAskForForce({ ring }: View, { node, slots }: ForceOwnerRequest): NodeRef[] {
   const asked = new Map<string, NodeRef>();
   for (const { slot } of slots) for (const ref of ring.slots[slot]?.isr ?? []) asked.set(ref.id, ref);
@@ -58,7 +60,7 @@ export function toAskForForce({ ring }: View, { node, slots }: ForceOwnerRequest
   return [...asked.values()];
 }
 
-/** Why the request is refused; undefined if it may be carried out once the present owners have stopped. */
+/** Why the request is refused; undefined if it may proceed once the current owners have stopped. */
 export function forceRefusal(
   view: View,
   answers: Inspections,
@@ -70,9 +72,9 @@ export function forceRefusal(
   if (addressOf(ring, node) === undefined) {
     return `node ${node.id}, incarnation ${node.incarnation}, is not in the ring`;
   }
-  const heir = answerOf(answers, node);
-  if (heir === undefined) return `${nameIn(view, node)} does not answer the master`;
-  if (heir.stuck) return `${nameIn(view, node)} cannot write: its storage has failed, or hangs`;
+  const successor = answerOf(answers, node);
+  if (successor === undefined) return `${nameIn(view, node)} does not answer the master`;
+  if (successor.stuck) return `${nameIn(view, node)} cannot write: its storage has failed, or hangs`;
   for (const { slot, epoch, isrSeq } of slots) {
     const entry = ring.slots[slot];
     const refusal = entry === undefined
@@ -81,14 +83,19 @@ export function forceRefusal(
       ? `slot ${slot} never had an owner: there is nothing to be rescued`
       : entry.epoch !== epoch || entry.isrSeq !== isrSeq
       ? `slot ${slot} has changed meanwhile (epoch ${epoch}, now ${entry.epoch}): look at it again`
-      : hope(view, answers, slot, entry);
+      : liveReplica(view, answers, slot, entry);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
 }
 
-/** Tells of a member that has a complete copy of the slot and lives, or may be alive. */
-function hope(view: View, answers: Inspections, slot: number, { owner, isr }: SlotEntry): string | undefined {
+/** Describes a member with a complete replica of the slot that is, or may be, alive. Undefined if there is none. */
+function liveReplica(
+  view: View,
+  answers: Inspections,
+  slot: number,
+  { owner, isr }: SlotEntry,
+): string | undefined {
   const newest = newestById(view.registered);
   for (const ref of isr) {
     const name = nameIn(view, ref);
@@ -109,7 +116,7 @@ function nameIn({ ring }: View, ref: NodeRef): string {
   return `node ${addressOf(ring, ref) ?? "(not listed now)"} (id ${ref.id}, incarnation ${ref.incarnation})`;
 }
 
-/** Rejects if the new owner has nothing at all of one of the slots. */
+/** Rejects if the new owner has no data at all for one of the slots. */
 async function checkNotEmpty(view: View, request: ForceOwnerRequest, transport: Transport): Promise<void> {
   const node = known(request.node, NEW_OWNER);
   const slots = request.slots.map(({ slot }) => slot);
@@ -126,7 +133,7 @@ async function checkNotEmpty(view: View, request: ForceOwnerRequest, transport: 
   );
 }
 
-/** Has the present owners stop answering for `slots`. Rejects at the first one that does not confirm it. */
+/** Makes the current owners stop serving `slots`. Rejects at the first one that does not confirm. */
 async function stopOwners(
   { ring }: View,
   request: ForceOwnerRequest,
@@ -157,7 +164,7 @@ function ownerBefore(slots: Ring["slots"], slot: number): NodeRef {
   return known(slots[slot]?.owner, "the owner before");
 }
 
-/** Returns why the owner is not known to have stopped. */
+/** Returns the error if the owner has not confirmed that it stopped. */
 async function stopOwner(
   address: string,
   node: NodeRef,
@@ -173,7 +180,7 @@ async function stopOwner(
   }
 }
 
-/** Gives the slots to their new owner, in a new epoch of a new lineage, with nobody else in sync. */
+/** Gives the slots to their new owner, in a new epoch and lineage, with no other node in sync. */
 export function forced(
   { ring }: View,
   { node, slots: given, by }: ForceOwnerRequest,
@@ -195,9 +202,10 @@ export function forced(
 }
 
 /**
- * The coordinator's ring is from the past. Finds the one that replaces it: that of `from`, or the newest that any node
- * answers with. An empty id means that the coordinator keeps its own. If that is blank, it has lost everything, and a
- * ring of any cluster will do. Rejects with `refused` if nobody answers, or if there is more than one newest ring.
+ * Chooses the ring that replaces a stale one in the coordinator: that of the node `from`, or else the newest that
+ * any node has. An empty node ID keeps the coordinator's ring. If that is blank, the coordinator has lost
+ * everything, and a ring of any cluster is accepted. Rejects with `refused` if no node replies, or if several rings
+ * are the newest.
  */
 export async function ringToAccept(
   before: Ring,
@@ -239,8 +247,8 @@ export async function ringToAccept(
 }
 
 /**
- * Other nodes may know more of a slot's history, with writes that are to be left out. Then its owner goes on as if an
- * operator had forced it: in an epoch above theirs, and a new lineage.
+ * Moves every slot to a new epoch. If other nodes know a later history of a slot, its writes must be discarded. The
+ * slot then continues as after a forced owner: in an epoch above theirs, and in a new lineage.
  */
 function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
   const rings = others.filter(({ clusterId }) => clusterId === chosen.clusterId);
@@ -252,7 +260,7 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
       other.epoch < entry.epoch ||
       other.epoch === entry.epoch && other.isrSeq <= entry.isrSeq && sameRef(other.owner, owner);
     if (owner === undefined) return entry;
-    // A node that is away may know later epochs. Logs are told apart by them, so nobody else may get these.
+    // An absent node may know later epochs. Epochs identify a log's history, so skip those that it may have used.
     if (known.every(isEarlier)) return { ...entry, epoch: entry.epoch + 1000, isrSeq: entry.isrSeq + 1 };
     const epoch = lineageAfter(Math.max(...known.map((other) => other.epoch)), versionsAbove);
     const isrSeq = Math.max(...known.map((other) => other.isrSeq)) + 1;
@@ -263,8 +271,8 @@ function inNewEpochs(chosen: Ring, others: readonly Ring[]): Ring {
 }
 
 /**
- * Raises versions far above a backup's, because its cluster went on writing; or returns why that is refused.
- * `commonLevel` is the highest level that all members know.
+ * Raises versions far above a backup's, because its cluster kept writing after the backup. Returns a string if that
+ * is refused. `commonLevel` is the highest level that all members support.
  */
 export function withHigherVersions(ring: Ring, above: number, commonLevel = 0): Ring | string {
   const versionsAbove = above + SKIPPED_LSNS;

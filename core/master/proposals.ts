@@ -1,4 +1,4 @@
-/** Decides what becomes of owners' proposals: who is in sync with their slots, and who is to own them next. */
+/** Decides the owners' proposals: changes to a slot's in-sync set, and hand-overs. */
 
 import type { Registered } from "../cluster/registry.ts";
 import { answerOf, canHave, type Inspections } from "./view.ts";
@@ -11,15 +11,15 @@ import {
   type RefusedProposal,
 } from "../../proto/gen/kv/v1/cluster.ts";
 
-/** The world that proposals are compared with. */
+/** The state against which proposals are checked. */
 export interface Judged {
   readonly ring: Ring;
-  /** By id: the newest registration of each process. */
+  /** The newest registration of each node, by node ID. */
   readonly registered: ReadonlyMap<string, Registered>;
   readonly answers: Inspections;
 }
 
-/** The proposers, and the nodes that are to get more than they have: all of them must answer. */
+/** The processes to inspect first: the proposers, and the nodes that would join an in-sync set or become an owner. */
 export function toAskForProposals(requests: readonly ProposeRequest[]): NodeRef[] {
   return requests.flatMap(({ owner, proposals }) => [
     owner,
@@ -27,7 +27,7 @@ export function toAskForProposals(requests: readonly ProposeRequest[]): NodeRef[
   ]).filter((ref) => ref !== undefined);
 }
 
-/** Returns the ring with the proposals that fit, applied one after the other; adds the others to `refused`. */
+/** Applies the acceptable proposals to the ring in order, and appends the others to `refused`. */
 export function applyProposals(
   judged: Judged,
   { owner, proposals }: ProposeRequest,
@@ -48,7 +48,7 @@ export function applyProposals(
   return isChanged ? { ...ring, slots } : ring;
 }
 
-/** Returns the slot as it is to be, or why the proposal is refused. */
+/** Returns the new slot entry, or the reason for refusing the proposal. */
 function decide(
   { ring, registered, answers }: Judged,
   proposer: NodeRef | undefined,
@@ -58,8 +58,7 @@ function decide(
   if (entry?.owner === undefined || !sameRef(entry.owner, proposer)) return RefusalReason.STALE;
   if (entry.epoch !== epoch || entry.isrSeq !== isrSeq) return RefusalReason.STALE;
   if (node === undefined || node.id === entry.owner.id) return RefusalReason.STALE;
-  // A stuck or dead owner changes nothing. Otherwise it could be left alone in its in-sync set, and nobody could take
-  // over.
+  // A stuck or dead owner may change nothing. Otherwise it could shrink the in-sync set to itself, and block failover.
   if (answerOf(answers, entry.owner)?.stuck ?? true) return RefusalReason.OWNER_STUCK;
   const former = entry.isr.find(({ id }) => id === node.id);
   const others = entry.isr.filter((ref) => ref !== former);
@@ -73,10 +72,12 @@ function decide(
       if (!canHave(answers, node, slot)) return RefusalReason.COPY_NOT_USABLE;
       return { ...next, isr: [...others, node] };
     case ProposalKind.REMOVE:
-      // A copy that was proposed and is not listed counts for the owner until the isrSeq has risen.
+      // Raise isrSeq even if the replica is not listed: until then the owner counts a replica that it has proposed to
+      // add.
       return { ...next, isr: sameRef(former, node) ? others : entry.isr };
     case ProposalKind.HAND_OVER: {
-      // A standby gets slots, too, and a node that leaves: its copy may be the most complete. It hands them on.
+      // A standby or a leaving node may become the owner too, because its replica may be the most complete. It hands on
+      // later.
       const heir = [...ring.nodes, ...ring.standbys].find(({ ref }) => sameRef(ref, node));
       if (!sameRef(former, node) || heir === undefined) return RefusalReason.CANNOT_OWN;
       if (!canHave(answers, node, slot)) return RefusalReason.COPY_NOT_USABLE;

@@ -1,3 +1,5 @@
+/** Writes the ring to the coordinator. */
+
 import { readRing, type StoredRing } from "../cluster/registry.ts";
 import { CoordinatorError, hasFault, type Session } from "../coordination/coordinator.ts";
 import type { RingChange } from "./view.ts";
@@ -7,19 +9,19 @@ import { ringToJson } from "../ring/document.ts";
 import { keptEven } from "../ring/placement.ts";
 import { type ClusterSettings, createRing, type Ring, sameRef } from "../ring/ring.ts";
 
-/** A session whose connection was lost has another one after this time, if any server can be reached. */
+/** After a lost connection, a session reconnects within this time if any server is reachable. */
 const RECONNECT_MS = 300;
 
 /**
- * The only writer of the ring. Each write is one transaction. It checks that this master still holds the lock, and that
- * nobody has changed the ring since it was read. So a deposed master cannot write, and two masters cannot mix their
- * writes.
+ * The only writer of the ring. Each write is one transaction, which checks that this master still holds the lock and
+ * that the ring has not changed since it was read. So a deposed master cannot write, and two masters cannot
+ * interleave.
  */
 export class RingWriter {
   constructor(
     private readonly session: Session,
     private readonly path: string,
-    /** Path of this master's node in the lock `master`. */
+    /** The path of this master's node in the lock `master`. */
     private readonly lockNode: string,
     private readonly writer: string,
     private readonly random: Random,
@@ -27,8 +29,8 @@ export class RingWriter {
   ) {}
 
   /**
-   * Creates the ring of a new cluster unless there is one. Writes it a second time in the same transaction, so that its
-   * node never has version 0. The client library takes that for "any version".
+   * Creates the ring of a new cluster, unless one exists. The same transaction writes it a second time, because the
+   * ZooKeeper client library treats node version 0 as "any version".
    */
   async create(
     settings: ClusterSettings,
@@ -51,9 +53,9 @@ export class RingWriter {
   }
 
   /**
-   * Replaces the ring that was read by its successor. Rejects with `bad-version` if another master has written, and
-   * with `no-node` if this one has lost the lock. After `connection-loss` nobody knows whether the ring was written.
-   * After `too-large` nothing was sent.
+   * Replaces the ring that was read with its successor. Rejects with `bad-version` if another master has written,
+   * and with `no-node` if this one has lost the lock. After `connection-loss` the outcome is unknown. After
+   * `too-large` nothing was sent.
    */
   async write(read: StoredRing, change: RingChange): Promise<StoredRing> {
     const ring = this.#next(read.ring, change);
@@ -62,7 +64,7 @@ export class RingWriter {
       await this.#set(read, ring);
     } catch (error) {
       if (!hasFault(error, "connection-loss")) throw error;
-      // Only the reply may be lost. The nonce tells whether the ring that stands there now is this one.
+      // Perhaps only the reply was lost. The nonce shows whether the stored ring is ours.
       await this.clock.sleep(RECONNECT_MS);
       const now = await readRing(this.session, this.path);
       if (now?.ring.nonce === ring.nonce) return now;
@@ -71,7 +73,7 @@ export class RingWriter {
     return { ring, nodeVersion: read.nodeVersion + 1 };
   }
 
-  /** Resolves if the ring that was read still stands there and this master may write. Rejects as {@link write} does. */
+  /** Resolves if the ring that was read is still current and this master may write. Rejects like {@link write}. */
   async confirm(read: StoredRing): Promise<void> {
     await this.session.transaction([
       { kind: "check", path: this.lockNode },
@@ -79,7 +81,7 @@ export class RingWriter {
     ]);
   }
 
-  /** Replaces the ring that was read by one of another history. */
+  /** Replaces the ring that was read with one from a different history. */
   async replace(read: StoredRing, ring: Ring, version: number): Promise<StoredRing> {
     const next = { ...ring, version, writer: this.writer, nonce: this.random.uuid(), previousNonce: "" };
     await this.#set(read, next);
@@ -106,7 +108,10 @@ export class RingWriter {
   }
 }
 
-/** A wrong ring must not reach the coordinator: all nodes would follow it. */
+/**
+ * Asserts that `next` may follow `before`. A wrong ring must not reach the coordinator, because all nodes would
+ * follow it.
+ */
 export function assertSuccessor(before: Ring, next: Ring): void {
   assert((next.versionsAbove ?? 0) >= (before.versionsAbove ?? 0), "versionsAbove never falls");
   for (const [slot, entry] of next.slots.entries()) {

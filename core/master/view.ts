@@ -1,48 +1,54 @@
-/** The facts that the master decides on. Each decision is a pure function from a view and answers to a changed ring. */
+/**
+ * The inputs of the master's decisions. Each decision is a pure function from a view and the nodes' replies to a new
+ * ring.
+ */
 
 import type { Registered } from "../cluster/registry.ts";
 import type { RingMark } from "../ring/document.ts";
 import { placementOf } from "../ring/placement.ts";
 import { addressOf, keyOf, membersOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 
-/** The cluster as the master knows it before it asks anybody. */
+/** The cluster as the master knows it before it inspects any node. */
 export interface View {
   readonly ring: Ring;
-  /** Copies of each slot, from the configuration. */
+  /** The configured replication factor. */
   readonly copies: number;
-  /** The registrations of data nodes and of standbys. */
+  /** The registrations of data nodes and standbys. */
   readonly registered: readonly Registered[];
-  /** By id: the processes of the ring that are lost. */
+  /** The ring members that are lost, by node ID. */
   readonly lost: ReadonlyMap<string, Loss>;
-  /** By process, see `keyOf`: nobody listens at its address, or another process does. */
+  /** The processes (see `keyOf`) at whose address nothing listens, or another process does. */
   readonly ended: ReadonlySet<string>;
-  /** By id: how long each dead process of the ring has not answered. */
+  /** How long each dead ring member has not replied, by node ID. */
   readonly silentMs: ReadonlyMap<string, number>;
-  /** A process that is silent for so long is given up. From the configuration. */
+  /** A member that is silent for this long is given up, and its replicas are rebuilt elsewhere. */
   readonly healAfterMs: number;
-  /** The last answers, from a moment ago. */
+  /** The most recent reply of each process. */
   readonly known: Inspections;
 }
 
-/** A process is lost if it does not answer, or if it answers that it cannot write. */
+/** A process is lost if it does not reply ("dead"), or replies that it cannot write ("stuck"). */
 export type Loss = "dead" | "stuck";
 
-/** Answers to `Inspect`, by process: see `keyOf`. */
+/** Replies to `Inspect`, by process: see `keyOf`. */
 export type Inspections = ReadonlyMap<string, Inspection>;
 
 export interface Inspection {
   readonly ref: NodeRef;
-  /** It cannot write, so another process must replace it. */
+  /** The process cannot write, so it must be replaced. */
   readonly stuck: boolean;
-  /** Slots of which its copy is damaged. */
+  /** The slots whose replica is corrupt. */
   readonly unusable: ReadonlySet<number>;
-  /** Slots of which its copy may lack acknowledged writes: it was started again, and no owner has confirmed it since. */
+  /**
+   * The slots whose replica may lack acknowledged writes: the node has restarted, and no owner has confirmed it
+   * since.
+   */
   readonly unconfirmed: ReadonlySet<number>;
-  /** The newest ring that it knows. */
+  /** The newest ring that the process knows. */
   readonly ring?: RingMark;
 }
 
-/** Counts the slots by their state. One may be in several. */
+/** Counts the slots by state, for metrics. A slot may be in several states. */
 export function slotStates({ ring, lost }: View): Readonly<Record<string, number>> {
   const { wanted } = placementOf(ring);
   const isLiving = ({ id }: NodeRef) => !lost.has(id);
@@ -57,34 +63,34 @@ export function slotStates({ ring, lost }: View): Readonly<Record<string, number
   };
 }
 
-/** For decisions on what is known already. */
+/** For decisions that use only what the master already knows. */
 export const NO_ANSWERS: Inspections = new Map();
 
-/** The parts of a ring that a decision changes. The writer adds version, writer and nonce. */
+/** The parts of a ring that a decision changes. The ring writer adds the version, writer and nonce. */
 export type RingChange = Pick<
   Ring,
   "nodes" | "standbys" | "copies" | "assigned" | "slots" | "forced" | "level" | "versionsAbove"
 >;
 
-/** Returns the process's answer, and not that of another one of the same node. */
+/** The reply of exactly this process, not of another incarnation of its node. */
 export function answerOf(answers: Inspections, ref: NodeRef | undefined): Inspection | undefined {
   return ref && answers.get(keyOf(ref));
 }
 
-/** Whether it has answered that it can be given the slot. */
+/** Whether the process has replied that it can take the slot. */
 export function canHave(answers: Inspections, ref: NodeRef, slot: number): boolean {
   const answer = answerOf(answers, ref);
   return answer !== undefined && !answer.stuck && !answer.unusable.has(slot);
 }
 
-/** Whether the process is lost, and has not answered otherwise in this decision. */
+/** Whether the process is lost. A fresh reply overrides the view. */
 export function isLost({ ring, lost }: View, answers: Inspections, ref: NodeRef): boolean {
   const answer = answerOf(answers, ref);
   if (answer !== undefined) return answer.stuck;
   return lost.has(ref.id) || addressOf(ring, ref) === undefined;
 }
 
-/** The newest registration of each node that is not refused. That of a former process may still be there. */
+/** The newest accepted registration of each node. That of an earlier process may not have expired yet. */
 export function newestById(registered: readonly Registered[]): Map<string, Registered> {
   const newest = new Map<string, Registered>();
   for (const each of registered) {

@@ -1,4 +1,4 @@
-/** From a key to its hash, and from the hash to the slot and to the file. From a prefix to its keys. */
+/** Maps a key to its hash, slot and data file, and a prefix to its key range. */
 
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
@@ -7,7 +7,7 @@ import { KvError } from "../platform/errors.ts";
 const OFFSET_BASIS = 0x811c9dc5;
 const PRIME = 0x01000193;
 
-/** Hash of a key, an integer in [0, 2^32). */
+/** The hash of a key: an integer in [0, 2^32). */
 export function fnv1a32(bytes: Uint8Array): number {
   let hash = OFFSET_BASIS;
   for (let i = 0; i < bytes.length; i++) {
@@ -16,7 +16,7 @@ export function fnv1a32(bytes: Uint8Array): number {
   return hash >>> 0;
 }
 
-/** The same for a binary string: one character per byte, each from 0 to 255. */
+/** Like {@link fnv1a32}, for a binary string with one character per byte. */
 export function fnv1a32Binary(text: string): number {
   let hash = OFFSET_BASIS;
   for (let i = 0; i < text.length; i++) {
@@ -30,16 +30,16 @@ export function slotOf(hash: number, msn: number): number {
   return hash % msn;
 }
 
-/** Keys that are not below `from`, and are below `until`; empty: there is no such bound. */
+/** The keys in [from, until). An empty bound means no bound. */
 export interface Range {
   readonly from: Uint8Array;
   readonly until: Uint8Array;
 }
 
-/** No key is below: each has at least one byte. */
+/** The lowest possible key, since no key is empty. */
 const FIRST_KEY = new Uint8Array(1);
 
-/** Makes the range of the keys that begin so. */
+/** The range of the keys with this prefix. */
 export function rangeOf(prefix: Uint8Array): Range {
   const last = prefix.findLastIndex((byte) => byte < 0xff);
   const until = new Uint8Array(prefix.subarray(0, last + 1));
@@ -48,7 +48,7 @@ export function rangeOf(prefix: Uint8Array): Range {
 }
 
 /**
- * Refuses slots that are not there, or named twice. A message has room for millions of them.
+ * Refuses slots that do not exist or are repeated. A request could otherwise name millions.
  *
  * @throws KvError `invalid`
  */
@@ -63,18 +63,18 @@ export function checkSlots(slots: readonly number[], msn: number): void {
 }
 
 /**
- * With L levels, the first L of these primes count. A key with hash h lies in file `h mod 3 / h mod 5 / ...`.
- * They have no common factor, so by the Chinese remainder theorem every file is equally likely.
+ * With L levels, the first L primes are used: a key with hash h is in the file `h mod 3 / h mod 5 / ...`. They are
+ * coprime, so by the Chinese remainder theorem every file is equally likely.
  */
 const PRIMES: readonly number[] = [3, 5, 7, 11];
 
-/** The number of files in a data folder of 1 to 4 levels: 3, 15, 105 or 1155. */
+/** The number of data files with 1 to 4 levels: 3, 15, 105 or 1155. */
 export function fileCount(levels: number): number {
   checkLevels(levels);
   return PRIMES.slice(0, levels).reduce((product, prime) => product * prime, 1);
 }
 
-/** Number of the file for a hash, 0..fileCount(levels)-1: its remainders, read as one number of mixed radix. */
+/** The number of a hash's data file, from 0 to fileCount(levels) - 1: its remainders, read as a mixed-radix number. */
 export function fileIndex(hash: number, levels: number): number {
   checkLevels(levels);
   let index = 0;
@@ -85,7 +85,7 @@ export function fileIndex(hash: number, levels: number): number {
   return index;
 }
 
-/** Path of file number `index`, relative to the data folder, such as "2/0"; inverse of {@link fileIndex}. */
+/** The relative path of the data file with this number, such as "2/0". The inverse of {@link fileIndex}. */
 export function fileIndexPath(index: number, levels: number): string {
   assert(
     Number.isInteger(index) && index >= 0 && index < fileCount(levels),
@@ -101,7 +101,7 @@ export function fileIndexPath(index: number, levels: number): string {
   return parts.join("/");
 }
 
-/** Path of the file for a hash, relative to the data folder: 1395665 at two levels -> "2/0". */
+/** The relative path of a hash's data file: 1395665 with two levels gives "2/0". */
 export function filePath(hash: number, levels: number): string {
   return fileIndexPath(fileIndex(hash, levels), levels);
 }

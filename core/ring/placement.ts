@@ -1,6 +1,6 @@
 /**
- * The ring says who owns and copies a slot now. The functions here say who should, and nodes move slots there. They
- * depend on the ring alone, so that everybody gets the same answer.
+ * Placement: which nodes should own and replicate each slot. The ring says which do now, and nodes move slots
+ * towards the placement. It depends only on the ring, so every process computes the same result.
  */
 
 import { known } from "../platform/assert.ts";
@@ -16,35 +16,35 @@ import {
   zoneOf,
 } from "./ring.ts";
 
-/** The state that nodes move the ring to. */
+/** The target state of the ring. */
 export interface Placement {
-  /** By slot: the node that should own it; undefined while no node may. */
+  /** For each slot, the node that should own it; undefined while no node is eligible. */
   readonly wanted: readonly (RingNode | undefined)[];
   /**
-   * By slot: the nodes that should copy it from that one. First only nodes in zones without a copy are taken, then any.
-   * Both times standbys go before data nodes, and near labels before far ones. Different hosts go before standbys: a
-   * standby on the owner's host waits until no other host is left.
+   * For each slot, the nodes that should follow that owner. Nodes in zones without a replica come first, then all
+   * others. Within each group, standbys come before data nodes, and near labels before far ones. So a standby on the
+   * owner's host is used only when no other host is left.
    */
   readonly copies: readonly (readonly NodeRef[])[];
 }
 
-/** Members that leave get nothing. */
+/** Computes the ring's placement. Leaving members get nothing. */
 export function placementOf(ring: Ring): Placement {
   let placement = placements.get(ring);
   if (placement !== undefined) return placement;
   const { settings, nodes, standbys, assigned, copies } = ring;
-  const given = JSON.stringify([settings.msn, nodes, standbys, assigned, copies]);
-  placement = given === last?.given ? last.placement : computePlacement(ring);
-  // Where no owner is wanted, the copies depend on the present one.
-  if (!placement.wanted.includes(undefined)) last = { given, placement };
+  const cacheKey = JSON.stringify([settings.msn, nodes, standbys, assigned, copies]);
+  placement = cacheKey === last?.cacheKey ? last.placement : computePlacement(ring);
+  // Where no owner is wanted, the followers depend on the current owner, which the cache key omits.
+  if (!placement.wanted.includes(undefined)) last = { cacheKey, placement };
   placements.set(ring, placement);
   return placement;
 }
 
-/** Rings never change, and each is asked about many times. */
+/** Rings are immutable, and each one is queried many times. */
 const placements = new WeakMap<Ring, Placement>();
-/** Most rings differ from the one before only in their slots. */
-let last: { readonly given: string; readonly placement: Placement } | undefined;
+/** Most rings differ from their predecessor only in their slots, which leaves the placement unchanged. */
+let last: { readonly cacheKey: string; readonly placement: Placement } | undefined;
 
 function computePlacement(ring: Ring): Placement {
   const { settings, assigned } = ring;
@@ -64,7 +64,7 @@ function computePlacement(ring: Ring): Placement {
   return { wanted, copies };
 }
 
-/** Sorts the nodes: first one of each zone other than the owner's, then the rest. */
+/** Reorders the nodes: first one from each zone other than the owner's, then the rest. */
 function freshZonesFirst(
   nodes: readonly NodeRef[],
   owner: NodeRef | undefined,
@@ -81,7 +81,7 @@ function freshZonesFirst(
   return [...fresh, ...others];
 }
 
-/** The nodes that copy the slot from its owner: members in sync, the chosen copies, and the wanted owner. */
+/** The nodes that should receive the slot's records: the in-sync set, the placed followers, and the wanted owner. */
 export function followersOf(ring: Ring, slot: number, placement: Placement): NodeRef[] {
   const { owner, isr } = ring.slots[slot]!;
   const found = new Map<string, NodeRef>();
@@ -93,7 +93,7 @@ export function followersOf(ring: Ring, slot: number, placement: Placement): Nod
   return [...found.values()];
 }
 
-/** The copies that can be removed as soon as all other {@link followersOf} the slot are in sync. */
+/** The replicas that can be removed once all other {@link followersOf} the slot are in sync. */
 export function superfluousOf(
   ring: Ring,
   slot: number,
@@ -107,23 +107,23 @@ export function superfluousOf(
   );
 }
 
-/** Whether the node should have a copy of the slot. It does not matter which process of the node runs. */
+/** Whether the node should have a replica of the slot, whichever of its incarnations runs. */
 export function hasUseFor(ring: Ring, slot: number, id: string, placement: Placement): boolean {
   return ring.slots[slot]!.owner?.id === id ||
     followersOf(ring, slot, placement).some((ref) => ref.id === id);
 }
 
 /**
- * The rule: a slot belongs to the nearest label on the ring, of two equally near ones to the smaller.
- * `labels` are distinct, in any order. Without labels every entry is -1.
+ * The nearest-label rule: a slot belongs to the nearest label on the ring, and ties go to the smaller label.
+ * `labels` are distinct, in any order. Without labels, every entry is -1.
  */
 export function ruleOwners(labels: readonly number[], msn: number): Int32Array {
   return Int32Array.from(nearestLabels(labels, msn, 1), ([nearest = -1]) => nearest);
 }
 
 /**
- * By slot: the labels that own it by the rule, then those that would if the ones before were gone. After the first `count`
- * come only labels in further zones, until there are `count` zones too.
+ * For each slot, the `count` nearest labels, nearest first. Labels in further zones follow, until `count` zones are
+ * covered.
  */
 function nearestLabels(
   labels: readonly number[],
@@ -136,7 +136,8 @@ function nearestLabels(
   const zones = sorted.map(zoneAt);
   const least = Math.min(count, all);
   const leastZones = Math.min(count, new Set(zones).size);
-  // The first label at or above the slot. From there one walks up and one down, and the nearer is taken.
+  // The index of the first label at or above the slot. Two cursors walk up and down from there, and the nearer one
+  // wins.
   let after = 0;
   return Array.from({ length: msn }, (_, slot) => {
     while (after < all && sorted[after]! < slot) after++;
@@ -154,7 +155,7 @@ function nearestLabels(
   });
 }
 
-/** From one label to another, the shorter way round. */
+/** The distance between two positions, the shorter way around the ring. */
 function ringDistance(a: number, b: number, msn: number): number {
   const apart = Math.abs(a - b);
   return Math.min(apart, msn - apart);
@@ -165,8 +166,8 @@ function stayingLabels(nodes: readonly RingNode[]): number[] {
 }
 
 /**
- * The standbys that may copy the slot, those with the highest weights first (rendezvous hashing, Thaler and Ravishankar
- * 1998). When a standby comes or goes, only its own copies move.
+ * The standbys that may replicate the slot, by descending weight (rendezvous hashing, Thaler and Ravishankar 1998).
+ * When a standby joins or leaves, only its own replicas move.
  */
 function standbysFor({ standbys }: Ring, slot: number, owner: NodeRef | undefined): NodeRef[] {
   const refs = standbys.filter(({ ref, leaving }) => !leaving && ref.id !== owner?.id).map(({ ref }) => ref);
@@ -177,17 +178,16 @@ function standbysFor({ standbys }: Ring, slot: number, owner: NodeRef | undefine
 
 function weightOf(slot: number, id: string): number {
   const hash = fnv1a32(bytesFromText(`${slot}/${id}`));
-  // FNV leaves the last characters in the low bits; a multiplication spreads them.
+  // FNV leaves the last characters in the low bits. A multiplication spreads them.
   return Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0;
 }
 
 /**
- * The ring with an assignment. The rule gives the nodes shares of different size; an assignment names a label for
- * each slot, so that no node has more than one slot more than another. It moves as few slots as possible from where
- * they are.
+ * Adds an explicit assignment to the ring. The nearest-label rule gives nodes unequal shares; an assignment names a
+ * label for each slot so that shares differ by at most one slot. It moves as few slots as possible.
  *
- * @param undo without an assignment, so that the rule counts again
- * @returns the ring itself if there is nothing to change; a text is the reason for a refusal
+ * @param undo removes the assignment, so that the rule applies again
+ * @returns the same ring if nothing changes, or a string if the request is refused
  */
 export function rebalanced(ring: Ring, undo: boolean): Ring | string {
   if (undo === (ring.assigned.length === 0)) return ring;
@@ -200,68 +200,68 @@ export function rebalanced(ring: Ring, undo: boolean): Ring | string {
   return { ...ring, assigned: evenedOut(present, labels) };
 }
 
-/** The assignment of a ring whose nodes have changed; empty if it had none. */
+/** Adapts the assignment after the ring's nodes have changed. An empty assignment stays empty. */
 export function keptEven({ nodes, assigned }: Pick<Ring, "nodes" | "assigned">): readonly number[] {
   return evenedOut(assigned, stayingLabels(nodes));
 }
 
 /**
- * The nearest assignment to `from` in which the shares of `labels` differ by one slot at most; `from` itself if it is
- * one. Slots of other labels are free to be assigned.
+ * The assignment closest to `from` in which the shares of `labels` differ by at most one slot; `from` itself if it
+ * qualifies. Slots of other labels are reassigned.
  */
 export function evenedOut(from: readonly number[], labels: readonly number[]): readonly number[] {
   if (from.length === 0 || labels.length === 0) return from;
-  const { free, room } = trimmed(from, labels);
+  const { free, capacity } = trimmed(from, labels);
   if (free.length === 0) return from;
   const assigned = [...from];
   for (const slot of free.toSorted((a, b) => a - b)) {
-    const label = nearest(slot, room.keys(), from.length);
+    const label = nearest(slot, capacity.keys(), from.length);
     assigned[slot] = label;
-    const left = known(room.get(label), "the room of a label that gets a slot") - 1;
-    if (left > 0) room.set(label, left);
-    else room.delete(label);
+    const left = known(capacity.get(label), "the room of a label that gets a slot") - 1;
+    if (left > 0) capacity.set(label, left);
+    else capacity.delete(label);
   }
   return assigned;
 }
 
-/** The slots that need another label, and how many each label may get. */
+/** The slots that need another label, and how many more slots each label can take. */
 function trimmed(
   from: readonly number[],
   labels: readonly number[],
-): { free: number[]; room: Map<number, number> } {
+): { free: number[]; capacity: Map<number, number> } {
   const shares = new Map(labels.map((label): [number, number[]] => [label, []]));
   const free: number[] = [];
   for (const [slot, label] of from.entries()) (shares.get(label) ?? free).push(slot);
   const least = Math.floor(from.length / labels.length);
   const larger = from.length % labels.length;
-  // The labels with most slots keep the larger shares: so nothing moves for their sake.
+  // The labels with the most slots keep the larger shares, which avoids needless moves.
   const sized = [...shares].toSorted(([a, hasA], [b, hasB]) => hasB.length - hasA.length || a - b)
     .map(([label, share], i) => ({ label, share, size: least + (i < larger ? 1 : 0) }));
   const lacking = sized.filter(({ share, size }) => share.length < size);
-  const room = new Map(lacking.map(({ label, share, size }) => [label, size - share.length]));
+  const capacity = new Map(lacking.map(({ label, share, size }) => [label, size - share.length]));
   for (const { label, share, size } of sized) {
     if (share.length <= size) continue;
-    free.push(...movableFirst(share, label, room, from.length).slice(0, share.length - size));
+    free.push(...movableFirst(share, label, capacity, from.length).slice(0, share.length - size));
   }
-  return { free, room };
+  return { free, capacity };
 }
 
-/** Sorts slots so that shares stay together: first those near to a label with room, and far from their own. */
+/** Sorts slots so that shares stay contiguous: first those near a label with capacity and far from their own. */
 function movableFirst(
   slots: readonly number[],
   own: number,
-  room: ReadonlyMap<number, number>,
+  capacity: ReadonlyMap<number, number>,
   msn: number,
 ): number[] {
   const detour = (slot: number) =>
-    ringDistance(slot, nearest(slot, room.keys(), msn), msn) - ringDistance(slot, own, msn);
+    ringDistance(slot, nearest(slot, capacity.keys(), msn), msn) - ringDistance(slot, own, msn);
   const sorted = slots.map((slot) => ({ slot, by: detour(slot) })).sort((a, b) =>
     a.by - b.by || a.slot - b.slot
   );
   return sorted.map(({ slot }) => slot);
 }
 
-/** The label that the rule gives the slot to; -1 without labels. */
+/** The label that the rule gives the slot to; -1 if there are no labels. */
 export function nearest(slot: number, labels: Iterable<number>, msn: number): number {
   let best = -1;
   let bestDistance = Infinity;
@@ -274,11 +274,11 @@ export function nearest(slot: number, labels: Iterable<number>, msn: number): nu
 }
 
 /**
- * The label for one more data node. The first gets 0, a further one the middle of the widest gap between adjacent
- * labels: {0} -> 68 and {0, 68} -> 102 at 137 slots. The gap over the seam counts too. Of equal gaps, the one that
- * starts lowest is taken.
+ * The label for a new data node. The first gets 0, and each later one the middle of the widest gap between adjacent
+ * labels: {0} -> 68 and {0, 68} -> 102 with 137 slots. The gap that wraps around counts too, and ties go to the
+ * lowest gap.
  *
- * `labels` are distinct, in any order. Undefined if every label is taken.
+ * `labels` are distinct, in any order. Returns undefined if every label is taken.
  */
 export function nextLabel(labels: readonly number[], msn: number): number | undefined {
   const sorted = labels.toSorted((a, b) => a - b);
@@ -297,8 +297,8 @@ export function nextLabel(labels: readonly number[], msn: number): number | unde
 }
 
 /**
- * The ring with one more data node. It owns at once those of its slots that nobody ever owned. The owners of all
- * others see in the new ring that it should follow them.
+ * Adds a data node to the ring. It immediately owns those of its slots that have never had an owner. The owners of
+ * its other slots see in the new ring that it should follow them.
  */
 export function withNode(ring: Ring, node: RingNode): Ring {
   const nodes = [...ring.nodes, node].toSorted((a, b) => a.label - b.label);
@@ -313,10 +313,10 @@ export function withNode(ring: Ring, node: RingNode): Ring {
 }
 
 /**
- * The ring in which a member is marked as leaving, so that its slots and copies go to others.
+ * Marks a member as leaving, so that its slots and replicas move to others.
  *
- * @param isLost nodes that are lost, and so can take no slots
- * @returns the ring itself if there is nothing to change; a text is the reason for a refusal
+ * @param isLost identifies lost nodes, which cannot take slots
+ * @returns the same ring if nothing changes, or a string if the request is refused
  */
 export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) => false): Ring | string {
   const marked = <T extends RingMember>(each: T): T =>
@@ -324,7 +324,7 @@ export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) =>
   const member = [...ring.nodes, ...ring.standbys].find((each) => sameRef(each.ref, ref));
   if (member === undefined || member.leaving) return ring;
   const others = ring.nodes.filter((each) => each !== member && !each.leaving);
-  // A standby gets the label of a lost data node.
+  // A standby counts too, because it inherits the label of a lost data node.
   const stays = (each: RingMember) => !each.leaving && !isLost(each.ref);
   if ("label" in member && (others.length === 0 || ![...others, ...ring.standbys].some(stays))) {
     return "it is the last data node: there is no other that could take its slots";

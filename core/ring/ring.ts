@@ -1,4 +1,4 @@
-/** The ring says who owns which slot. Logic sees one entry for each slot; `document.ts` merges equal neighbours. */
+/** The ring: the cluster's membership, and the owner and in-sync set of every slot. `document.ts` serializes it. */
 
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
@@ -6,47 +6,52 @@ import { isPrime, LEVELS_MAX, MSN_MAX, MSN_MIN, primesNear } from "../platform/l
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
- * Counts the changes of messages, files and the ring that older versions of kv do not understand. A new one gets the next
- * level, and is used only when the ring has that. So old and new servers can run together, while they are replaced one by one.
+ * The highest feature level that this version supports. Each change to messages, files or the ring that older
+ * versions cannot understand gets a new level, and is used only once the ring has reached it. That makes rolling
+ * upgrades possible.
  */
 export const LEVEL = 3;
-/** The level that a cluster reaches by itself. It enters a higher one on demand, so until then it can be downgraded. */
+/** The level that a cluster reaches by itself. Higher levels are entered on demand, so a downgrade works until then. */
 export const AUTOMATIC_LEVEL = 2;
-/** From this level on a ring may have `versionsAbove`, and a log may skip LSNs. */
+/** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
-/** From this level on a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. A restore enters it. */
+/**
+ * From this level on, a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. A restore enters
+ * it.
+ */
 export const FINE_SKIPPING_LEVEL = 3;
 
 export interface Ring {
-  /** Rises by one with every write. */
+  /** Increases with every write. */
   readonly version: number;
-  /** All servers know it. Never falls. level <= {@link LEVEL} */
+  /** The feature level, which all servers support. It never decreases. level <= {@link LEVEL} */
   readonly level: number;
   readonly clusterId: string;
   readonly settings: ClusterSettings;
-  /** In order of label. */
+  /** Sorted by label. */
   readonly nodes: readonly RingNode[];
-  /** In order of id; none of them is among `nodes`. */
+  /** Sorted by ID, and disjoint from `nodes`. */
   readonly standbys: readonly RingMember[];
-  /** Copies of each slot, that of the owner included; at least 1. */
+  /** The replication factor, which includes the owner; at least 1. */
   readonly copies: number;
-  /** A follower's promise not to serve holds for so long. Never changes. */
+  /** The lease duration: a follower does not take over for this long after a heartbeat. It never changes. */
   readonly promiseMs: number;
   /**
-   * By slot, the label that should own it if an operator evened out the shares. Empty: the rule of `placement.ts`.
+   * After a rebalance, the label that should own each slot. If empty, the nearest-label rule of `placement.ts`
+   * applies.
    */
   readonly assigned: readonly number[];
   /** slots.length === settings.msn */
   readonly slots: readonly SlotEntry[];
-  /** The latest {@link FORCED_MAX}, the newest last; absent: none. */
+  /** The latest {@link FORCED_MAX} forced owners, oldest first. */
   readonly forced?: readonly ForcedOwner[];
-  /** Writes get higher versions, because a backup was restored. Never falls. Absent: 0. */
+  /** After a restore, new writes get versions above this one. It never decreases. Absent means 0. */
   readonly versionsAbove?: number;
-  /** By name; absent: none. Clients are not told. */
+  /** Sorted by name. Clients do not receive this field. */
   readonly users?: readonly User[];
   /** The master that wrote this version. */
   readonly writer: string;
-  /** A master that got no reply to its write recognises it by this. */
+  /** A master that got no reply to its write recognizes its ring by this random value. */
   readonly nonce: string;
   readonly previousNonce: string;
 }
@@ -58,74 +63,77 @@ export interface ClusterSettings {
   readonly levels: number;
 }
 
-/** A process of a node, from its start to its end. */
+/** Identifies one process of a node. */
 export interface NodeRef {
-  /** UUID, kept in the node's data folder. */
+  /** The node's UUID, stored in its data directory. */
   readonly id: string;
   /**
-   * When the process was started, in microseconds since 1970. The last three digits are drawn by lot, so that two
-   * processes on copies of one folder differ. A later start on the folder always has a larger one.
+   * The process's start time in microseconds since 1970. The last three digits are random, so that processes on
+   * clones of one data directory differ. It increases with every start on a directory.
    */
   readonly incarnation: number;
 }
 
-/** A node of the ring. A standby is no more than this: it copies slots, and takes over when a data node dies. */
+/** A member of the ring. A plain member is a standby: it replicates slots, and takes over when a data node dies. */
 export interface RingMember {
   readonly ref: NodeRef;
   /** host:port */
   readonly address: string;
-  /** It gets no new slots or copies, and leaves as soon as others have those that it has. */
+  /** The member gets no new slots or replicas, and is removed once others have taken over what it has. */
   readonly leaving: boolean;
   /** See {@link zoneOf}. */
   readonly zone?: string | undefined;
 }
 
-/** A data node, which has a label. */
+/** A data node: a member with a label. */
 export interface RingNode extends RingMember {
-  /** From 0 to msn-1; no two nodes of a ring have the same. */
+  /** From 0 to msn - 1, and unique in the ring. */
   readonly label: number;
-  /** A standby has this label until a data node comes that has none. */
+  /** The member is a standby that holds this label until a data node without a label joins. */
   readonly standIn?: boolean;
 }
 
 export interface SlotEntry {
-  /** Undefined: nobody has ever owned the slot. */
+  /** Undefined if the slot has never had an owner. */
   readonly owner: NodeRef | undefined;
-  /** Never falls. (owner, incarnation) changes => rises. */
+  /** Never decreases, and increases whenever the owner or its incarnation changes. */
   readonly epoch: number;
-  /** The in-sync set: its members hold every acknowledged write. Contains `owner` if there is one. */
+  /** The in-sync set. Each member holds every acknowledged write. It includes the owner, if there is one. */
   readonly isr: readonly NodeRef[];
-  /** Never falls. isr or owner changes => rises. */
+  /** Never decreases, and increases whenever `isr` or the owner changes. */
   readonly isrSeq: number;
   /**
-   * The epoch in which an operator last forced an owner on the slot; absent: never. Never falls. A copy whose log
-   * ends in an earlier epoch has another history. It is fetched whole, never merged.
+   * The epoch in which an operator last forced an owner on the slot, if ever. It never decreases. A replica whose
+   * log ends in an earlier epoch has a different history, so it is replaced in full and never merged.
    */
   readonly lineage?: number;
-  /** By epoch, ascending; absent: none. */
+  /** The slot's unclean elections, sorted by epoch. */
   readonly alone?: readonly LoneStart[];
 }
 
 /**
- * An owner that was started again waited for the other copies in vain, and began an epoch. They may have acknowledged
- * writes that it lacks.
+ * An unclean election: a restarted owner timed out waiting for the other replicas, and started an epoch without
+ * them. They may hold acknowledged writes that it lacks.
  */
 export interface LoneStart {
-  /** lastEpoch < epoch <= that of the slot */
+  /** lastEpoch < epoch <= the slot's epoch */
   readonly epoch: number;
-  /** The last record of its log before that epoch. */
+  /** With `lastLsn`, the last record in the owner's log before that epoch. */
   readonly lastEpoch: number;
   readonly lastLsn: number;
 }
 
 /**
- * Versions of writes that were lost may be known to clients: no other write may get them. No log loses as many as this,
- * and LSNs have room for millions of epochs. A lineage goes on above its epoch's multiple of it. Another copy may have been
- * salvaged in an earlier epoch, and lost too.
+ * Clients may know the versions of lost writes, so those must never be reused. No log loses this many records, and
+ * LSNs have space for millions of such skips. A lineage continues above its epoch times this number, because another
+ * replica may have been salvaged in an earlier epoch and then lost too.
  */
 export const SKIPPED_LSNS = 10 ** 9;
 
-/** A restore sets versions to the wall clock in microseconds, so this step tells restores apart by the second. */
+/**
+ * A restore sets versions to the wall clock in microseconds, so this step distinguishes restores that are a second
+ * apart.
+ */
 export const SKIP_STEP = 10 ** 6;
 /** The highest version that a restore may start from. The other half of the safe integers is left for later writes. */
 export const RAISED_VERSION_MAX = 2 ** 52;
@@ -140,24 +148,30 @@ export function lsnOfWrite(lastLsn: number, versionsAbove: number, level: number
   return lastLsn + 1 + Math.max(SKIPPED_LSNS, Math.ceil((versionsAbove - lastLsn) / step) * step);
 }
 
-/** The number of records after `afterLsn` through `throughLsn`. Across a skip it is known only modulo SKIP_STEP. */
+/** The number of records in (afterLsn, throughLsn]. Across a skip it is known only modulo SKIP_STEP. */
 export function recordsBetween(afterLsn: number, throughLsn: number): number {
   const lsns = throughLsn - afterLsn;
   return lsns < SKIPPED_LSNS ? lsns : lsns % SKIP_STEP;
 }
 
-/** The epoch of a lineage that follows `epoch`. Its versions lie above all that were given before, raised ones too. */
+/**
+ * The epoch for a new lineage after `epoch`. Its versions are above all earlier ones, including those after a
+ * restore.
+ */
 export function lineageAfter(epoch: number, versionsAbove = 0): number {
   return Math.max(epoch + 1, versionsAbove > 0 ? Math.ceil(versionsAbove / SKIPPED_LSNS) + 2 : 0);
 }
 
-/** Higher versions were written without a copy whose log ends in this epoch; Infinity: there are none. */
+/**
+ * The highest version that a replica whose log ends in `lastEpoch` can share with the owner; Infinity if there is no
+ * limit.
+ */
 export function lastSharedVersion({ alone = [], lineage = 0 }: SlotEntry, lastEpoch: number): number {
   const without = alone.filter(({ epoch }) => epoch > lastEpoch).map(({ lastLsn }) => lastLsn);
   return Math.min(...without, lineage > 0 ? lineage * SKIPPED_LSNS : Infinity);
 }
 
-/** Whether a copy whose log ends there has records that a lone owner did not have. */
+/** Whether a replica whose log ends at this record has records that the owner lacked in an unclean election. */
 export function isAheadOf(alone: readonly LoneStart[] = [], lastEpoch: number, lastLsn: number): boolean {
   return alone.some((start) =>
     lastEpoch < start.epoch &&
@@ -165,7 +179,10 @@ export function isAheadOf(alone: readonly LoneStart[] = [], lastEpoch: number, l
   );
 }
 
-/** The ring has a bound. If there are more, the first two become one that takes more copies for ahead than are. */
+/**
+ * Bounds the ring's size. Beyond it the two oldest entries are merged, which errs towards treating replicas as
+ * ahead.
+ */
 export const LONE_STARTS_MAX = 2;
 
 export function withLoneStart(alone: readonly LoneStart[] = [], next: LoneStart): readonly LoneStart[] {
@@ -176,27 +193,27 @@ export function withLoneStart(alone: readonly LoneStart[] = [], next: LoneStart)
   return [{ ...shorter, epoch: second!.epoch }, ...others];
 }
 
-/** An operator gave slots to a node that was not known to have every acknowledged write. */
+/** An audit record: an operator gave slots to a node that was not known to have every acknowledged write. */
 export interface ForcedOwner {
-  /** Ascending. */
+  /** In ascending order. */
   readonly slots: readonly number[];
   readonly from: NodeRef;
-  /** Equal to `from` if a damaged copy was salvaged. */
+  /** Equal to `from` if a corrupt replica was salvaged. */
   readonly to: NodeRef;
-  /** The operator's name, as typed. */
+  /** The operator's name, as given in the request. */
   readonly by: string;
   /** Milliseconds since 1970, by the master's clock. */
   readonly atMs: number;
-  /** The first version that says so. */
+  /** The first ring version with this owner. */
   readonly ringVersion: number;
 }
 
-/** The ring remembers so many forced owners: it has to stay small. */
+/** The number of audit records that the ring keeps. */
 export const FORCED_MAX = 16;
 
 const NEVER_OWNED: SlotEntry = { owner: undefined, epoch: 0, isr: [], isrSeq: 0 };
 
-/** The first ring of a new cluster: version 1, no nodes, no slot owned. */
+/** The first ring of a new cluster: version 1, with no nodes and no owners. */
 export function createRing(
   settings: ClusterSettings,
   clusterId: string,
@@ -222,17 +239,17 @@ export function createRing(
   };
 }
 
-/** No data node has ever been in it. The cluster is new, or the coordinator has lost its data. */
+/** Whether no data node has ever joined. Either the cluster is new, or the coordinator has lost its data. */
 export function isBlank({ slots }: Ring): boolean {
   return slots.every(({ owner }) => owner === undefined);
 }
 
-/** The process as a key of a map, and in the messages to people. */
+/** Identifies the process in maps and messages. */
 export function keyOf({ id, incarnation }: NodeRef): string {
   return `${id}/${incarnation}`;
 }
 
-/** Throws `refused` if a request is meant for another process: somebody has an old address, or an old ring. */
+/** Throws `refused` if a request is meant for another process, because its sender has a stale address or ring. */
 export function checkMeant(meant: NodeRef | undefined, self: NodeRef): asserts meant is NodeRef {
   if (sameRef(meant, self)) return;
   const message = `meant for process ${meant && keyOf(meant)}, but this is ${keyOf(self)}`;
@@ -244,17 +261,17 @@ export function sameRef(a: NodeRef | undefined, b: NodeRef | undefined): boolean
   return a?.id === b?.id && a?.incarnation === b?.incarnation;
 }
 
-/** Stands for the label of a member that has none. */
+/** The label of a standby in {@link membersOf}. */
 export const NO_LABEL = -1;
 
-/** The data nodes in order of label, then the standbys. */
+/** The data nodes sorted by label, then the standbys. */
 export function membersOf({ nodes, standbys }: Ring): RingNode[] {
   return [...nodes, ...standbys.map((standby) => ({ ...standby, label: NO_LABEL }))];
 }
 
 /**
- * The members that own slots or may. A standby owns some if it replaced a dead node whose label another standby got.
- * It hands them over as soon as it can.
+ * The data nodes, and the standbys that own slots. A standby owns slots after a failover in which another standby
+ * inherited the label. It hands them over as soon as it can.
  */
 export function ownersOf(ring: Ring): RingNode[] {
   return membersOf(ring).filter(({ label, ref }) =>
@@ -262,25 +279,25 @@ export function ownersOf(ring: Ring): RingNode[] {
   );
 }
 
-/** The address at which the process listens, if it is in the ring. */
+/** The process's address, if it is in the ring. */
 export function addressOf(ring: Ring, ref: NodeRef): string | undefined {
   const isIt = (member: RingMember) => sameRef(member.ref, ref);
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.address;
 }
 
-/** The fields that all members have. Without a zone there is no field for it, as in a ring that was read. */
+/** Picks the fields that all members have. An empty zone is omitted, as it is in a parsed ring. */
 export function asMember(
   { ref, address, zone, leaving = false }: Omit<RingMember, "leaving"> & { readonly leaving?: boolean },
 ): RingMember {
   return { ref, address, leaving, ...(zone ? { zone } : {}) };
 }
 
-/** Nodes of one zone may fail together. It is the host, unless an operator named another one, such as a rack. */
+/** The member's failure domain: its host, unless the operator has named a zone, such as a rack. */
 export function zoneOf({ address, zone }: Pick<RingNode, "address" | "zone">): string {
   return zone ?? address.slice(0, address.lastIndexOf(":"));
 }
 
-/** Ascending slots as text, such as `0..34, 130`. */
+/** Formats ascending slots, such as `0..34, 130`. */
 export function slotRuns(slots: readonly number[]): string {
   const runs: [first: number, last: number][] = [];
   for (const slot of slots) {
@@ -303,14 +320,14 @@ export function checkSettings({ msn, hash, levels }: ClusterSettings): void {
   }
 }
 
-/** @throws KvError `refused` unless a process was configured with the settings that the cluster was created with */
+/** @throws KvError `refused` if the configured settings differ from those that the cluster was created with */
 export function checkSameSettings(configured: ClusterSettings, cluster: ClusterSettings): void {
   for (const name of ["msn", "hash", "levels"] as const) {
-    const [mine, its] = [configured[name], cluster[name]];
-    if (mine === its) continue;
-    const problem = `${name} is ${mine} in the configuration, but the cluster was created with ${its}`;
-    const way = `set ${name} to ${its}, or use another root for a new cluster`;
-    throw new KvError("refused", `${problem}, which can never change: ${way}`);
+    const [own, created] = [configured[name], cluster[name]];
+    if (own === created) continue;
+    const problem = `${name} is ${own} in the configuration, but the cluster was created with ${created}`;
+    const remedy = `set ${name} to ${created}, or use another root for a new cluster`;
+    throw new KvError("refused", `${problem}, which can never change: ${remedy}`);
   }
 }
 

@@ -1,4 +1,4 @@
-/** The users of a cluster, and what they may do. The ring has them, so each server knows them without asking anybody. */
+/** Users and their rights. They are stored in the ring, so every server can check them locally. */
 
 import { type Range, rangeOf } from "./keys.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -8,18 +8,18 @@ import type { Caller } from "../platform/ports.ts";
 import type { ChangeUserRequest } from "../../proto/gen/kv/v1/admin.ts";
 import { KeyAccess, type Rule, type User } from "../../proto/gen/kv/v1/ring.ts";
 
-/** The name is also a part of a host name in the user's certificate. */
+/** The name is also a DNS label in the user's certificate. */
 const USER_NAME = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
-/** Each key of an operation is compared with all of them. */
+/** Every key of every operation is checked against all of a user's rules. */
 const RULES_MAX = 64;
 
-/** Why nobody can have this name; undefined: it is good. */
+/** Why the name is invalid; undefined if it is valid. */
 export function nameFault(name: string): string | undefined {
   if (USER_NAME.test(name)) return undefined;
   return `"${name}" is no name of a user: it has 1 to 63 small letters, digits and dashes, with no dash at its ends`;
 }
 
-/** The users after the change, or why it is refused. */
+/** The users after the change, or a string if it is refused. */
 export function withUserChange(users: readonly User[], request: ChangeUserRequest): readonly User[] | string {
   const { name, change } = request;
   const fault = nameFault(name);
@@ -50,18 +50,18 @@ function withRights(user: User, change: ChangeUserRequest["change"]): User | str
   return { ...user, rules: [...others, change.allow] };
 }
 
-const WORDS = { read: KeyAccess.READ, write: KeyAccess.WRITE };
+const REQUIRED_ACCESS = { read: KeyAccess.READ, write: KeyAccess.WRITE };
 
-/** A rule, and its keys as a range of binary strings; `until` is empty if there is no bound. */
+/** A rule with its key range as binary strings. An empty `until` means no bound. */
 interface RuleRange extends Rule {
   readonly from: string;
   readonly until: string;
 }
 
-/** The rights of a user. Of several prefixes the longest one counts. */
+/** The rights of a user. The rule with the longest matching prefix applies. */
 export class UserRights implements Caller {
   readonly isAdmin: boolean;
-  /** The longest prefix first. */
+  /** Sorted by descending prefix length. */
   readonly #rules: readonly RuleRange[];
 
   constructor(readonly user: User) {
@@ -73,20 +73,25 @@ export class UserRights implements Caller {
   refusal(kind: "read" | "write", key: Uint8Array): KvError | undefined {
     if (this.isAdmin) return undefined;
     const rule = this.#rules.find(({ prefix }) => prefix.every((byte, i) => byte === key[i]));
-    return (rule?.access ?? KeyAccess.NONE) >= WORDS[kind] ? undefined : this.#refuse(`${kind} this key`);
+    return (rule?.access ?? KeyAccess.NONE) >= REQUIRED_ACCESS[kind]
+      ? undefined
+      : this.#refuse(`${kind} this key`);
   }
 
-  /** The keys of two prefixes have none in common, or one has all of the other. */
+  /**
+   * Prefix ranges are disjoint or nested. So check the longest rule that covers the range, and the longer ones that
+   * overlap it.
+   */
   refusalOfAll(first: Uint8Array, end: Uint8Array): KvError | undefined {
     if (this.isAdmin) return undefined;
     // No key is empty, so an empty lower bound means the same as the lowest key.
     const [from, until] = [readBinary(first) || "\0", readBinary(end)];
     const isAbove = (key: string) => until !== "" && key >= until;
-    const hasAll = (rule: RuleRange) => rule.from <= from && (rule.until === "" || isAbove(rule.until));
-    const hasSome = (rule: RuleRange) => !isAbove(rule.from) && (rule.until === "" || from < rule.until);
-    const place = this.#rules.findIndex(hasAll);
-    const counting = this.#rules.slice(0, place + 1).filter(hasSome);
-    const isAllowed = place >= 0 && counting.every(({ access }) => access >= KeyAccess.READ);
+    const covers = (rule: RuleRange) => rule.from <= from && (rule.until === "" || isAbove(rule.until));
+    const overlaps = (rule: RuleRange) => !isAbove(rule.from) && (rule.until === "" || from < rule.until);
+    const place = this.#rules.findIndex(covers);
+    const applicable = this.#rules.slice(0, place + 1).filter(overlaps);
+    const isAllowed = place >= 0 && applicable.every(({ access }) => access >= KeyAccess.READ);
     return isAllowed ? undefined : this.#refuse("read all of these keys");
   }
 
