@@ -300,7 +300,7 @@ Deno.test("violations: one fault in a long history is counted once, whatever fol
   assertEquals(counts([...before, ...doubled, ...after(60)]), { duplicated: 1 });
 });
 
-Deno.test("violations: a write of unknown outcome may happen at any later time, or never", () => {
+Deno.test("violations: a write with an unknown outcome may take effect at any later time, or never", () => {
   const base = [op(1, 2, put("a"), written(1, false)), op(3, 4, put("b"), unknown)];
   const sawOld = op(5, 6, get, saw("a", 1));
   const sawNew = op(7, 8, get, saw("b", 2));
@@ -321,7 +321,7 @@ Deno.test("violations: a write of unknown outcome may happen at any later time, 
   assertEquals(counts([...base, sawNew, op(9, 10, get, saw("a", 1))]), { lost: 1 });
 });
 
-Deno.test("violations: operations that touch in time overlap", () => {
+Deno.test("violations: operations that touch in time are concurrent", () => {
   const touching = [op(1, 2, put("a"), written(1, false)), op(2, 3, get, absent)];
   assertEquals(checkByVersion(touching).kind, "linearizable");
   assertEquals(checkGeneral(touching).kind, "linearizable");

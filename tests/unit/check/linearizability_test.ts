@@ -283,7 +283,7 @@ function tamper(random: SeededRandom, history: readonly KeyOperation[]): KeyOper
   });
 }
 
-Deno.test("linearizability: both checkers agree on random histories, good and tampered with", () => {
+Deno.test("linearizability: both checkers agree on random histories, valid and mutated", () => {
   const counts = { linearizable: 0, violation: 0, "gave-up": 0 };
   for (let seed = 0; seed < 3000; seed++) {
     const random = new SeededRandom(seed);
@@ -303,7 +303,7 @@ Deno.test("linearizability: both checkers agree on random histories, good and ta
   assert(counts["gave-up"] < 100, `gave up: ${JSON.stringify(counts)}`);
 });
 
-Deno.test("linearizability: the checker by version takes long histories with many unknown outcomes", () => {
+Deno.test("linearizability: the checker by version handles long histories with many unknown outcomes", () => {
   for (let seed = 0; seed < 3; seed++) {
     const history = correctHistory(new SeededRandom(`long ${seed}`), 60).map((operation, i) => ({
       ...operation,
@@ -315,7 +315,7 @@ Deno.test("linearizability: the checker by version takes long histories with man
   }
 });
 
-Deno.test("linearizability: too little room is reported as giving up, not as passing", () => {
+Deno.test("linearizability: exceeding the search limit is reported as giving up, not as passing", () => {
   const history = correctHistory(new SeededRandom(7), 10);
   assertEquals(checkGeneral(history, 2).kind, "gave-up");
   assertEquals(checkByVersion(history, 0).kind, "gave-up");
@@ -350,7 +350,7 @@ const HISTORY: readonly OperationRecord[] = [
   record("b", 500, 530, remove(), absent),
 ];
 
-Deno.test("history: a line tells all of an operation, and is read as it was written", () => {
+Deno.test("history: an operation round-trips through its line", () => {
   for (const each of HISTORY) {
     assertEquals(recordOf(lineOf(each), "line 1"), each);
     assertEquals(lineOf(each).indexOf("\n"), lineOf(each).length - 1);
@@ -362,7 +362,7 @@ Deno.test("history: a line tells all of an operation, and is read as it was writ
   );
 });
 
-Deno.test("history: a line that makes no sense is refused, with its place and the reason", () => {
+Deno.test("history: an invalid line is refused with its position and the reason", () => {
   const good = JSON.parse(lineOf(HISTORY[0]!));
   const cases: [unknown, RegExp][] = [
     [{ ...good, request: "take" }, /take/],
@@ -382,7 +382,7 @@ Deno.test("history: a line that makes no sense is refused, with its place and th
   assertThrows(() => recordOf(lineOf(HISTORY[0]!).slice(0, 40), "run.jsonl:7"), Error, "run.jsonl:7 ");
 });
 
-Deno.test("history: what a watch has told is read as it was written, and only if it makes sense", () => {
+Deno.test("history: watch events round-trip, and invalid ones are refused", () => {
   const changes: Told[] = [{ type: "gap" }, { type: "put", version: 3, value: "1" }, {
     type: "delete",
     version: 4,
@@ -401,7 +401,7 @@ Deno.test("history: what a watch has told is read as it was written, and only if
   }
 });
 
-Deno.test("records: what goes in comes out, key by key", () => {
+Deno.test("records: operations round-trip, grouped by key", () => {
   const keys = [...recordsOf(HISTORY).byKey()];
   assertEquals(keys.map(([key]) => key), ["a", "b"]);
   for (const [key, operations] of keys) {
@@ -419,7 +419,7 @@ Deno.test("records: what goes in comes out, key by key", () => {
   }
 });
 
-Deno.test("verdict: counts by kind and answer, pauses, latencies", () => {
+Deno.test("verdict: counts by kind and reply, pauses, and latencies", () => {
   const verdict = judge(recordsOf(HISTORY));
   assertEquals([verdict.outcome, verdict.unread, verdict.durationUs], ["not shown", 1, 2300]);
   assertEquals([verdict.operations, verdict.keys, verdict.unknown, verdict.failed], [9, 2, 1, 1]);
@@ -436,7 +436,7 @@ Deno.test("verdict: counts by kind and answer, pauses, latencies", () => {
   assertEquals(verdict.violations, { lost: 0, duplicated: 0, stale: 0, other: 0 });
 });
 
-Deno.test("verdict: a pause that does not end lasts to the end of the history of its key", () => {
+Deno.test("verdict: an open pause lasts to the end of its key's history", () => {
   const down = [
     record("a", 0, 100, get, absent),
     record("a", 200, 700, get, failed),
@@ -446,7 +446,7 @@ Deno.test("verdict: a pause that does not end lasts to the end of the history of
   assertEquals(judge(recordsOf([])).longestPause, undefined);
 });
 
-Deno.test("verdict: lost and doubled writes count once, answers each; examples name key and operations", () => {
+Deno.test("verdict: lost and duplicated writes count once, bad replies each; examples name the key and operations", () => {
   const verdict = judge(recordsOf([
     record("a", 0, 1, put("1"), written(1, false)),
     record("a", 2, 3, get, absent),
@@ -473,7 +473,7 @@ Deno.test("verdict: giving up is not passing", () => {
   assertEquals(judge(recordsOf([...atOnce, ...lost])).outcome, "violated");
 });
 
-Deno.test("verdict: passed only when every key was read after its last write", () => {
+Deno.test("verdict: passes only if every key was read after its last write", () => {
   const outcome = (...records: OperationRecord[]) => judge(recordsOf(records)).outcome;
   const write = record("a", 0, 10, put("1"), written(1, false));
   assertEquals(outcome(write, record("a", 10, 12, get, saw("1", 1))), "passed");
@@ -482,7 +482,7 @@ Deno.test("verdict: passed only when every key was read after its last write", (
   assertEquals(outcome(record("a", 0, 10, put("1"), unknown), record("a", 20, 22, get, absent)), "passed");
 });
 
-Deno.test("verdict: a history without any answer is that of a cluster that could not be reached", () => {
+Deno.test("verdict: a history without any reply means that the cluster was unreachable", () => {
   assertEquals(
     judge(recordsOf([record("a", 0, 10, put("1"), unknown), record("a", 20, 30, get, failed)])).outcome,
     "unreachable",

@@ -22,7 +22,7 @@ Deno.test("reconcile: the first data node takes label 0 and every slot", () => {
   );
 });
 
-Deno.test("reconcile: later data nodes get labels 68 and 102, and follow the slots that they are to own", () => {
+Deno.test("reconcile: later data nodes get labels 68 and 102, and follow the slots that they will own", () => {
   const world = cluster(["a"]);
   world.copies = 1;
   world.start("b", "data");
@@ -36,7 +36,7 @@ Deno.test("reconcile: later data nodes get labels 68 and 102, and follow the slo
   assertEquals(ids(followersOf(world.ring, 0, placement)), []);
 });
 
-Deno.test("reconcile: who has a ring of another cluster is refused", () => {
+Deno.test("reconcile: a node with a ring of another cluster is refused", () => {
   const ring = { clusterId: "another", version: 9, nonce: "n" };
   for (const role of ["data", "standby"] as const) {
     const world = cluster(["a"]);
@@ -51,7 +51,7 @@ Deno.test("reconcile: who has a ring of another cluster is refused", () => {
   }
 });
 
-Deno.test("reconcile: a candidate that does not answer waits, and holds up nobody", () => {
+Deno.test("reconcile: a silent candidate waits without blocking others", () => {
   const world = cluster(["a"]);
   const silent = world.start("b", "data");
   world.start("c", "data");
@@ -61,7 +61,7 @@ Deno.test("reconcile: a candidate that does not answer waits, and holds up nobod
   assertEquals(ids(world.ring.nodes.map(({ ref }) => ref)), ["a", "c"]);
 });
 
-Deno.test("reconcile: standbys are listed in order of id; one that is silent for long is marked while it is in sync, and then removed", () => {
+Deno.test("reconcile: standbys are sorted by ID; a long-silent one is marked as leaving while in sync, and then removed", () => {
   const world = cluster(["a"]);
   for (const id of ["t", "s", "u"]) world.start(id, "standby");
   world.settle();
@@ -86,7 +86,7 @@ Deno.test("reconcile: standbys are listed in order of id; one that is silent for
   assertEquals(listed(), ["u"]);
 });
 
-Deno.test("reconcile: silent standbys are given up even when all data nodes are silent, so that others copy the slots", () => {
+Deno.test("reconcile: silent standbys are given up even when all data nodes are silent, so that others replicate the slots", () => {
   const world = cluster(["a"], ["s", "t", "u"]);
   const slots = world.ring.slots.map((entry) => ({ ...entry, isr: [entry.owner!], isrSeq: 9 }));
   world.become({ ...world.ring, slots });
@@ -97,13 +97,13 @@ Deno.test("reconcile: silent standbys are given up even when all data nodes are 
   assertEquals(ids(world.ring.standbys.map(({ ref }) => ref)), ["s", "u"]);
 });
 
-Deno.test("reconcile: the number of copies follows the configuration", () => {
+Deno.test("reconcile: the replication factor follows the configuration", () => {
   const world = cluster(["a"], ["s", "t"]);
   world.copies = 2;
   assertEquals(world.settle().ring.copies, 2);
 });
 
-Deno.test("reconcile: the number of copies stays if the ring document could grow too large with more", () => {
+Deno.test("reconcile: the replication factor is not raised if the ring document could grow too large", () => {
   const world = new World(1021);
   for (let i = 10; i < 30; i++) world.start(`${i}${"a".repeat(34)}`, "data");
   world.settle();
@@ -113,7 +113,7 @@ Deno.test("reconcile: the number of copies stays if the ring document could grow
   assertEquals(world.settle().ring.copies, 4);
 });
 
-Deno.test("reconcile: a restarted data node is listed again, at its new address, in a higher epoch", () => {
+Deno.test("reconcile: a restarted data node is relisted at its new address, in a higher epoch", () => {
   const world = cluster(["a", "b"], ["s"]);
   const before = world.ring;
   const back = world.start("b", "data", 2);
@@ -129,7 +129,7 @@ Deno.test("reconcile: a restarted data node is listed again, at its new address,
   assertEquals(world.ring.nodes.find(({ ref }) => ref.id === "b")?.address, "b:2");
 });
 
-Deno.test("reconcile: the ring follows the zone of a node, also when it comes back with another one or takes a label", () => {
+Deno.test("reconcile: the ring tracks a node's zone across restarts and promotions", () => {
   const world = new World();
   world.start("a", "data").zone = "r1";
   world.start("b", "data").zone = "r2";
@@ -146,7 +146,7 @@ Deno.test("reconcile: the ring follows the zone of a node, also when it comes ba
   assertEquals(zones(), ["r4", "r5", "s"]);
 });
 
-Deno.test("reconcile: a process on a copy of a live node's folder is refused; it takes the place of one that has ended", () => {
+Deno.test("reconcile: a process on a clone of a live node's directory is refused, but replaces one that has ended", () => {
   const world = cluster(["a", "b"]);
   const original = world.living.get("a")!;
   const copy = world.start("a", "data", 2, "elsewhere:1");
@@ -167,7 +167,7 @@ Deno.test("reconcile: a process on a copy of a live node's folder is refused; it
   assertEquals([world.ring.nodes[0]!.ref, world.ring.nodes[0]!.address], [copy.ref, "elsewhere:1"]);
 });
 
-Deno.test("reconcile: after a restart of all on new ports nobody is judged yet; refused connections are enough", () => {
+Deno.test("reconcile: after a full restart on new ports, refused connections suffice to relist the nodes", () => {
   const world = cluster(["a", "b"]);
   const former = world.living.get("a")!.ref;
   world.start("a", "data", 2, "elsewhere:1");
@@ -180,7 +180,7 @@ Deno.test("reconcile: after a restart of all on new ports nobody is judged yet; 
   assertEquals(change.nodes[0]!.address, "elsewhere:1");
 });
 
-Deno.test("reconcile: a restarted standby is in sync again where its copies are good, and nowhere else", () => {
+Deno.test("reconcile: a restarted standby is in sync again only where its replicas are intact", () => {
   const world = cluster(["a"], ["s"]);
   const back = world.start("s", "standby", 2);
   back.unusable.add(5);
@@ -191,7 +191,7 @@ Deno.test("reconcile: a restarted standby is in sync again where its copies are 
   }
 });
 
-Deno.test("reconcile: a restarted owner with a damaged copy gives the slot to another; the last one keeps it", () => {
+Deno.test("reconcile: a restarted owner with a corrupt replica gives up the slot, unless it has the last one", () => {
   const world = cluster(["a"], ["s"]);
   world.become({
     ...world.ring,
@@ -214,7 +214,7 @@ Deno.test("reconcile: a registration left over from an earlier incarnation chang
   assertEquals(world.settle().ring, settled);
 });
 
-Deno.test("reconcile: a standby gives the label back to the data node that returns, and serves until that has caught up", () => {
+Deno.test("reconcile: a standby returns the label to a returning data node, and serves until that has caught up", () => {
   const world = cluster(["a", "b"], ["s", "t"]);
   const labels = () => world.ring.nodes.map(({ ref, label }) => `${ref.id} ${label}`);
   const slots = slotsOf(world, "b");
@@ -229,7 +229,7 @@ Deno.test("reconcile: a standby gives the label back to the data node that retur
   assert(slots.every((slot) => placement.wanted[slot]?.ref.id === "b"));
 });
 
-Deno.test("reconcile: a new data node takes the place of one that does not come back; one that is late gets its own label", () => {
+Deno.test("reconcile: a new data node replaces one that does not return; a late one gets its own label", () => {
   const world = cluster(["a", "b", "c"], ["s"]);
   const labels = () => world.ring.nodes.map(({ ref, label }) => `${ref.id} ${label}`);
   world.kill("b");
@@ -249,7 +249,7 @@ Deno.test("reconcile: a new data node takes the place of one that does not come 
   assertEquals(labels(), ["a 0", "e 34", "d 68", "c 102"]);
 });
 
-Deno.test("reconcile: a slot with one copy left does not wait as long for a silent node, if another can copy it", () => {
+Deno.test("reconcile: a silent node is given up sooner if a slot has one replica left and another node can take one", () => {
   for (const [copies, given] of [[2, true], [4, false]] as const) {
     const world = cluster(["a", "b", "c"], ["s"]);
     world.copies = copies;
@@ -264,14 +264,14 @@ Deno.test("reconcile: a slot with one copy left does not wait as long for a sile
   }
 });
 
-Deno.test("reconcile: a data node without copies elsewhere keeps its label and its slots while it is away", () => {
+Deno.test("reconcile: an absent data node with the only replicas keeps its label and its slots", () => {
   const world = cluster(["a", "b"]);
   const before = world.ring;
   world.kill("a", "b");
   assertEquals(world.settle().ring, before);
 });
 
-Deno.test("reconcile: one node more than there are labels is refused with the bound, and only it", () => {
+Deno.test("reconcile: only the node beyond the last label is refused, and the error names the limit", () => {
   const world = new World(13);
   for (let i = 0; i < 14; i++) {
     world.start(`n${i}`, "data");
@@ -282,7 +282,7 @@ Deno.test("reconcile: one node more than there are labels is refused with the bo
   assert(world.refused.get("n13/1")!.includes("all 13 labels"));
 });
 
-Deno.test("reconcile: a node that finds no label waits while one that has a label is silent, and gets it when that is given up", () => {
+Deno.test("reconcile: a node without a free label waits for a silent one to be given up, and then gets its label", () => {
   const world = new World(13);
   for (let i = 0; i < 13; i++) world.start(`n${i}`, "data");
   world.settle();
@@ -294,7 +294,7 @@ Deno.test("reconcile: a node that finds no label waits while one that has a labe
   assert(isListed());
 });
 
-Deno.test("reconcile: new data nodes join though all labels belong to nodes that are gone for good", () => {
+Deno.test("reconcile: new data nodes join although all labels belong to nodes that are permanently gone", () => {
   const world = new World(13);
   for (let i = 0; i < 13; i++) world.start(`n${i}`, "data");
   world.settle();
@@ -316,7 +316,7 @@ Deno.test("reconcile: new data nodes join though all labels belong to nodes that
   assertEquals(ids(world.settle().ring.nodes.map(({ ref }) => ref)), ["n6", "new"]);
 });
 
-Deno.test("leave: a data node is marked and gone when it has nothing left; the last one is refused", () => {
+Deno.test("leave: a data node is marked as leaving and removed once it holds nothing; the last one is refused", () => {
   const world = cluster(["a", "b"], ["s"]);
   const { ref } = world.living.get("b")!;
   world.living.get("b")!.registered = false;
@@ -339,7 +339,7 @@ Deno.test("leave: a data node is marked and gone when it has nothing left; the l
   assertEquals(withoutMember(world.ring, ref), world.ring);
 });
 
-Deno.test("leave: a node that registers again does not leave any more; nor does a standby", () => {
+Deno.test("leave: a data node or standby that registers again is no longer leaving", () => {
   const world = cluster(["a", "b"], ["s"]);
   world.become({
     ...world.ring,
@@ -355,7 +355,7 @@ Deno.test("leave: a node that registers again does not leave any more; nor does 
   assertEquals(world.ring.standbys.map(({ leaving }) => leaving), [false]);
 });
 
-Deno.test("join: a standby with which the ring document could grow too large is refused, the others are listed", () => {
+Deno.test("join: a standby that could make the ring document too large is refused, and the others are listed", () => {
   const world = new World(1021);
   world.copies = 100;
   world.start("a".repeat(36), "data");
@@ -368,7 +368,7 @@ Deno.test("join: a standby with which the ring document could grow too large is 
   for (const reason of world.refused.values()) assert(reason.includes("ring document could grow to"), reason);
 });
 
-Deno.test("ring writer: a ring that cannot follow the one before is a bug", () => {
+Deno.test("ring writer: an invalid successor of a ring fails an assertion", () => {
   const { ring } = cluster(["a", "b"], ["s"]);
   const last = { ...ring.slots[0]!, epoch: 5, isrSeq: 5, lineage: 3 };
   const [owner, member] = last.isr;
@@ -388,7 +388,7 @@ Deno.test("ring writer: a ring that cannot follow the one before is a bug", () =
   assertSuccessor(slots(last), slots({ ...last, owner: member, epoch: 6, isrSeq: 6 }));
 });
 
-Deno.test("level: it rises when all members know a higher one, and not while one is away", () => {
+Deno.test("level: rises when all members support a higher one, but not while one is absent", () => {
   const world = cluster(["a", "b"], ["s"]);
   const levels = new Map([["a", 3], ["b", 2], ["s", 3]]);
   const raised = () => {

@@ -20,7 +20,7 @@ const INTACT = { unusable: new Set<number>(), unconfirmed: new Set<number>() };
 const labels = ({ ring }: World): [string, number, boolean][] =>
   ring.nodes.map(({ ref, label, leaving }) => [ref.id, label, leaving]);
 
-Deno.test("promote: the standby that is in sync for most gets the label and the slots", () => {
+Deno.test("promote: the standby that is in sync with most slots gets the label and the slots", () => {
   const world = cluster(["a", "b"], ["s", "t"]);
   const slots = slotsOf(world, "b");
   const epochs = world.ring.slots.map(({ epoch }) => epoch);
@@ -36,7 +36,7 @@ Deno.test("promote: the standby that is in sync for most gets the label and the 
   }
 });
 
-Deno.test("promote: a slot without a live member keeps its owner, who waits among the standbys; the others go", () => {
+Deno.test("promote: a slot without a live member keeps its owner, now listed as a standby; the other slots fail over", () => {
   const world = cluster(["a", "b"]);
   world.start("s", "standby");
   world.settle();
@@ -56,7 +56,7 @@ Deno.test("promote: a slot without a live member keeps its owner, who waits amon
   assertEquals(world.entry(first!).owner, { id: "b", incarnation: 2 });
 });
 
-Deno.test("promote: a copy that was started again leads only beside the silent ones, unless another is confirmed", () => {
+Deno.test("promote: a restarted replica becomes the owner only with the silent ones in sync, unless another is confirmed", () => {
   const world = cluster(["a"], ["s", "t"]);
   const isrOf = (slot: number) => world.entry(slot).isr.map(({ id }) => id).sort();
   world.kill("a", "t");
@@ -73,7 +73,7 @@ Deno.test("promote: a copy that was started again leads only beside the silent o
   assertEquals(sure.entry(0).isr.map(({ id }) => id).sort(), ["s", "t"]);
 });
 
-Deno.test("promote: a standby that has just come gets the label too, and nobody's only copy counts as gone", () => {
+Deno.test("promote: a new standby gets the label too, and no sole replica is given up", () => {
   const world = cluster(["a", "b"]);
   world.start("s", "standby");
   world.settle();
@@ -92,7 +92,7 @@ Deno.test("promote: a standby that has just come gets the label too, and nobody'
   assertEquals(labels(alone), [["a", 0, false], ["b", 68, false]]);
 });
 
-Deno.test("promote: slots for which the heir is not in sync go to other members", () => {
+Deno.test("promote: slots for which the successor is not in sync go to other members", () => {
   const world = cluster(["a"]);
   for (const id of ["s", "t", "u"]) world.start(id, "standby");
   world.settle();
@@ -105,7 +105,7 @@ Deno.test("promote: slots for which the heir is not in sync go to other members"
   assertEquals(slotsOf(world, "t").length + slotsOf(world, "u").length, 37);
 });
 
-Deno.test("promote: without a standby, the data nodes that are in sync and nearest get the slots; the dead one goes later", () => {
+Deno.test("promote: without a standby, the nearest in-sync data nodes get the slots, and the dead node is removed later", () => {
   const world = cluster(["a", "b", "c"]);
   world.sync(["a", "c"], (_, { owner }) => owner?.id === "b");
   world.kill("b");
@@ -119,7 +119,7 @@ Deno.test("promote: without a standby, the data nodes that are in sync and neare
   assertEquals(owners, wanted.map((node) => node?.ref), "no slot changes hands twice");
 });
 
-Deno.test("promote: the stuck one is replaced; an owner that answers is not, registered or not", () => {
+Deno.test("promote: a stuck owner is replaced; one that replies is not, whether registered or not", () => {
   const world = cluster(["a"], ["s"]);
   world.living.get("a")!.registered = false;
   const before = world.ring;
@@ -131,7 +131,7 @@ Deno.test("promote: the stuck one is replaced; an owner that answers is not, reg
   assertEquals(labels(world), [["s", 0, false]]);
 });
 
-Deno.test("promote: a member that has restarted, is stuck, or has a bad copy, is not promoted", () => {
+Deno.test("promote: a member that has restarted, is stuck, or has a corrupt replica is not promoted", () => {
   const world = cluster(["a"], ["s", "t", "u"]);
   world.start("s", "standby", 2).registered = false;
   world.living.get("t")!.stuck = true;
@@ -143,7 +143,7 @@ Deno.test("promote: a member that has restarted, is stuck, or has a bad copy, is
   assertEquals(world.entry(4).isr, [{ id: "u", incarnation: 1 }]);
 });
 
-Deno.test("promote: a dead node that may hold the only copy is not dropped", () => {
+Deno.test("promote: a dead node that may hold the only replica is not dropped", () => {
   const world = cluster(["a", "b", "c"]);
   world.sync(["c"], (_, { owner }) => owner?.id === "b");
   world.sync(["b"], (_, { owner }) => owner?.id === "c");
@@ -155,7 +155,7 @@ Deno.test("promote: a dead node that may hold the only copy is not dropped", () 
   assertEquals(labels(world), [["a", 0, false], ["b", 68, true], ["c", 102, true]]);
 });
 
-Deno.test("promote: over random clusters, only to live members of the slot's own in-sync set", () => {
+Deno.test("promote: in random clusters, a slot goes only to a live member of its in-sync set", () => {
   for (let seed = 0; seed < 150; seed++) {
     const random = new SeededRandom(seed);
     const data = ["a", "b", "c"].slice(0, 1 + random.below(3));
@@ -200,7 +200,7 @@ Deno.test("promote: over random clusters, only to live members of the slot's own
   }
 });
 
-Deno.test("verdict: no answer needs a second witness, or time; a new master gives owners time", () => {
+Deno.test("failure detector: silence needs a second witness or time, and a new master gives owners time", () => {
   const judge = (nowMs: number, seen: Partial<Watched>) => {
     const failing = { registered: true, metAlive: true, failingSinceMs: 10_000 };
     return Object.assign(new Watched({ id: "a", incarnation: 1 }), failing, seen).judge(nowMs, 14_000);
@@ -277,7 +277,7 @@ Deno.test("force: a slot without a live member goes to the node, in a new epoch 
   assert(!world.ring.nodes.some(({ ref }) => ref.id === "b"), "the dead node is needed no more");
 });
 
-Deno.test("force: the lineage stays when the owner is restarted, replaced, or hands over", () => {
+Deno.test("force: the lineage stays when the owner restarts, is replaced, or hands over", () => {
   const world = lonely();
   const [slot] = slotsOf(world, "b");
   force(world, wish(world, "s", slot!));
@@ -291,7 +291,7 @@ Deno.test("force: the lineage stays when the owner is restarted, replaced, or ha
   assertEquals([world.entry(slot!).owner?.id, world.entry(slot!).lineage], ["a", lineage]);
 });
 
-Deno.test("force: refused while a good member may be alive, for a node that cannot take it, for what is old", () => {
+Deno.test("force: is refused while an intact replica may be alive, for an unfit node, and for a stale request", () => {
   const world = lonely();
   const [slot] = slotsOf(world, "b");
   const right = wish(world, "s", slot!);
@@ -312,7 +312,7 @@ Deno.test("force: refused while a good member may be alive, for a node that cann
   assertEquals(refusal(world, wish(world, "s", slot!)), "");
 });
 
-Deno.test("force: a damaged copy goes back to its owner; one that is silent, but not lost, is waited for", () => {
+Deno.test("force: a corrupt replica can be forced on its own owner; a silent member that is not lost is awaited", () => {
   const world = cluster(["a"]);
   const right = wish(world, "a", 7);
   assertMatch(refusal(world, right), /alive and has a good copy/);
@@ -327,7 +327,7 @@ Deno.test("force: a damaged copy goes back to its owner; one that is silent, but
   assertMatch(forceRefusal(view, heard, asked)!, /not known to be lost yet/);
 });
 
-Deno.test("force: of what was forced, the newest are remembered", () => {
+Deno.test("force: the ring keeps the newest audit records", () => {
   const world = cluster(["a"]);
   world.living.get("a")!.unusable.add(7);
   for (let i = 0; i < FORCED_MAX + 3; i++) force(world, wish(world, "a", 7));
@@ -335,7 +335,7 @@ Deno.test("force: of what was forced, the newest are remembered", () => {
   assertEquals(world.ring.forced?.at(-1)?.ringVersion, world.ring.version);
 });
 
-Deno.test("force: nobody gives up before all who own some of the slots answer", async () => {
+Deno.test("force: no owner stops before all affected owners have replied", async () => {
   const world = cluster(["a", "b"]);
   world.start("s", "standby");
   world.settle();

@@ -47,7 +47,7 @@ function withStandby(): World {
 
 const members = (world: World, slot: number): string[] => world.entry(slot).isr.map(({ id }) => id);
 
-Deno.test("proposals: a follower is added, removed, and what comes late changes nothing", () => {
+Deno.test("proposals: a follower is added and removed, and stale proposals change nothing", () => {
   const world = withStandby();
   const add = proposal(world, 3, ADD, "s");
   assertEquals(propose(world, "a", add), []);
@@ -60,7 +60,7 @@ Deno.test("proposals: a follower is added, removed, and what comes late changes 
   assertEquals(propose(world, "a", remove, add), ["STALE", "STALE"]);
 });
 
-Deno.test("proposals: only the owner may, and it must answer and be able to write", () => {
+Deno.test("proposals: only the owner may propose, and it must reply and be able to write", () => {
   const world = withStandby();
   assertEquals(propose(world, "b", proposal(world, 3, ADD, "s")), ["STALE"]);
   assertEquals(propose(world, { id: "a", incarnation: 2 }, proposal(world, 3, ADD, "s")), ["STALE"]);
@@ -73,7 +73,7 @@ Deno.test("proposals: only the owner may, and it must answer and be able to writ
   assertEquals(propose(world, "a", late), ["OWNER_STUCK"]);
 });
 
-Deno.test("proposals: nobody is added who is dead, restarted, not registered, not listed, or whose copy is bad", () => {
+Deno.test("proposals: a node is not added if it is dead, restarted, unregistered or unlisted, or its replica is corrupt", () => {
   const world = withStandby();
   const add = proposal(world, 3, ADD, "s");
   const standby = world.living.get("s")!;
@@ -90,7 +90,7 @@ Deno.test("proposals: nobody is added who is dead, restarted, not registered, no
   assertEquals(propose(world, "a", proposal(world, 4, ADD, "x")), ["COPY_NOT_REGISTERED"]);
 });
 
-Deno.test("proposals: a hand-over goes to a member in sync; the present owner stays in sync", () => {
+Deno.test("proposals: a hand-over goes to an in-sync member, and the old owner stays in sync", () => {
   const world = withStandby();
   assertEquals(propose(world, "a", proposal(world, 3, HAND_OVER, "b")), ["CANNOT_OWN"]);
   assertEquals(propose(world, "a", proposal(world, 3, ADD, "b"), proposal(world, 4, ADD, "s")), []);
@@ -104,7 +104,7 @@ Deno.test("proposals: a hand-over goes to a member in sync; the present owner st
   assertEquals(members(world, 3), ["b"]);
 });
 
-Deno.test("proposals: a node that leaves gets a slot, because only its copy may be complete", () => {
+Deno.test("proposals: a leaving node can get a slot, because its replica may be the only complete one", () => {
   const world = withStandby();
   assertEquals(propose(world, "a", proposal(world, 4, ADD, "s")), []);
   const standbys = world.ring.standbys.map((standby) => ({ ...standby, leaving: true }));
@@ -113,7 +113,7 @@ Deno.test("proposals: a node that leaves gets a slot, because only its copy may 
   assertEquals(world.entry(4).owner?.id, "s");
 });
 
-Deno.test("proposals: over random ones, right and wrong, the ring holds its invariants and moves only to members", () => {
+Deno.test("proposals: random proposals keep the ring's invariants, and move slots only to members", () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = new SeededRandom(seed);
     const world = withStandby();
@@ -140,7 +140,7 @@ Deno.test("proposals: over random ones, right and wrong, the ring holds its inva
   }
 });
 
-Deno.test("raise: versions go on far above a backup's, and all slots keep their owners and copies", () => {
+Deno.test("raise: versions continue far above a backup's, and all slots keep their owners and replicas", () => {
   const world = cluster(["a", "b"], ["s"]);
   world.sync(["s"]);
   const raised = withHigherVersions(world.ring, 5e9 + 7);

@@ -99,7 +99,7 @@ Deno.test("document: a new ring has version 1, no nodes and no owners, and is on
   ]]);
 });
 
-Deno.test("document: settings that no ring can have are refused, naming what can be", () => {
+Deno.test("document: invalid settings are refused, naming the valid values", () => {
   const create = (settings: Partial<Ring["settings"]>) => () =>
     createRing({ ...SETTINGS, ...settings }, "cluster", "writer", "nonce");
   assertThrows(
@@ -114,7 +114,7 @@ Deno.test("document: settings that no ring can have are refused, naming what can
   assertThrows(create({ hash: "md5" as "fnv1a32" }), KvError, 'hash "md5"');
 });
 
-Deno.test("document: settings that differ from the cluster's are refused with both values and the way out", () => {
+Deno.test("document: settings that differ from the cluster's are refused with both values and the remedy", () => {
   checkSameSettings(SETTINGS, { ...SETTINGS });
   assertThrows(
     () => checkSameSettings({ ...SETTINGS, msn: 13 }, SETTINGS),
@@ -124,7 +124,7 @@ Deno.test("document: settings that differ from the cluster's are refused with bo
   assertThrows(() => checkSameSettings(SETTINGS, { ...SETTINGS, levels: 3 }), KvError, "set levels to 3");
 });
 
-Deno.test("document: random rings survive JSON, the message, and its bytes", () => {
+Deno.test("document: random rings round-trip through JSON, the message, and its bytes", () => {
   const random = new SeededRandom(7);
   for (let run = 0; run < 500; run++) {
     const ring = randomRing(random);
@@ -145,7 +145,7 @@ Deno.test("document: a zone is written only where it is not the host", () => {
   assertEquals(ringFromJson(ringToJson(zoned)), zoned);
 });
 
-Deno.test("document: runs are as few as can be, without gaps, and share one entry when read", () => {
+Deno.test("document: runs are maximal, have no gaps, and share one entry when parsed", () => {
   const ring = ruleRing(3);
   const runs = ringToMessage(ring).slots;
   assertEquals(runs.map(({ first, last }) => [first, last]), [[0, 34], [35, 85], [86, 119], [120, 136]]);
@@ -153,7 +153,7 @@ Deno.test("document: runs are as few as can be, without gaps, and share one entr
   assertStrictEquals(slots[0], slots[34]);
 });
 
-Deno.test("document: neighbours that differ in one field alone are two runs", () => {
+Deno.test("document: adjacent slots that differ in one field are two runs", () => {
   const ring = ruleRing(3);
   const [a, b] = ring.nodes.map(({ ref }) => ref) as [NodeRef, NodeRef];
   const entry: SlotEntry = { owner: a, epoch: 5, isr: [a, b], isrSeq: 7 };
@@ -174,7 +174,7 @@ Deno.test("document: neighbours that differ in one field alone are two runs", ()
   }
 });
 
-Deno.test("document: making and reading leaves the argument as it was", () => {
+Deno.test("document: serializing and parsing do not modify their argument", () => {
   const ring = ruleRing(4);
   const before = structuredClone(ring);
   ringFromJson(ringToJson(ring));
@@ -189,7 +189,7 @@ function grownRing(msn: number, count: number, standbys: number, copies = standb
   return { ...ruleRing(count, msn), standbys: added, copies };
 }
 
-Deno.test("document: no ring of 137 slots can reach 300 KB, with any number of data nodes and 17 copies of each slot", () => {
+Deno.test("document: no ring of 137 slots reaches 300 KB, with any number of data nodes and 17 replicas", () => {
   for (const count of [1, 2, 3, 20, 100, 137]) {
     const ring = grownRing(137, count, 16);
     assert(documentBytesAtWorst(ring) < 300_000, `${count} nodes: ${documentBytesAtWorst(ring)} bytes`);
@@ -197,13 +197,13 @@ Deno.test("document: no ring of 137 slots can reach 300 KB, with any number of d
   }
 });
 
-Deno.test("document: with 1021 slots there is room for 1021 data nodes and 3 copies of each slot, then it is refused", () => {
+Deno.test("document: 1021 slots fit 1021 data nodes with 3 replicas, and more is refused", () => {
   assertEquals(tooLarge(grownRing(1021, 1021, 2)), undefined);
   assertEquals(tooLarge(grownRing(1021, 1021, 60, 3)), undefined);
   assertMatch(tooLarge(grownRing(1021, 1021, 60, 7))!, /could grow to 1\d{6} bytes, .* at most 1000000/);
 });
 
-Deno.test("document: its worst is above what random rings come to", () => {
+Deno.test("document: the worst-case size exceeds that of random rings", () => {
   const random = new SeededRandom(8);
   for (let run = 0; run < 100; run++) {
     const ring = randomRing(random);
@@ -304,7 +304,7 @@ Deno.test("document: a ring of release 0fc5017 is refused until it is migrated",
   }
 });
 
-Deno.test("document: text that is no ring is refused", () => {
+Deno.test("document: text that is not a ring is refused", () => {
   for (const text of ["", "{", "null", "[]", "7", '"ring"', "{}"]) {
     assertThrows(() => ringFromJson(text), KvError, "ring");
   }
@@ -316,7 +316,7 @@ function ringOf(version: number, nonce: string, previousNonce: string): Ring {
   return { ...createRing(HISTORY_SETTINGS, "cluster", "m", nonce), version, previousNonce };
 }
 
-Deno.test("lone starts: a few stand for all, and no copy that is ahead of one is taken for complete", () => {
+Deno.test("unclean elections: merged entries never let a replica that is ahead pass as complete", () => {
   const random = new SeededRandom(7);
   for (let run = 0; run < 2000; run++) {
     const all: LoneStart[] = [];
@@ -332,7 +332,7 @@ Deno.test("lone starts: a few stand for all, and no copy that is ahead of one is
   }
 });
 
-Deno.test("history: a later ring, another of the same version, and a predecessor with another nonce contradict", () => {
+Deno.test("history: a newer ring, another ring of the same version, and a predecessor with another nonce are contradictions", () => {
   const ring = ringOf(9, "n9", "n8");
   const { clusterId } = ring;
   const known = (version: number, nonce: string) => contradiction(ring, { clusterId, version, nonce });
@@ -347,7 +347,7 @@ Deno.test("history: a later ring, another of the same version, and a predecessor
   );
 });
 
-Deno.test("history: a node does not take the successor of another ring than its own", () => {
+Deno.test("history: a node rejects the successor of a ring other than its own", () => {
   const rings = new RingKeeper();
   rings.offer(ringOf(4, "n4", "n3"));
   rings.offer(ringOf(5, "n5", "other"));
@@ -357,7 +357,7 @@ Deno.test("history: a node does not take the successor of another ring than its 
   assertEquals(rings.version, 6);
 });
 
-Deno.test("history: a node's saved ring is the last one, of its own cluster, or none", async () => {
+Deno.test("history: a node's saved ring is the latest one of its own cluster, or none", async () => {
   const clock = new TestClock();
   const disk = new SimDisk(clock, seeded(3));
   disk.makeFolder("node");
@@ -405,7 +405,7 @@ const haltedOf = async (world: MasterWorld, number: number) => {
 };
 
 for (const how of ["its master goes on", "another master takes over"] as const) {
-  Deno.test(`history: the coordinator goes back in time, ${how}: nothing is written until it is put right`, async () => {
+  Deno.test(`history: the coordinator is rolled back, ${how}: nothing is written until that is repaired`, async () => {
     const [world, old] = await aged(how.length);
     const latest = world.ring!;
     const { coordinator, world: { transport } } = world.program("a");
@@ -475,7 +475,7 @@ const accept = async (stage: Stage, from?: NodeRef) => {
   return accepted!;
 };
 
-Deno.test("history: the coordinator has lost everything: nothing is written, and the ring of the nodes can take its place", async () => {
+Deno.test("history: the coordinator has lost everything: nothing is written, and the nodes' ring can replace it", async () => {
   const stage = await standing("emptied");
   const { rings } = stage.cluster;
   const { clusterId, version } = rings.ring!;
@@ -489,7 +489,7 @@ Deno.test("history: the coordinator has lost everything: nothing is written, and
   assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
 });
 
-Deno.test("history: an operator keeps the ring of the coordinator, which no node knows", async () => {
+Deno.test("history: an operator keeps the coordinator's ring, which no node knows", async () => {
   const stage = await standing("kept");
   const latest = stage.cluster.rings.ring!;
   const nonce = "restored";
@@ -504,7 +504,7 @@ Deno.test("history: an operator keeps the ring of the coordinator, which no node
   assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
 });
 
-Deno.test("history: something else stands in place of the ring: all goes on, and accept-ring repairs it", async () => {
+Deno.test("history: the coordinator's ring is overwritten with garbage: service continues, and accept-ring repairs it", async () => {
   const stage = await standing("overwritten");
   const { cluster } = stage;
   const { version } = cluster.rings.ring!;
@@ -526,7 +526,7 @@ Deno.test("history: something else stands in place of the ring: all goes on, and
   assertEquals(await stage.get("b"), { kind: "value", value: "2", version: 3 });
 });
 
-Deno.test("history: a node of another cluster is not taken in, and stops nothing", async () => {
+Deno.test("history: a node of another cluster is refused, and halts nothing", async () => {
   const stage = await standing("stranger");
   const { cluster } = stage;
   const own = cluster.nodes.find(({ name }) => name === "standby1")!;
@@ -537,7 +537,7 @@ Deno.test("history: a node of another cluster is not taken in, and stops nothing
   assertEquals((await stage.put("b", "2")).kind, "written");
 });
 
-Deno.test("history: everything was stopped before the old copy was restored: the nodes' disks show it", async () => {
+Deno.test("history: a rollback while all servers were stopped is detected from the nodes' disks", async () => {
   const stage = new Stage({
     name: "restored",
     about: "",
@@ -577,7 +577,7 @@ Deno.test("history: everything was stopped before the old copy was restored: the
   assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
 });
 
-Deno.test("history: a node that was away when an old ring was accepted keeps its writes aside", async () => {
+Deno.test("history: a node that was absent when an old ring was accepted quarantines its writes", async () => {
   const stage = new Stage({
     ...{ name: "away", about: "", masters: 1, standbys: 1, config: { waitForCopiesMs: 1000 } },
     script: () => Promise.resolve(),
@@ -619,7 +619,11 @@ Deno.test("history: a node that was away when an old ring was accepted keeps its
 /** The coordinator and the data node go back in time. Only the standby has the newest write, and has to set it aside. */
 async function olderRingChosen(beforeStandby: (stage: Stage) => Promise<void>): Promise<Stage> {
   const stage = new Stage({
-    ...{ name: "older ring", about: "", masters: 1, standbys: 1, script: () => Promise.resolve() },
+    name: "older ring",
+    about: "",
+    masters: 1,
+    standbys: 1,
+    script: () => Promise.resolve(),
   });
   const { cluster } = stage;
   const ring = () => cluster.rings.ring;
@@ -663,7 +667,7 @@ Deno.test("history: an older ring is chosen, which lacks the node that has the n
   assertEquals(await stage.get("b"), { kind: "value", value: "1", version: 2 });
 });
 
-Deno.test("history: the same if the data node has written as much meanwhile, in an epoch of the same number", async () => {
+Deno.test("history: the same holds if the data node has written as much meanwhile, in an epoch of the same number", async () => {
   await olderRingChosen(async (stage) => {
     stage.machine("client1").kill("process");
     stage.start("client1");

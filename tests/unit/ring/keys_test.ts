@@ -26,7 +26,7 @@ Deno.test("hash: slots of the original report's keys", () => {
   }
 });
 
-Deno.test("hash: against the definition in whole numbers, for bytes and binary strings", () => {
+Deno.test("hash: matches the definition in integers, for bytes and binary strings", () => {
   const random = new SeededRandom(1);
   for (let run = 0; run < 1000; run++) {
     const bytes = Uint8Array.from({ length: random.below(40) }, () => random.below(256));
@@ -37,7 +37,7 @@ Deno.test("hash: against the definition in whole numbers, for bytes and binary s
   }
 });
 
-Deno.test("primes: trial division against the sieve", () => {
+Deno.test("primes: trial division matches the sieve", () => {
   const composite = new Set<number>();
   for (let i = 2; i <= 1100; i++) for (let j = 2 * i; j <= 1100; j += i) composite.add(j);
   for (let i = 0; i <= 1100; i++) assertEquals(isPrime(i), i >= 2 && !composite.has(i), String(i));
@@ -73,7 +73,7 @@ Deno.test("files: numbers are dense, paths distinct, and every file equally like
   }
 });
 
-Deno.test("files: numbers and levels out of bounds are refused", () => {
+Deno.test("files: out-of-range numbers and levels are refused", () => {
   for (const levels of [0, 5, 1.5, NaN]) assertStringIncludes(bugOf(() => fileIndex(1, levels)), "levels");
   for (const index of [-1, 15, 0.5]) assertStringIncludes(bugOf(() => fileIndexPath(index, 2)), "index");
 });

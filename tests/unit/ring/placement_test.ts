@@ -65,7 +65,7 @@ Deno.test("labels: 0, 68, 102 and so on at 137 slots", () => {
   }
 });
 
-Deno.test("labels: of equal gaps the one that starts lowest, also over the seam", () => {
+Deno.test("labels: of equal gaps the lowest is taken, including the gap that wraps around", () => {
   assertEquals(nextLabel([0, 5, 10], 13), 2);
   assertEquals(nextLabel([8, 3, 0], 13), 5);
   assertEquals(nextLabel([0, 1, 2, 3, 4, 5], 13), 9);
@@ -73,7 +73,7 @@ Deno.test("labels: of equal gaps the one that starts lowest, also over the seam"
   assertEquals(nextLabel([3, 4, 5, 6, 7, 8], 13), 12);
 });
 
-Deno.test("labels: against the naive twin over random memberships", () => {
+Deno.test("labels: match a naive model over random memberships", () => {
   const random = new SeededRandom(3);
   for (let run = 0; run < 2000; run++) {
     const { msn, labels } = randomMembership(random, 101);
@@ -103,7 +103,7 @@ Deno.test("placement: no label, no owner", () => {
   assertEquals(ruleOwners([], 13), new Int32Array(13).fill(-1));
 });
 
-Deno.test("placement: against the naive twin over random memberships", () => {
+Deno.test("placement: matches a naive model over random memberships", () => {
   const random = new SeededRandom(4);
   for (let run = 0; run < 1500; run++) {
     const { msn, labels } = randomMembership(random, 61);
@@ -183,7 +183,7 @@ function randomLabels(random: SeededRandom, msnMax = 1021): { msn: number; label
   };
 }
 
-Deno.test("even shares: against all assignments of a small ring", () => {
+Deno.test("even shares: checked against all assignments of a small ring", () => {
   const random = new SeededRandom(11);
   for (let run = 0; run < 60; run++) {
     const labels = random.sample(1 + random.below(3), 7);
@@ -201,7 +201,7 @@ Deno.test("even shares: against all assignments of a small ring", () => {
   }
 });
 
-Deno.test("even shares: thousands of memberships by the rule, one slot apart at most, with the fewest moves", () => {
+Deno.test("even shares: differ by at most one slot, with the fewest moves, over thousands of memberships", () => {
   const random = new SeededRandom(12);
   for (let run = 0; run < 3000; run++) {
     const { msn, labels } = randomLabels(random);
@@ -214,7 +214,7 @@ Deno.test("even shares: thousands of memberships by the rule, one slot apart at 
   }
 });
 
-Deno.test("even shares: who joins gets its share and nothing else moves, who leaves gives away only its own", () => {
+Deno.test("even shares: a join moves only the new node's share, and a leave only the old node's", () => {
   const random = new SeededRandom(13);
   for (let run = 0; run < 300; run++) {
     const { msn, labels } = randomLabels(random, 211);
@@ -238,7 +238,7 @@ Deno.test("even shares: who joins gets its share and nothing else moves, who lea
   }
 });
 
-Deno.test("even shares: a slot that moves goes to the nearest label that has room", () => {
+Deno.test("even shares: a slot that moves goes to the nearest label with capacity", () => {
   assertEquals(evenedOut([0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0], [0, 3, 10]), [
     ...[0, 0, 0, 3, 3, 3, 3, 10, 10, 10, 10, 0, 0],
   ]);
@@ -278,7 +278,7 @@ function ownedBy({ slots, nodes }: Ring): number[] {
   return nodes.map(({ ref }) => slots.filter(({ owner }) => owner?.id === ref.id).length);
 }
 
-Deno.test("rebalanced: the ring records it, joins and leaves keep it, and the way back is the rule", () => {
+Deno.test("rebalanced: the ring records it, joins and leaves keep it, and undo returns to the rule", () => {
   const byRule = ringOf(3);
   assertEquals(ownedBy(byRule), [52, 51, 34]);
   const even = settled(ring(rebalanced(byRule, false)));
@@ -300,7 +300,7 @@ Deno.test("rebalanced: the ring records it, joins and leaves keep it, and the wa
   assertStrictEquals(rebalanced(undone, true), undone);
 });
 
-Deno.test("rebalanced: from where the slots are, also when some of them are still on their way", () => {
+Deno.test("rebalanced: starts from the current owners, also while slots are moving", () => {
   const three = ringOf(3);
   const joining = withNode(three, node("new", 34));
   const even = ring(rebalanced(joining, false));
@@ -310,7 +310,7 @@ Deno.test("rebalanced: from where the slots are, also when some of them are stil
   assertEquals(moves, 34);
 });
 
-Deno.test("rebalanced: without a data node there is nothing to even out, and leaving nodes get nothing", () => {
+Deno.test("rebalanced: needs a data node, and gives leaving nodes nothing", () => {
   assertEquals(typeof rebalanced(createRing(SETTINGS, "cluster", "writer", "nonce"), false), "string");
   const leaving = ring(withoutMember(ringOf(3), { id: "n1", incarnation: 1 }));
   const even = ring(rebalanced(leaving, false));
@@ -337,14 +337,14 @@ function ringWith(standbys: readonly string[], changes: Partial<Ring> = {}): Rin
 
 const ids = (refs: readonly NodeRef[]): string[] => refs.map(({ id }) => id).sort();
 
-Deno.test("followers: all standbys, and the nodeAt that the rule wants, copy a slot", () => {
+Deno.test("followers: all standbys, and the node that the rule wants, replicate a slot", () => {
   const ring = ringWith(["s", "t"]);
   const placement = placementOf(ring);
   assertEquals(ids(followersOf(ring, 0, placement)), ["s", "t"]);
   assertEquals(ids(followersOf(ring, 68, placement)), ["b", "s", "t"]);
 });
 
-Deno.test("followers: a nodeAt that leaves is wanted nowhere, and its slots go to the others", () => {
+Deno.test("followers: a leaving node is wanted nowhere, and its slots go to the others", () => {
   const ring = ringWith([], {
     nodes: [nodeAt("a", 0, true), nodeAt("b", 68)],
   });
@@ -353,14 +353,14 @@ Deno.test("followers: a nodeAt that leaves is wanted nowhere, and its slots go t
   assertEquals(ids(followersOf(ring, 0, placement)), ["b"]);
 });
 
-Deno.test("copies: while no data node stays, they depend on the owner, also in rings with the same members", () => {
+Deno.test("replicas: while all data nodes are leaving, placement depends on the owner, even with the same members", () => {
   const ring = ringWith(["s", "t"], { nodes: [nodeAt("a", 0, true)] });
   assertEquals(ids(placementOf(ring).copies[0]!), ["s", "t"]);
   const slots = ring.slots.map((entry) => ({ ...entry, owner: ref("s"), isr: [ref("s")] }));
   assertEquals(ids(placementOf({ ...ring, slots }).copies[0]!), ["t"]);
 });
 
-Deno.test("followers: a standby that leaves is chosen for nothing, and followed while it is in sync", () => {
+Deno.test("followers: a leaving standby is placed nowhere, but stays a follower while it is in sync", () => {
   const [s, t] = ringWith(["s", "t"]).standbys;
   const ring = ringWith([], { standbys: [{ ...s!, leaving: true }, t!], copies: 2 });
   assertEquals(ids(followersOf(ring, 0, placementOf(ring))), ["t"]);
@@ -371,7 +371,7 @@ Deno.test("followers: a standby that leaves is chosen for nothing, and followed 
   assertEquals(ids(superfluousOf(synced, 0, placement, synced.slots[0]!.isr)), ["s"]);
 });
 
-Deno.test("followers: with more standbys than copies, each slot has as many as it needs, spread evenly, and few move when one comes", () => {
+Deno.test("followers: surplus standbys share the slots evenly, and few replicas move when one joins", () => {
   const names = ["p", "q", "r", "s", "t"];
   const before = placementOf(ringWith(names)).copies;
   const load = new Map<string, number>();
@@ -394,7 +394,7 @@ function nextOwners({ nodes }: Ring, gone: number): Int32Array {
   return ruleOwners(nodes.map(({ label }) => label).filter((label) => label !== gone), 137);
 }
 
-Deno.test("copies: over all rings without standbys, whoever would own a slot next has a copy of it", () => {
+Deno.test("replicas: without standbys, a slot's next owner always has a replica of it", () => {
   for (const copies of [2, 3, 4]) {
     let ring = ringWith([], { nodes: [], copies });
     for (let count = 1; count <= 137; count++) {
@@ -419,7 +419,7 @@ Deno.test("copies: over all rings without standbys, whoever would own a slot nex
   }
 });
 
-Deno.test("copies: standbys have them before data nodes; a node without others has the only one", () => {
+Deno.test("replicas: standbys come before data nodes, and a single node has the only one", () => {
   const chosen = (ring: Ring) => ids(placementOf(ring).copies[0]!);
   assertEquals(chosen(ringWith(["s", "t"])), ["s", "t"]);
   assertEquals(chosen(ringWith(["s"])), ["b", "s"]);
@@ -435,7 +435,7 @@ const IN_ZONES: readonly ((i: number, count: number) => number)[] = [
   (i) => Math.min(i, 2),
 ];
 
-Deno.test("copies: over all rings in 3 zones, they are in as many as can be, and the next owner has one if it fits", () => {
+Deno.test("replicas: span as many of 3 zones as possible, and include the next owner if it fits", () => {
   for (const copies of [2, 3, 4]) {
     for (const zoneFor of IN_ZONES) {
       for (let count = 2; count <= 40; count++) {
@@ -464,7 +464,7 @@ Deno.test("copies: over all rings in 3 zones, they are in as many as can be, and
   }
 });
 
-Deno.test("copies: another host goes before a standby on the owner's; in one zone standbys are first again", () => {
+Deno.test("replicas: another host comes before a standby on the owner's host; within a zone standbys come first", () => {
   const inZones = (a: string, b: string, s: string, copies: number) => {
     const ring = ringWith(["s"], { copies });
     const nodes = ring.nodes.map((node, i) => ({ ...node, zone: [a, b][i]! }));
@@ -477,7 +477,7 @@ Deno.test("copies: another host goes before a standby on the owner's; in one zon
   assertEquals(inZones("r1", "r1", "r1", 2), ["s"]);
 });
 
-Deno.test("copies: standbys in one zone share the slots", () => {
+Deno.test("replicas: standbys in one zone share the slots", () => {
   const ring = ringWith(["s", "t"]);
   const standbys = ring.standbys.map((standby) => ({ ...standby, zone: "r1" }));
   const { copies } = placementOf({ ...ring, standbys });
@@ -485,7 +485,7 @@ Deno.test("copies: standbys in one zone share the slots", () => {
   assert(count > 45 && count < 92, `${count} of 137`);
 });
 
-Deno.test("followers: a former owner in sync is of no more use, a standby and the wanted owner are", () => {
+Deno.test("followers: a former owner in sync is superfluous, but a standby and the wanted owner are not", () => {
   const isr = ["a", "b", "s", "old"].map(ref);
   const entry: SlotEntry = { owner: ref("a"), epoch: 4, isr, isrSeq: 9 };
   const ring = ringWith(["s"]);

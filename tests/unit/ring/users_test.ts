@@ -12,7 +12,7 @@ function rightsOf(...rules: [prefix: string, access: KeyAccess][]): UserRights {
   return new UserRights({ name: "alice", admin: false, tokenHash: "", rules: asBytes });
 }
 
-Deno.test("rights: the longest prefix of a key counts; without any rule all is forbidden", () => {
+Deno.test("rights: the longest matching prefix applies, and without a rule everything is forbidden", () => {
   const rights = rightsOf(["a", READ], ["a/b", WRITE], ["a/b/c", NONE]);
   const may = (kind: "read" | "write", key: string) => rights.refusal(kind, bytes(key)) === undefined;
   const table = ["a", "a/", "a/b", "a/b/x", "a/b/c", "a/b/cd", "b", "A"].map((key) => [
@@ -34,7 +34,7 @@ Deno.test("rights: the longest prefix of a key counts; without any rule all is f
   assertEquals(rightsOf(["", WRITE]).refusal("write", bytes("a")), undefined);
 });
 
-Deno.test("rights: a list needs the right to each key that could be in it", () => {
+Deno.test("rights: a list needs read access to every key that could be in its range", () => {
   const rights = rightsOf(["a", READ], ["a/b", NONE], ["a/b/c", WRITE], ["b\xff", READ], ["c", NONE]);
   const may = (prefix: string) => {
     const { from, until } = rangeOf(bytes(prefix));
@@ -54,7 +54,7 @@ Deno.test("rights: a list needs the right to each key that could be in it", () =
   assertEquals(rightsOf(["\xff", READ]).refusalOfAll(from, until)?.code, "forbidden");
 });
 
-Deno.test("users: changes, and what is refused", () => {
+Deno.test("users: valid changes are applied, and invalid ones refused", () => {
   let users: readonly User[] = [];
   const change = (name: string, what: ChangeUserRequest["change"]): string => {
     const changed = withUserChange(users, { name, change: what });

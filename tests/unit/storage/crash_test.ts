@@ -48,7 +48,7 @@ const small: readonly Step[] = [
   (run) => run.durable(),
 ];
 
-Deno.test("storage: power loss at every change, every combination of unsynced writes", async () => {
+Deno.test("storage: survives a power loss after every disk call, with every combination of unsynced writes", async () => {
   const states = await everyPowerLoss(small, {}, 64) + await everyPowerLoss(small, ASIDE, 64);
   assert(states > 250, `only ${states} states were looked at`);
 });
@@ -84,7 +84,7 @@ Deno.test("storage: power loss at every step of a compaction", async () => {
   ], {});
 });
 
-Deno.test("storage: power loss at every step of truncations, epochs and forgetting", async () => {
+Deno.test("storage: power loss at every step of truncations, new epochs and dropped sessions", async () => {
   const clientId = "client-id-a-----";
   await everyPowerLoss([
     (run) => void run.stuck.add(3),
@@ -106,7 +106,7 @@ const results = () => {
 };
 
 for (const [how, limits] of [["at once", {}], ["aside", ASIDE]] as const) {
-  Deno.test(`storage: power loss at every step of fetching a whole copy (${how}), records behind it`, async () => {
+  Deno.test(`storage: power loss at every step of installing a full snapshot (${how}) and the records after it`, async () => {
     const entries = [["a", 7, "x"], ["old", 19, "y"]] as const;
     await everyPowerLoss([
       (run) => run.put(1, "old", "1"),
@@ -120,7 +120,7 @@ for (const [how, limits] of [["at once", {}], ["aside", ASIDE]] as const) {
     ], limits);
   });
 
-  Deno.test(`storage: power loss at every step of deleting a copy (${how}), the slot fetched again`, async () => {
+  Deno.test(`storage: power loss at every step of dropping a replica (${how}) and installing it again`, async () => {
     await everyPowerLoss([
       (run) => void run.stuck.add(1),
       (run) => run.put(1, "old", "1"),
@@ -133,7 +133,7 @@ for (const [how, limits] of [["at once", {}], ["aside", ASIDE]] as const) {
     ], limits);
   });
 
-  Deno.test(`storage: power loss at every step of deleting a copy (${how}), and of records at the same LSNs`, async () => {
+  Deno.test(`storage: power loss at every step of dropping a replica (${how}) and reusing its LSNs`, async () => {
     await everyPowerLoss([
       (run) => run.put(1, "old", "1"),
       (run) => run.put(1, "older", "2"),
@@ -148,7 +148,7 @@ for (const [how, limits] of [["at once", {}], ["aside", ASIDE]] as const) {
     ], limits);
   });
 
-  Deno.test(`storage: power loss at every step of fetching what has changed (${how}), others write meanwhile`, async () => {
+  Deno.test(`storage: power loss at every step of installing an incremental snapshot (${how}) during other writes`, async () => {
     const entries = [["keep", 1], ["change", 15, "4"], ["new", 16, "5"]] as const;
     let fetched: Promise<void> = Promise.resolve();
     await everyPowerLoss([
@@ -185,7 +185,7 @@ Deno.test("storage: power loss at every step of a checkpoint while a truncation 
   ], ASIDE);
 });
 
-Deno.test("storage: power loss at every step of a checkpoint while clients write and are forgotten", async () => {
+Deno.test("storage: power loss at every step of a checkpoint while client sessions change and are dropped", async () => {
   const [one, other] = ["client-id-a-----", "client-id-b-----"];
   const write = (run: Run, clientId: string, sequence: number) =>
     run.append(3, { key: "a", clientId, sequence, lowestUnfinished: sequence, outcome: 1 });
@@ -204,7 +204,7 @@ Deno.test("storage: power loss at every step of a checkpoint while clients write
   ], ASIDE);
 });
 
-Deno.test("storage: long runs, power lost again and again, also while recovering", async () => {
+Deno.test("storage: long runs with repeated power losses, also during recovery", async () => {
   let losses = 0;
   for (let seed = 1; seed <= 150; seed++) {
     const random = seeded(seed);

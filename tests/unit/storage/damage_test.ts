@@ -87,7 +87,7 @@ async function quiet(clock: TestClock): Promise<void> {
 const folderOf = (path: string) => path.endsWith(".spare") ? undefined : path.split("/")[1];
 
 for (const part of ["log", "files"]) {
-  Deno.test(`storage: every flipped byte of ${part} is found and never served`, async () => {
+  Deno.test(`storage: every flipped byte of ${part} is detected and never served`, async () => {
     const { disk, truth, marksAt } = await usedDisk();
     const slots: Record<string, number> = {};
     for (const path of disk.paths().filter((each) => folderOf(each) === part)) {
@@ -120,7 +120,7 @@ for (const name of ["checkpoint", "identity.json"]) {
     "is gone": (copy: SimDisk, path: string) => copy.remove(path),
   };
 
-  Deno.test(`storage: ${name} is repaired from its twin, whatever was done to it`, async () => {
+  Deno.test(`storage: ${name} is repaired from its backup copy after any corruption`, async () => {
     const { disk, truth } = await usedDisk();
     const flips = Array.from(
       disk.content(path),
@@ -137,7 +137,7 @@ for (const name of ["checkpoint", "identity.json"]) {
     }
   });
 
-  Deno.test(`storage: a folder without both files of ${name} is refused, and left as it is`, async () => {
+  Deno.test(`storage: a directory without both copies of ${name} is refused and left unchanged`, async () => {
     const { disk } = await usedDisk();
     for (const [how, harm] of Object.entries(harms)) {
       const copy = disk.copy();
@@ -151,7 +151,7 @@ for (const name of ["checkpoint", "identity.json"]) {
   });
 }
 
-Deno.test("storage: a folder whose small files cannot be read is not taken for a new one", async () => {
+Deno.test("storage: a directory with an unreadable identity and manifest is not mistaken for a new one", async () => {
   const { disk } = await usedDisk();
   const paths = disk.paths();
   for (const path of paths.filter((each) => /checkpoint|identity/.test(each))) disk.spoil(path, 0);
@@ -159,7 +159,7 @@ Deno.test("storage: a folder whose small files cannot be read is not taken for a
   assertEquals(disk.paths(), paths);
 });
 
-Deno.test("storage: a crash between the two files of a checkpoint leaves one that counts, also if that one is gone then", async () => {
+Deno.test("storage: a crash between the two copies of a manifest is recoverable, even if the newer one is then lost", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const written1 = () => written(engine, () => put(engine, 1, "key", `${disk.changes}`));
@@ -180,7 +180,7 @@ Deno.test("storage: a crash between the two files of a checkpoint leaves one tha
   await engine.close();
 });
 
-Deno.test("storage: an older identity.json that was put back is told, and no number of a start is used twice", async () => {
+Deno.test("storage: a restored older identity.json is logged, and no incarnation is reused", async () => {
   const disk = newDisk();
   const path = `${FOLDER}/identity.json`;
   await (await openOn(disk)).close();
@@ -195,7 +195,7 @@ Deno.test("storage: an older identity.json that was put back is told, and no num
   await engine.close();
 });
 
-Deno.test("storage: on a full disk a start says what to do, and harms nothing", async () => {
+Deno.test("storage: startup on a full disk fails with advice and changes no data", async () => {
   const { disk, truth } = await usedDisk();
   let failed = 0;
   for (let free = 0;; free += 50) {
@@ -216,7 +216,7 @@ Deno.test("storage: on a full disk a start says what to do, and harms nothing", 
   assert(failed > 3, "the disk was never full");
 });
 
-Deno.test("storage: every truncation below what was known to be synced is found and never served", async () => {
+Deno.test("storage: every truncation of the synced log is detected and never served", async () => {
   const { disk, truth } = await usedDisk();
   const inFiles = disk.paths().filter((each) => folderOf(each) === "files");
   for (const path of inFiles) {
@@ -251,7 +251,7 @@ Deno.test("storage: every truncation below what was known to be synced is found 
   }
 });
 
-Deno.test("storage: a truncated segment before the last one is damage", async () => {
+Deno.test("storage: a truncated segment before the last one is corruption", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   for (let i = 0; i < 6; i++) await written(engine, () => put(engine, i, "key", "x".repeat(200)));
@@ -272,7 +272,7 @@ Deno.test("storage: a truncated segment before the last one is damage", async ()
   assert(copy.paths().some((path) => path.startsWith(`${FOLDER}/damaged/`)), "the evidence is kept");
 });
 
-Deno.test("storage: a log that is gone, or ends before the checkpoint's own records, is damage to all slots", async () => {
+Deno.test("storage: a log that is missing, or ends before the checkpoint's own records, corrupts all slots", async () => {
   const { disk, truth } = await usedDisk();
   const segments = disk.paths().filter((each) => folderOf(each) === "log");
   const harms = {
@@ -286,7 +286,7 @@ Deno.test("storage: a log that is gone, or ends before the checkpoint's own reco
   }
 });
 
-Deno.test("storage: damage stays with the slot, others go on", async () => {
+Deno.test("storage: corruption affects only its slot", async () => {
   const { disk, truth } = await usedDisk();
   const path = disk.paths().find((each) => folderOf(each) === "files" && disk.content(each).length > 0)!;
   const { damaged, copy } = await openHarmed(disk, truth, (copy) => copy.flip(path, 30, 3));
@@ -305,7 +305,7 @@ Deno.test("storage: damage stays with the slot, others go on", async () => {
   await again.close();
 });
 
-Deno.test("storage: a record that rots while the node runs is not served", async () => {
+Deno.test("storage: a record that becomes corrupt at run time is not served", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, { cacheBytesMax: 0 });
   await written(engine, () => put(engine, 1, "key", "x".repeat(10_000)));
@@ -317,7 +317,7 @@ Deno.test("storage: a record that rots while the node runs is not served", async
   await engine.close();
 });
 
-Deno.test("storage: a lost truncation is noticed", async () => {
+Deno.test("storage: a lost truncation record is detected", async () => {
   const clock = new TestClock();
   const disk = new SimDisk(clock, seeded(7));
   const engine = await openOn(disk);
@@ -385,7 +385,7 @@ function* pages(disk: SimDisk): Generator<[path: string, offset: number]> {
   }
 }
 
-Deno.test("unreadable sector: the node starts again and again, others than the slots in it are served, and it writes", async () => {
+Deno.test("unreadable sector: the node restarts repeatedly, serves the unaffected slots, and accepts writes", async () => {
   const disk = new SimDisk(new TestClock(), seeded(5));
   const first = await filled(disk);
   const truth = SLOTS.map((slot) => entriesOf(first, slot));
@@ -414,7 +414,7 @@ Deno.test("unreadable sector: the node starts again and again, others than the s
   await first.close();
 });
 
-Deno.test("unreadable sector: compaction reads across it, and tells whose records are lost", async () => {
+Deno.test("unreadable sector: compaction reads past it, and reports the affected slots", async () => {
   const disk = new SimDisk(new TestClock(), seeded(5));
   const first = await filled(disk);
   const truth = SLOTS.map((slot) => entriesOf(first, slot));
@@ -434,7 +434,7 @@ Deno.test("unreadable sector: compaction reads across it, and tells whose record
   assert(damaged > 20);
 });
 
-Deno.test("unreadable sector: the scrub finds it, a snapshot heals it, and the file is rewritten without it", async () => {
+Deno.test("unreadable sector: the scrub finds it, a snapshot repairs the slot, and the file is rewritten", async () => {
   const disk = new SimDisk(new TestClock(), seeded(5));
   const lines: LogLine[] = [];
   let engine = await openOn(disk, { scrubBytesPerSecond: 1 << 20 }, lines);
@@ -491,7 +491,7 @@ async function filledToScrub(disk: SimDisk): Promise<Engine> {
   return engine;
 }
 
-Deno.test("scrub: finds every flipped byte of live records, in the slot that it belongs to, and no other", async () => {
+Deno.test("scrub: attributes every flipped byte of a live record to its slot, and to no other", async () => {
   const truth = await filledToScrub(newScrubDisk());
   const disk = truth.options.disk as SimDisk;
   let [damaged, harmless] = [0, 0];
@@ -524,7 +524,7 @@ Deno.test("scrub: finds every flipped byte of live records, in the slot that it 
 const contentOfSlot = (engine: Engine, slot: number) =>
   listed(engine, slot).map(({ key, value, version }) => [key, version, textOf(value)]).sort();
 
-Deno.test("scrub: keeps to its rate, goes on while others write, and looks at long values", async () => {
+Deno.test("scrub: keeps to its rate, continues during writes, and verifies long values", async () => {
   const disk = newScrubDisk();
   const engine = await openOn(disk, { ...SCRUB, cacheBytesMax: 0 });
   const long = "x".repeat(300_000);
@@ -541,7 +541,7 @@ Deno.test("scrub: keeps to its rate, goes on while others write, and looks at lo
   await engine.close();
 });
 
-Deno.test("scrub: tells of a record that is not where it should be, and of none that moves under its eyes", async () => {
+Deno.test("scrub: reports a missing record, but not one that moves during the pass", async () => {
   const disk = newScrubDisk();
   // Small steps, and a file that is compacted and written to all the while.
   const engine = await openOn(disk, {
@@ -575,7 +575,7 @@ Deno.test("scrub: tells of a record that is not where it should be, and of none 
 
 const damagedSlot = (engine: Engine) => [1, 2, 3].find((each) => engine.slot(each).damage !== undefined)!;
 
-Deno.test("salvage: what is readable stays, the rest goes, and LSNs go on far above", async () => {
+Deno.test("salvage: keeps the readable entries, drops the rest, and continues at a much higher LSN", async () => {
   const disk = newScrubDisk();
   let engine = await filledToScrub(disk);
   const path = largest(disk);
@@ -595,7 +595,7 @@ Deno.test("salvage: what is readable stays, the rest goes, and LSNs go on far ab
   await engine.close();
 });
 
-Deno.test("salvage: of a slot that was damaged at the start", async () => {
+Deno.test("salvage: works on a slot that was corrupt at startup", async () => {
   const disk = newScrubDisk();
   const first = await filledToScrub(disk);
   await first.close();
@@ -615,7 +615,7 @@ Deno.test("salvage: of a slot that was damaged at the start", async () => {
   await engine.close();
 });
 
-Deno.test("salvage: power loss in between loses nothing more; a full disk neither", async () => {
+Deno.test("salvage: neither a power loss nor a full disk loses more data", async () => {
   const disk = newScrubDisk();
   const engine = await filledToScrub(disk);
   disk.flip(largest(disk), 3800, 1);

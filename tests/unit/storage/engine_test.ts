@@ -44,7 +44,7 @@ Deno.test("storage: append, durable, commit, read", async () => {
   await engine.close();
 });
 
-Deno.test("storage: equals its naive twin through restarts, checkpoints and compactions", async () => {
+Deno.test("storage: matches a naive model through restarts, checkpoints and compactions", async () => {
   const random = seeded(11);
   let disk = newDisk();
   let run = new Run(await openOn(disk), new Twin(), false);
@@ -73,7 +73,7 @@ Deno.test("storage: equals its naive twin through restarts, checkpoints and comp
   await run.engine.close();
 });
 
-Deno.test("storage: a copy takes what its owner has accepted, whatever this node's clients may send", async () => {
+Deno.test("storage: a follower accepts whatever its owner accepted, regardless of its own limits", async () => {
   const config = { segmentBytes: 500, keyBytesMax: 2, valueBytesMax: 2 };
   const engine = await openOn(newDisk(), config);
   await written(engine, () => put(engine, 1, "long key", "long value"));
@@ -103,7 +103,7 @@ Deno.test("storage: binary keys, empty values, and values longer than blocks and
   await engine.close();
 });
 
-Deno.test("storage: an uncommitted tail survives as such and holds no old segments", async () => {
+Deno.test("storage: an uncommitted tail survives a restart and pins no old segments", async () => {
   const disk = newDisk();
   const run = new Run(await openOn(disk));
   run.stuck.add(2);
@@ -128,7 +128,7 @@ Deno.test("storage: an uncommitted tail survives as such and holds no old segmen
   await engine.close();
 });
 
-Deno.test("storage: marks in the log tell what was committed, without a checkpoint", async () => {
+Deno.test("storage: commit marks restore the committed LSN without a checkpoint", async () => {
   const clock = new TestClock();
   const disk = new SimDisk(clock, seeded(5));
   const engine = await openOn(disk);
@@ -142,7 +142,7 @@ Deno.test("storage: marks in the log tell what was committed, without a checkpoi
   await again.close();
 });
 
-Deno.test("storage: truncation is replayed, and cuts only what is not committed", async () => {
+Deno.test("storage: a truncation is replayed, and removes only uncommitted records", async () => {
   const disk = newDisk();
   const run = new Run(await openOn(disk));
   run.put(1, "a", "stays");
@@ -164,7 +164,7 @@ Deno.test("storage: truncation is replayed, and cuts only what is not committed"
   await again.close();
 });
 
-Deno.test("storage: sessions are kept by checkpoints and rebuilt by the log", async () => {
+Deno.test("storage: sessions are saved by checkpoints and rebuilt from the log", async () => {
   const disk = newDisk();
   const run = new Run(await openOn(disk));
   const [a, b] = ["client-id-a-----", "client-id-b-----"];
@@ -215,7 +215,7 @@ Deno.test("storage: compaction holds the file's write lock, and waits for reader
   await engine.close();
 });
 
-Deno.test("storage: a group that was under way at a truncation makes nothing durable above it", () => {
+Deno.test("storage: a group in progress during a truncation makes nothing durable above it", () => {
   const slot = new SlotLog(1);
   const at = (lsn: number, epoch: number) => encoded({ ...recordOf, lsn, epoch });
   const [one, two, other] = [at(1, 1), at(2, 1), at(2, 2)];
@@ -238,11 +238,20 @@ Deno.test("storage: a group that was under way at a truncation makes nothing dur
 });
 
 const recordOf = {
-  ...{ kind: RecordKind.Put, slot: 1, key: "k", hash: 1, value: new Uint8Array(0) },
-  ...{ clientId: "", sequence: 0, lowestUnfinished: 0, outcome: 1, requestHash: 0, dueMs: 0 },
+  kind: RecordKind.Put,
+  slot: 1,
+  key: "k",
+  hash: 1,
+  value: new Uint8Array(0),
+  clientId: "",
+  sequence: 0,
+  lowestUnfinished: 0,
+  outcome: 1,
+  requestHash: 0,
+  dueMs: 0,
 };
 
-Deno.test("storage: records can be sent to others before their sync begins", async () => {
+Deno.test("storage: records can be sent to followers before their sync begins", async () => {
   const engine = await openOn(new SimDisk(new TestClock(), seeded(1)));
   const syncs: number[] = [];
   const count = () => void syncs.push(engine.syncTimes.samples().at(-1)![2]);
@@ -280,7 +289,7 @@ async function filled(seed: number, all = records()): Promise<Engine> {
   return engine;
 }
 
-Deno.test("digest: the same however a copy came about: by its log, a snapshot, a restart", async () => {
+Deno.test("digest: is the same after a log replay, a snapshot and a restart", async () => {
   const engine = await filled(1);
   const digest = engine.digestAt(1);
   assertEquals([digest?.lsn, digest?.keys], [40, engine.slot(1).keys]);
@@ -295,7 +304,7 @@ Deno.test("digest: the same however a copy came about: by its log, a snapshot, a
   for (const each of [copy, again]) await each.close();
 });
 
-Deno.test("digest: another one for another key, value, version, result or client", async () => {
+Deno.test("digest: differs for another key, value, version, result or client", async () => {
   const engines = await Promise.all([
     filled(1),
     filled(2, records({ key: "key x" })),
@@ -311,7 +320,7 @@ Deno.test("digest: another one for another key, value, version, result or client
   for (const engine of engines) await engine.close();
 });
 
-Deno.test("digest: a copy that is distrusted is damaged until a snapshot of all has come", async () => {
+Deno.test("digest: a diverged replica counts as corrupt until a full snapshot replaces it", async () => {
   const engine = await filled(1);
   const other = await filled(2);
   const told: number[] = [];
@@ -325,7 +334,7 @@ Deno.test("digest: a copy that is distrusted is damaged until a snapshot of all 
   for (const each of [engine, other]) await each.close();
 });
 
-Deno.test("storage: a write may skip billions of LSNs, in a tail that is cut, committed and read again", async () => {
+Deno.test("storage: a write may skip billions of LSNs, in a tail that is truncated, committed and recovered", async () => {
   const disk = newDisk();
   let engine = await openOn(disk);
   const append = (fields: Partial<LogRecord>) => engine.append(recordFor(engine, 1, fields));

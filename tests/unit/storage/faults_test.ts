@@ -31,7 +31,7 @@ const failure = (engine: Engine) => new Promise<Error>((resolve) => engine.onFai
 for (const syncNowBytesMax of [0, 1 << 20]) {
   const how = syncNowBytesMax > 0 ? "blocking" : "aside";
 
-  Deno.test(`storage: a failed sync (${how}) ends the storage at once`, async () => {
+  Deno.test(`storage: a failed sync (${how}) stops the storage at once`, async () => {
     const disk = newDisk();
     const engine = await openOn(disk, { syncNowBytesMax });
     await written(engine, () => put(engine, 1, "a", "1"));
@@ -50,7 +50,7 @@ for (const syncNowBytesMax of [0, 1 << 20]) {
   });
 }
 
-Deno.test("storage: what only the page cache has after a failed sync is on the disk before it is reported", async () => {
+Deno.test("storage: data that only the page cache holds after a failed sync is made durable before it is reported", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const failed = failure(engine);
@@ -67,7 +67,7 @@ Deno.test("storage: what only the page cache has after a failed sync is on the d
   await after.close();
 });
 
-Deno.test("storage: a mark that only the page cache had is not missed after the power is lost at the next start", async () => {
+Deno.test("storage: losing a mark that was only in the page cache is not mistaken for corruption", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -88,7 +88,7 @@ Deno.test("storage: a mark that only the page cache had is not missed after the 
   await after.close();
 });
 
-Deno.test("storage: a sync that fails in a checkpoint ends the storage; the log still has all", async () => {
+Deno.test("storage: a failed sync in a checkpoint stops the storage, and the log keeps all data", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -102,7 +102,7 @@ Deno.test("storage: a sync that fails in a checkpoint ends the storage; the log 
   await after.close();
 });
 
-Deno.test("storage: a full disk refuses writes, reads go on, and writes come back with the room", async () => {
+Deno.test("storage: a full disk refuses writes but serves reads, and writes resume when space is freed", async () => {
   const disk = newDisk();
   const clock = disk.clock as TestClock;
   disk.faults.capacityBytes = 30_000;
@@ -133,7 +133,7 @@ Deno.test("storage: a full disk refuses writes, reads go on, and writes come bac
   await engine.close();
 });
 
-Deno.test("storage: a group that the disk has no room for was never there", async () => {
+Deno.test("storage: a group that does not fit on the disk leaves no trace", async () => {
   const disk = newDisk();
   const clock = disk.clock as TestClock;
   const run = new Run(await openOn(disk, { syncNowBytesMax: 0 }));
@@ -187,7 +187,7 @@ Deno.test("storage: no power loss brings parts of a rejected group back", async 
   assert(left.length > 4);
 });
 
-Deno.test("storage: a rejected truncation gives the tail back", async () => {
+Deno.test("storage: a rejected truncation restores the tail", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const durable = nextGroup(engine);
@@ -206,7 +206,7 @@ Deno.test("storage: a rejected truncation gives the tail back", async () => {
   await engine.close();
 });
 
-Deno.test("storage: no room for a checkpoint is no failure", async () => {
+Deno.test("storage: a full disk during a checkpoint does not stop the storage", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -228,7 +228,7 @@ const tooMany: Record<string, (disk: SimDisk) => (path: string) => boolean> = {
 };
 
 for (const [how, isBusyOn] of Object.entries(tooMany)) {
-  Deno.test(`storage: too many files are open: nothing is damaged or lost, and later all goes on (${how})`, async () => {
+  Deno.test(`storage: running out of file descriptors loses nothing, and work resumes later (${how})`, async () => {
     const disk = newDisk();
     const limits = { cacheBytesMax: 0, segmentBytes: 20_000, scrubBytesPerSecond: 1 << 20 };
     const engine = await openOn(disk, limits);
@@ -266,7 +266,7 @@ for (const [how, isBusyOn] of Object.entries(tooMany)) {
   });
 }
 
-Deno.test("storage: a new data file is not lost when the checkpoint that synced it then met a full disk", async () => {
+Deno.test("storage: a new data file survives if the checkpoint that synced it then hits a full disk", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const keyIn = (index: number) =>
@@ -288,7 +288,7 @@ Deno.test("storage: a new data file is not lost when the checkpoint that synced 
   await after.close();
 });
 
-Deno.test("storage: one process per folder", async () => {
+Deno.test("storage: only one process can open a directory", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const error = await assertRejects(() => openOn(disk), KvError, "in use by another process");
@@ -300,11 +300,12 @@ Deno.test("storage: one process per folder", async () => {
   await second.close();
 });
 
-Deno.test("storage: folders of other clusters and other settings are refused, with both values", async () => {
+Deno.test("storage: a directory of another cluster or with other settings is refused, naming both values", async () => {
   const disk = newDisk();
   const options = {
     ...{ clock: disk.clock, random: disk.random, disk, log: () => {}, folder: FOLDER },
-    ...{ clusterId: undefined, settings: SETTINGS },
+    clusterId: undefined,
+    settings: SETTINGS,
   };
   const engine = await Engine.open(options);
   assertEquals(engine.clusterId, undefined);
@@ -394,7 +395,7 @@ async function fillAgain(disk: SimDisk, engine: Engine, puts: number): Promise<v
 
 for (const restarted of [false, true]) {
   const how = restarted ? "with a restart in between" : "without a restart";
-  Deno.test(`space: what deletes free on a disk that the node has filled is given back (${how})`, async () => {
+  Deno.test(`space: deletes reclaim space on a disk that the node has filled (${how})`, async () => {
     const { disk, engine: first, puts } = await fill();
     assert(puts > 400, `${puts}`);
     await empty(disk, first, puts);
@@ -405,7 +406,7 @@ for (const restarted of [false, true]) {
   });
 }
 
-Deno.test("space: a full disk stays full, and is served, while nothing is deleted", async () => {
+Deno.test("space: without deletes, a full disk stays full and serves reads", async () => {
   const { disk, engine, puts } = await fill();
   assert(disk.freeBytes() > LIMITS.reserveBytes / 2);
   for (let i = 0; i < puts; i++) assertEquals(engine.read(i % 13, `k${i}`)!.value.length, VALUE.length);
@@ -414,7 +415,7 @@ Deno.test("space: a full disk stays full, and is served, while nothing is delete
 
 const dataFiles = (disk: SimDisk) => disk.paths().filter((path) => path.includes("/files/"));
 
-Deno.test("space: the folder is never larger than twice what is alive, and a constant", async () => {
+Deno.test("space: the directory never exceeds twice the live data plus a constant", async () => {
   const disk = new SimDisk(new TestClock(), seeded(3));
   const limits = { ...LIMITS, checkpointBytes: 10_000, compactStepBytes: 20_000 };
   const engine = await openOn(disk, limits);
@@ -433,7 +434,7 @@ Deno.test("space: the folder is never larger than twice what is alive, and a con
   await engine.close();
 });
 
-Deno.test("space: to rewrite a file of which nothing is left takes no room", async () => {
+Deno.test("space: compacting a file without live records needs no space", async () => {
   const disk = new SimDisk(new TestClock(), seeded(3));
   const engine = await openOn(disk, LIMITS);
   for (let i = 0; i < 20; i++) await written(engine, () => put(engine, 1, `k${i}`, VALUE));
@@ -447,7 +448,7 @@ Deno.test("space: to rewrite a file of which nothing is left takes no room", asy
   await engine.close();
 });
 
-Deno.test("space: compaction stops when others take its room, and then needs that for the rest alone", async () => {
+Deno.test("space: compaction pauses when the disk fills, and resumes with space for just the remainder", async () => {
   const disk = new SimDisk(new TestClock(), seeded(3));
   const engine = await openOn(disk, { ...LIMITS, checkpointBytes: 1 << 20, compactStepBytes: 1 });
   const keys = Array.from({ length: 99 }, (_, i) => `k${i}`).filter((key) =>
@@ -471,7 +472,7 @@ Deno.test("space: compaction stops when others take its room, and then needs tha
   await engine.close();
 });
 
-Deno.test("checkpoint: it does not count if a commit fails meanwhile, and the log keeps what was not applied", async () => {
+Deno.test("checkpoint: is abandoned if a commit fails meanwhile, and the log keeps the unapplied records", async () => {
   for (let turns = 0; turns <= 20; turns++) {
     const disk = new SimDisk(new TestClock(), seeded(3));
     let fails = false;

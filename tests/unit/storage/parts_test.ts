@@ -35,7 +35,7 @@ import { bugOf } from "../platform/bugs.ts";
 import { EveryChoice } from "./script.ts";
 import { bytesOf, FOLDER, openOn, put, seeded, TestClock, written } from "./world.ts";
 
-Deno.test("file lock: many readers or one writer, first come, first served", () => {
+Deno.test("file lock: many readers or one writer, in FIFO order", () => {
   const lock = new FileLock();
   const order: string[] = [];
   assert(lock.tryRead() && lock.tryRead());
@@ -59,7 +59,7 @@ Deno.test("file lock: many readers or one writer, first come, first served", () 
   assert(lock.tryWrite());
 });
 
-Deno.test("file lock: work under the lock releases it when it throws", async () => {
+Deno.test("file lock: is released when the work under it throws", async () => {
   const lock = new FileLock();
   const error = await lock.writing(() => Promise.reject(new Error("no"))).catch((e: Error) => e);
   assertEquals((error as Error).message, "no");
@@ -87,7 +87,7 @@ for (const kind of ["reads", "writes", "mixed"]) {
   });
 }
 
-Deno.test("file lock: a waiter that throws keeps neither the others nor the lock", () => {
+Deno.test("file lock: a waiter that throws blocks neither the other waiters nor the lock", () => {
   const lock = new FileLock();
   let woken = 0;
   const taken = (release: () => void) => () => {
@@ -108,8 +108,19 @@ const SALT = 12345;
 
 function segmentWith(value: Uint8Array, position: number): Uint8Array {
   const record = encoded({
-    ...{ kind: RecordKind.Put, slot: 1, epoch: 1, lsn: 1, key: "k", hash: 7, value },
-    ...{ clientId: "", sequence: 0, lowestUnfinished: 0, outcome: 1, requestHash: 0, dueMs: 0 },
+    kind: RecordKind.Put,
+    slot: 1,
+    epoch: 1,
+    lsn: 1,
+    key: "k",
+    hash: 7,
+    value,
+    clientId: "",
+    sequence: 0,
+    lowestUnfinished: 0,
+    outcome: 1,
+    requestHash: 0,
+    dueMs: 0,
   });
   const bytes = new Uint8Array(GROUP_HEAD_BYTES + record.byteLength);
   const buffer = bufferOf(bytes);
@@ -122,7 +133,7 @@ function segmentWith(value: Uint8Array, position: number): Uint8Array {
   return bytes;
 }
 
-Deno.test("log: a frame is valid at its own place and in its own folder alone", () => {
+Deno.test("log: a frame is valid only at its own position and in its own directory", () => {
   const bytes = segmentWith(new Uint8Array(3), 1000);
   const whole = scanSegment(bytes.slice(), "f", 1000, SALT);
   assertEquals([[...whole.records()].length, whole.broken.length, whole.synced], [1, 0, 1000]);
@@ -134,7 +145,7 @@ Deno.test("log: a frame is valid at its own place and in its own folder alone", 
   assertEquals([[...moved.records()], moved.broken.length, moved.broken[0]!.lost], [[], 1, 1]);
 });
 
-Deno.test("log: a record that was read from the log can be sent as it is", () => {
+Deno.test("log: a record read from the log can be sent unchanged", () => {
   const value = new Uint8Array([1, 2, 3]);
   const [read] = scanSegment(segmentWith(value, 1000), "f", 1000, SALT).records();
   assertEquals([...recordsOf(joined([read!.record]))].map((record) => record.value), [value]);
@@ -160,7 +171,7 @@ Deno.test("log: a segment ends where only zeros follow, but not within a group",
   ]);
 });
 
-Deno.test("log: a segment grows in steps, and begins again where a full disk has cut it", () => {
+Deno.test("log: a segment grows in steps, and continues where a full disk has truncated it", () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   disk.makeFolder("d");
   const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 400);
@@ -178,7 +189,7 @@ Deno.test("log: a segment grows in steps, and begins again where a full disk has
   assertEquals([...scanSegment(disk.content(segmentPath("d", 1)), "f", 0, SALT).records()].length, 6);
 });
 
-Deno.test("log: a long segment takes its room in advance, and does without if the disk is nearly full", () => {
+Deno.test("log: a long segment is preallocated, unless the disk is nearly full", () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   disk.makeFolder("d");
   const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 32 << 20);
@@ -190,7 +201,7 @@ Deno.test("log: a long segment takes its room in advance, and does without if th
   assertEquals([...scanSegment(disk.content(segmentPath("d", 1)), "f", 0, SALT).records()].length, 4);
 });
 
-Deno.test("log: former segments are written again, but not if a backup shares them", async () => {
+Deno.test("log: old segments are reused, unless a backup has a hard link to them", async () => {
   const folder = await Deno.makeTempDir();
   const backup = `${folder}/backup`;
   try {
@@ -220,7 +231,7 @@ Deno.test("log: former segments are written again, but not if a backup shares th
   }
 });
 
-Deno.test("log: frames inside a value are no frames", () => {
+Deno.test("log: a frame inside a value is not mistaken for a record", () => {
   const inner = segmentWith(new Uint8Array(0), 5000);
   const bytes = segmentWith(inner, 1000);
   bytes[GROUP_HEAD_BYTES + 30]! ^= 1;
@@ -232,7 +243,7 @@ Deno.test("log: frames inside a value are no frames", () => {
   ]);
 });
 
-Deno.test("simulated disk: what was not synced may be lost, kept or torn; names need their folder synced", async () => {
+Deno.test("simulated disk: unsynced data may be lost, kept or torn; names need a directory sync", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   disk.makeFolder("d");
   const file = disk.open("d/a", "new");
@@ -265,7 +276,7 @@ function setFormat(disk: SimDisk, path: string, format: number): void {
   disk.open(path, "never").write(content, 0);
 }
 
-Deno.test("manifest: a folder of another format is refused, and left as it is", async () => {
+Deno.test("manifest: a directory of another format is refused and left unchanged", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   await (await openOn(disk)).close();
   setFormat(disk, `${FOLDER}/checkpoint`, 99);
@@ -275,7 +286,7 @@ Deno.test("manifest: a folder of another format is refused, and left as it is", 
   assertEquals([error.code, contents()], ["refused", before]);
 });
 
-Deno.test("manifest: a folder from before logs could skip LSNs is read", async () => {
+Deno.test("manifest: a directory from before logs could skip LSNs is readable", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   const before = await openOn(disk);
   await written(before, () => put(before, 1, "a", "1"));
@@ -298,7 +309,7 @@ function possible(sectors: Sectors): Set<string> {
 
 const sectorsOf = (stable: string) => new Sectors(bytesOf(stable), 2);
 
-Deno.test("simulated disk: any subset of sectors, and any of the sizes, may be left of what was not synced", () => {
+Deno.test("simulated disk: any subset of unsynced sectors, and any unsynced size, may survive", () => {
   const written = sectorsOf("abcd");
   written.write(1, bytesOf("XYZ"));
   assertEquals(possible(written), new Set(["abcd", "aXcd", "abYZ", "aXYZ"]));
@@ -312,7 +323,7 @@ Deno.test("simulated disk: any subset of sectors, and any of the sizes, may be l
   assert(possible(twice).has("b") && possible(twice).has("a\0de") && possible(twice).has("bc"));
 });
 
-Deno.test("simulated disk: what was cut off does not come back behind a cut that is there", () => {
+Deno.test("simulated disk: truncated data does not reappear if the truncation survives", () => {
   const cut = sectorsOf("abcdef");
   cut.truncate(1);
   cut.write(1, bytesOf("XYZ"));
@@ -323,7 +334,7 @@ Deno.test("simulated disk: what was cut off does not come back behind a cut that
   for (const content of found) assert(content.length > 4 || !/[bcd]/.test(content), content);
 });
 
-Deno.test("key index: equals a Map through adding, removing and growing", () => {
+Deno.test("key index: matches a Map through inserts, deletes and resizes", () => {
   const random = seeded(2);
   const places = new Places();
   const index = new KeyIndex(places);
@@ -349,7 +360,7 @@ Deno.test("key index: equals a Map through adding, removing and growing", () => 
   assertEquals(new Map(found), twin);
 });
 
-Deno.test("block cache: gives back what was put, keeps no more than it may, and spares what is used", () => {
+Deno.test("block cache: returns cached blocks, respects its limit, and keeps recently used blocks", () => {
   const random = seeded(3);
   const cache = new BlockCache(50 * BLOCK_BYTES);
   const put = new Map<string, Uint8Array>();
@@ -375,7 +386,7 @@ Deno.test("block cache: gives back what was put, keeps no more than it may, and 
   assertEquals([0, 1].map((number) => cache.get(9, number)), used);
 });
 
-Deno.test("results: equal a Map through adding, replacing and dropping, in any order of sequence", () => {
+Deno.test("results: match a Map through inserts, replacements and drops, in any sequence order", () => {
   const random = seeded(4);
   const results = new Results();
   const twin = new Map<number, number>();
@@ -397,7 +408,7 @@ Deno.test("results: equal a Map through adding, replacing and dropping, in any o
   assertEquals(results.entries(), sorted.map(([sequence, lsn]) => [sequence, resultAt(lsn)]));
 });
 
-Deno.test("crc: of short and long parts, as zlib has it", () => {
+Deno.test("crc: matches zlib for short and long inputs", () => {
   const bytes = seeded(3).bytes(300);
   for (let from = 0; from < 20; from++) {
     for (let length = 0; length < 200; length++) {
@@ -408,7 +419,7 @@ Deno.test("crc: of short and long parts, as zlib has it", () => {
   }
 });
 
-Deno.test("data file: whatever is written when, and refused by a full disk, it reads what was appended", () => {
+Deno.test("data file: reads back what was appended, whenever blocks are written or refused by a full disk", () => {
   const random = seeded(5);
   const disk = new SimDisk(new TestClock(), random);
   const cache = new BlockCache(4 * BLOCK_BYTES);
@@ -471,7 +482,7 @@ function fileOf(valueBytes: readonly number[]): { file: DataFile; read: () => nu
   return { file, read: () => bytes, disk };
 }
 
-Deno.test("data scan: of long values only the keys are read, and small records together", () => {
+Deno.test("data scan: skips long values, and reads small records in bulk", () => {
   const long = Array.from({ length: 30 }, () => 200_000);
   const small = Array.from({ length: 3000 }, (_, i) => i % 500);
   const { file, read } = fileOf([...long, ...small, ...long]);
@@ -487,7 +498,7 @@ Deno.test("data scan: of long values only the keys are read, and small records t
   assert(read() < 3 * 2 ** 20, `${read()} bytes read`);
 });
 
-Deno.test("data scan: runs of zeros are passed over, and the record behind them is found", () => {
+Deno.test("data scan: skips runs of zeros, and finds the record after them", () => {
   const { file, disk } = fileOf([10, 5_000_000, 10, 300]);
   const content = disk.open("f", "never");
   // The second record, and the first bytes of the third one's place, which a valid checksum may have as zeros.
@@ -510,14 +521,26 @@ Deno.test("data scan: runs of zeros are passed over, and the record behind them 
   assert(heads < 10_000, `${heads} places were tried`);
 });
 
-Deno.test("sessions: what is held is the state of that moment, whatever is applied until it is taken", () => {
+Deno.test("sessions: a held state is not affected by later records", () => {
   const sessions = new ClientSessions();
   const [first, second, third] = ["a", "b", "c"].map((letter) => letter.repeat(CLIENT_ID_BYTES));
   let lsn = 0;
   const write = (clientId: string, sequence: number, more: Partial<LogRecord> = {}) =>
     sessions.apply({
-      ...{ kind: RecordKind.Put, slot: 1, epoch: 1, lsn: ++lsn, key: "k", hash: 1, value: bytesOf("") },
-      ...{ clientId, sequence, lowestUnfinished: sequence, outcome: 1, requestHash: 1, dueMs: 0, ...more },
+      kind: RecordKind.Put,
+      slot: 1,
+      epoch: 1,
+      lsn: ++lsn,
+      key: "k",
+      hash: 1,
+      value: bytesOf(""),
+      clientId,
+      sequence,
+      lowestUnfinished: sequence,
+      outcome: 1,
+      requestHash: 1,
+      dueMs: 0,
+      ...more,
     });
   for (const clientId of [first!, second!]) write(clientId, 1);
   const before = { forgotten: sessions.forgotten, clients: [...sessions.saved()] };

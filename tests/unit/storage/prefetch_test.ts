@@ -49,7 +49,7 @@ async function filled(times: number) {
   return { disk, engine };
 }
 
-Deno.test("prefetch: no read of a value misses the page cache after it", async () => {
+Deno.test("prefetch: a read after it never misses the page cache", async () => {
   const { disk, engine } = await filled(1);
   assert(ENTRIES.every(({ key, hash }) => engine.prefetch(key, hash) === undefined), "not while it is warm");
   disk.faults.isCold = true;
@@ -71,7 +71,7 @@ Deno.test("prefetch: no step of compaction misses the page cache", async () => {
   await engine.close();
 });
 
-Deno.test("prefetch: a get whose node has stopped meanwhile is refused", async () => {
+Deno.test("prefetch: a get is refused if its node has stopped meanwhile", async () => {
   const { engine } = await filled(1);
   await engine.close();
   for (const { slot, key } of ENTRIES) assertThrows(() => engine.read(slot, key), KvError, "is closed");

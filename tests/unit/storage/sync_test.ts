@@ -39,7 +39,7 @@ function newFile(disk: SimDisk): DataFile {
   return new DataFile({ id: 1, index: 0, generation: 1, path: "data", seed: 0, disk, cache }, 0);
 }
 
-Deno.test("data file: synced is what was appended before a sync that has ended well", async () => {
+Deno.test("data file: only what was appended before a successful sync counts as synced", async () => {
   const file = newFile(newDisk());
   file.append(new Uint8Array(100));
   const first = file.sync();
@@ -51,7 +51,7 @@ Deno.test("data file: synced is what was appended before a sync that has ended w
   assertEquals(file.unsyncedBytes, 0);
 });
 
-Deno.test("data file: after a failed sync none is taken for done", async () => {
+Deno.test("data file: after a failed sync, no later one succeeds", async () => {
   const disk = newDisk();
   const file = newFile(disk);
   file.append(new Uint8Array(100));
@@ -64,7 +64,7 @@ Deno.test("data file: after a failed sync none is taken for done", async () => {
   assertEquals(file.unsyncedBytes, 100);
 });
 
-Deno.test("data file: no room for a sync is no failed one", async () => {
+Deno.test("data file: a full disk does not count as a failed sync", async () => {
   const disk = newDisk();
   const file = newFile(disk);
   disk.faults.capacityBytes = 50;
@@ -75,7 +75,7 @@ Deno.test("data file: no room for a sync is no failed one", async () => {
   assertEquals(file.unsyncedBytes, 0);
 });
 
-Deno.test("storage: a checkpoint does not rely on a sync of compaction that has not ended", async () => {
+Deno.test("storage: a checkpoint does not rely on an unfinished sync of compaction", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   for (const value of ["1", "2", "3"]) await written(engine, () => put(engine, 1, "a", value));
@@ -104,7 +104,7 @@ Deno.test("storage: a checkpoint does not rely on a sync of compaction that has 
 
 const MIB = 1 << 20;
 
-Deno.test("storage: compaction syncs a long file in parts, and under the lock only the last moment's", async () => {
+Deno.test("storage: compaction syncs a long file in parts, and only the last appends under the lock", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, { compactStepBytes: MIB, syncNowBytesMax: 0 });
   const bytes = new Uint8Array(MIB);
@@ -149,7 +149,7 @@ async function inFolder(test: (folder: string) => Promise<void> | void): Promise
   }
 }
 
-Deno.test("system disk: positional reads and writes, faults by name", async () => {
+Deno.test("system disk: positional reads and writes, and named faults", async () => {
   await inFolder(async (folder) => {
     const path = `${folder}/a`;
     const file = systemDisk.open(path, "new");
@@ -195,7 +195,7 @@ Deno.test("system disk: positional reads and writes, faults by name", async () =
   });
 });
 
-Deno.test("system disk: a large file is gone at once, and its room comes back later", async () => {
+Deno.test("system disk: a large file disappears at once, and its space is freed gradually", async () => {
   await inFolder(async (folder) => {
     const path = `${folder}/large`;
     const file = systemDisk.open(path, "new");
@@ -208,7 +208,7 @@ Deno.test("system disk: a large file is gone at once, and its room comes back la
   });
 });
 
-Deno.test("system disk: a large file that got another name meanwhile keeps what it has", async () => {
+Deno.test("system disk: a large file that got a hard link meanwhile keeps its content", async () => {
   await inFolder(async (folder) => {
     const [path, backup] = [`${folder}/large`, `${folder}/backup`];
     systemDisk.open(path, "new").truncate(20 << 20);
@@ -231,7 +231,7 @@ Deno.test("system disk: a large file that got another name meanwhile keeps what 
   });
 });
 
-Deno.test("system disk: too many open files are a fault of their own", async () => {
+Deno.test("system disk: running out of file descriptors is a distinct fault", async () => {
   await inFolder((folder) => {
     const file = systemDisk.open(`${folder}/a`, "new");
     const { openSync } = Deno;
@@ -257,7 +257,7 @@ Deno.test("system disk: too many open files are a fault of their own", async () 
   });
 });
 
-Deno.test("system disk: the engine keeps what it was given, and its folder for itself", async () => {
+Deno.test("system disk: the engine persists its data and locks its directory", async () => {
   await inFolder(async (folder) => {
     const open = () =>
       Engine.open({
@@ -282,7 +282,7 @@ Deno.test("system disk: the engine keeps what it was given, and its folder for i
   });
 });
 
-Deno.test("sync: data files reach the disk little by little, long before the checkpoint", async () => {
+Deno.test("sync: data files are synced gradually, well before the checkpoint", async () => {
   const limits = { segmentBytes: 32 * MIB, checkpointBytes: 64 * MIB, compactBytesMin: 64 * MIB };
   const engine = await openOn(new SimDisk(new TestClock(), seeded(1)), limits);
   for (let i = 0; i < 80; i++) await written(engine, () => put(engine, 1, "key", "v".repeat(100_000)));
