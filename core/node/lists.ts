@@ -3,7 +3,7 @@
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
-import type { Caller, Services } from "../platform/ports.ts";
+import type { Call, Caller, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -30,8 +30,6 @@ const SORT_WAIT_MS = 1000;
 /** It also waits at most this share of the caller's remaining time. The remainder is for the reply. */
 const SORT_WAIT_SHARE = 0.75;
 
-type Call = { timeLeftMs(): number };
-const NO_DEADLINE: Call = { timeLeftMs: () => Infinity };
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that lists need. */
@@ -48,8 +46,8 @@ export class Lists {
   ) {}
 
   bind(services: Services): void {
-    services.unary(kv.list, (request, caller) => this.list(request, caller, NO_DEADLINE));
-    services.unary(kv.count, (request, caller) => this.count(request, caller, NO_DEADLINE));
+    services.unary(kv.list, (request, caller, call) => this.list(request, caller, call));
+    services.unary(kv.count, (request, caller, call) => this.count(request, caller, call));
   }
 
   async list(request: ListRequest, caller: Caller, call: Call): Promise<ListReply> {

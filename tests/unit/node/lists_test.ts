@@ -77,7 +77,7 @@ Deno.test("lists: the keys of all slots in order, page by page, of which none is
 });
 
 Deno.test("lists: a page with long values has few of them", async () => {
-  const { engine, walk } = await listing(60_000);
+  const { engine, walk } = await listing(60_000, NAMES.slice(0, 30));
   const pages = await walk({ until: bytesOf("key02") });
   assertEquals(pages.map(({ length }) => length), [5, 5, 5, 5]);
   await engine.close();
