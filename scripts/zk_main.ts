@@ -3,6 +3,7 @@
 import { parseArgs } from "@std/cli";
 import { Ensemble, EnsembleError, type EnsembleShape } from "./zk_ensemble.ts";
 import { MissingError } from "./zk_server.ts";
+import { KvError } from "../core/platform/errors.ts";
 
 const HELP = `Runs a ZooKeeper ensemble on this machine.
 
@@ -120,7 +121,9 @@ try {
   Deno.exitCode = await main(Deno.args);
 } catch (error) {
   const usage = error instanceof UsageError;
-  if (!usage && !(error instanceof EnsembleError) && !(error instanceof MissingError)) throw error;
+  const isExpected = error instanceof EnsembleError || error instanceof MissingError ||
+    error instanceof KvError;
+  if (!usage && !isExpected) throw error;
   console.error(`zk: ${error.message}${usage ? "\n\n" + HELP : ""}`);
   Deno.exitCode = usage ? 2 : 6;
 }

@@ -31,7 +31,7 @@ Deno.test("a cluster with certificates lets in whom it knows, and only to their 
   await t.step("a stranger hears at once what is missing", async () => {
     const { code, err } = await runKv(["get", "a", "--addr", addr]);
     assertEquals(code, 3);
-    assertMatch(err, /If it has certificates, name yours with KV_TLS/);
+    assertMatch(err, /If it uses TLS, set KV_TLS/);
   });
   await t.step("a user may do what an admin has allowed, on every server at once", async () => {
     assertMatch((await as(`${certs}/alice`, "get", "a/1")).err, /there is no user alice/);
@@ -61,7 +61,7 @@ Deno.test("a cluster with certificates lets in whom it knows, and only to their 
     });
     const session = await coordinator.open();
     for (const act of [() => session.get("/kv/ring"), () => session.remove("/kv/ring")]) {
-      assertMatch(await act().then(() => "done", String), /ZooKeeper forbids this/);
+      assertMatch(await act().then(() => "done", String), /ACL denies access to the subject "CN=alice"/);
     }
     await session.close();
     certificates.close();

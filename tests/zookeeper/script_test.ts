@@ -17,7 +17,7 @@ async function zk(...args: string[]): Promise<Outcome> {
   return { code, out: text(stdout), err: text(stderr) };
 }
 
-Deno.test("zk: starts, tells what runs, restarts and stops one server, each again at no cost", async () => {
+Deno.test("zk: start, status, restart and stop of one server are idempotent", async () => {
   const dir = await Deno.makeTempDir();
   const port = freePort();
   const shape = ["--nodes", "1", "--base-port", `${port}`, "--dir", dir];
@@ -53,7 +53,7 @@ Deno.test("zk: starts, tells what runs, restarts and stops one server, each agai
   await Deno.remove(dir, { recursive: true });
 });
 
-Deno.test("zk: stop leaves a process alone that has only the number of one it started", async () => {
+Deno.test("zk: stop leaves a process alone that has reused the PID of one it started", async () => {
   const dir = await Deno.makeTempDir();
   const bystander = new Deno.Command("sleep", { args: ["60"] }).spawn();
   Deno.writeTextFileSync(`${dir}/ensemble.json`, JSON.stringify({ nodes: 1, basePort: freePort() }));
@@ -82,7 +82,7 @@ Deno.test("zk: says what is wrong with its arguments, and what is missing", asyn
   }).output();
   assertStringIncludes(
     new TextDecoder().decode(stderr),
-    `ZOOKEEPER_HOME is "${dir}", which has no folder "lib"`,
+    `ZOOKEEPER_HOME is "${dir}", which has no directory "lib"`,
   );
   await Deno.remove(dir, { recursive: true });
 });
