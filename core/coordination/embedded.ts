@@ -1,3 +1,5 @@
+/** The coordinator of `kv up`: it runs in the process, and keeps its persistent nodes in one file. */
+
 // deno-lint-ignore-file require-await -- an error of the tree must become a rejection, as in the other
 // implementations
 
@@ -18,14 +20,14 @@ import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
 interface EmbeddedOptions {
   readonly disk: Disk;
   readonly log: Log;
-  /** Has the file of the persistent nodes. It is made if it is missing, and locked against a second process. */
+  /** The directory for the file of the persistent nodes. It is created if it is missing, and locked against a second process. */
   readonly folder: string;
   /** Called when a change could not be saved and every call fails from then on. */
   readonly failed?: (error: Error) => void;
 }
 
 /**
- * A coordinator inside this process. Changes of persistent nodes are on stable storage before they are answered.
+ * A coordinator inside this process. Changes of persistent nodes are fsynced before they are acknowledged.
  * Ephemeral nodes end with their session, or with the process.
  */
 export class EmbeddedCoordinator implements Coordinator {
@@ -39,7 +41,7 @@ export class EmbeddedCoordinator implements Coordinator {
   #failed: string | undefined;
 
   /**
-   * @throws DiskError `locked` if another process uses the folder
+   * @throws DiskError `locked` if another process uses the directory
    * @throws KvError `damaged`
    */
   constructor(private readonly options: EmbeddedOptions) {
@@ -73,7 +75,7 @@ export class EmbeddedCoordinator implements Coordinator {
     this.#sessions.get(sessionId)?.end("expired");
   }
 
-  /** Ends all sessions and unlocks the folder. */
+  /** Ends all sessions and unlocks the directory. */
   async close(): Promise<void> {
     if (this.#failed === undefined) this.#fail("the embedded coordinator is closed", "closed");
     this.#unlock();
@@ -111,14 +113,14 @@ export class EmbeddedCoordinator implements Coordinator {
   }
 
   /**
-   * A full disk leaves the old file as it was. After any other failure nobody knows the content of the disk: stop.
+   * A full disk leaves the old file as it was. After any other failure the state on disk is unknown, so the coordinator stops.
    */
   #saveFailed(error: unknown, path: string): never {
     const why = `the state of the cluster cannot be saved: ${messageOf(error)}`;
     this.options.log("error", why);
     if (!(error instanceof DiskError && error.fault === "full")) {
       this.#fail(why, "expired");
-      const wayOut = "Nothing is lost. Look after the disk, then start the cluster again";
+      const wayOut = "Nothing is lost. Check the disk, then restart the cluster";
       this.options.failed?.(new KvError("unavailable", `${why}. ${wayOut}`));
     }
     throw new CoordinatorError("connection-loss", path, why, { cause: error });
@@ -187,7 +189,7 @@ class EmbeddedSession extends SessionBase {
 }
 
 interface SavedTree {
-  /** Counts the runs on this folder, from 1. */
+  /** Counts the runs on this directory, from 1. */
   readonly run: number;
   /** Persistent nodes only, parents first. */
   readonly nodes: readonly TreeNode[];
@@ -196,7 +198,7 @@ interface SavedTree {
 const FILE = "coordinator";
 const FORMAT = "kv-coordinator 1";
 
-/** The file of a {@link SavedTree}: a line `kv-coordinator 1 CRC32 BYTES`, then so many bytes of JSON. */
+/** The file of a {@link SavedTree}: a line `kv-coordinator 1 CRC32 BYTES`, then that many bytes of JSON. */
 class TreeFile {
   constructor(private readonly disk: Disk, private readonly folder: string) {}
 
@@ -222,19 +224,19 @@ class TreeFile {
     const end = bytes.indexOf(10);
     const head = new TextDecoder().decode(bytes.subarray(0, Math.max(0, end)));
     const match = /^kv-coordinator 1 ([0-9a-f]{8}) ([0-9]+)$/.exec(head);
-    if (match === null) throw this.#damaged(`its first line is not "${FORMAT} CRC32 BYTES"`);
+    if (match === null) throw this.#corrupt(`its first line is not "${FORMAT} CRC32 BYTES"`);
     const body = bytes.subarray(end + 1);
     if (body.length !== Number(match[2])) {
-      throw this.#damaged(`${body.length} bytes follow its first line, which announces ${match[2]}`);
+      throw this.#corrupt(`${body.length} bytes follow its first line, which announces ${match[2]}`);
     }
     const found = hex(crc32(body));
-    if (found !== match[1]) throw this.#damaged(`its checksum is ${found}, its first line says ${match[1]}`);
+    if (found !== match[1]) throw this.#corrupt(`its checksum is ${found}, its first line says ${match[1]}`);
     return JSON.parse(new TextDecoder().decode(body)) as SavedTree;
   }
 
-  #damaged(why: string): KvError {
-    const wayOut = "put a copy of the file back, or start with another folder";
-    return new KvError("damaged", `the file ${this.folder}/${FILE} is damaged: ${why}; ${wayOut}`);
+  #corrupt(why: string): KvError {
+    const wayOut = "restore the file from a backup, or start with another directory";
+    return new KvError("damaged", `the file ${this.folder}/${FILE} is corrupt: ${why}; ${wayOut}`);
   }
 }
 

@@ -7,7 +7,7 @@ import { Certificates } from "../../core/platform/certificates.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { temporaryEnsemble } from "../zookeeper/ensemble.ts";
 
-Deno.test("a cluster with certificates lets in whom it knows, and only to their keys", async (t) => {
+Deno.test("a cluster with TLS admits only its users, and only to their keys", async (t) => {
   await using folder = await TempFolder.make();
   const certs = `${folder.path}/certs`;
   for (const words of [["ca"], ["node"], ["user", "alice"]]) {

@@ -260,7 +260,7 @@ export function coordinatorContract(name: string, setUp: SetUp): void {
     await session.close();
   });
 
-  test("a watch tells of data, of coming and of going", async ({ coordinator, root }) => {
+  test("a watch fires on set, create and remove", async ({ coordinator, root }) => {
     const [writer, watcher] = [await coordinator.open(), await coordinator.open()];
     const path = `${root}/a`;
     const came = hint();
@@ -281,7 +281,7 @@ export function coordinatorContract(name: string, setUp: SetUp): void {
     await watcher.close();
   });
 
-  test("a watch of children tells of each that comes or goes", async ({ coordinator, root }) => {
+  test("a watch of children fires when one is created or removed", async ({ coordinator, root }) => {
     const [writer, watcher] = [await coordinator.open(), await coordinator.open()];
     const sees = (names: string[]) =>
       eventually(async (changed) => (await watcher.children(root, changed)).join() === names.join());
@@ -309,7 +309,7 @@ export function coordinatorContract(name: string, setUp: SetUp): void {
     await watcher.close();
   });
 
-  test("a watch that throws harms nobody", async ({ coordinator, root }) => {
+  test("a watch callback that throws affects no other", async ({ coordinator, root }) => {
     const session = await coordinator.open();
     await session.get(`${root}/a`, () => {
       throw new Error("from a listener");

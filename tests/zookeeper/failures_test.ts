@@ -85,7 +85,7 @@ Deno.test("ZooKeeper: the session of a server that is killed lives on at another
   await ensemble.start([killed]);
 });
 
-Deno.test("ZooKeeper: a lock outlives the leader of the ensemble, and those in line still get it", async () => {
+Deno.test("ZooKeeper: a lock outlives the leader of the ensemble, and the queued requests still get it", async () => {
   const leader = (await ensemble.leader())!;
   const [holder, waiter] = [await sessionAt(leader), await sessionAt(await aFollower())];
   const world = { clock: systemClock, random: systemRandom, log: silent };
@@ -105,7 +105,7 @@ Deno.test("ZooKeeper: a lock outlives the leader of the ensemble, and those in l
   await ensemble.start([leader]);
 });
 
-Deno.test("ZooKeeper: without a quorum nothing is answered; when it is back, the session is too", async () => {
+Deno.test("ZooKeeper: without a quorum every call fails; the session resumes when it is back", async () => {
   const { session, path, states } = await sessionAt(1);
   const suspended = reached(session, "suspended");
   await ensemble.server(2).stop("SIGKILL");

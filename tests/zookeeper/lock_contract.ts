@@ -8,7 +8,7 @@ export function lockContract(name: string, setUp: SetUp): void {
   const test = (what: string, body: (subject: Subject) => Promise<void>) =>
     contractTest(`${name}: lock: ${what}`, setUp, body);
 
-  test("goes to those in line one after the other", async ({ coordinator, root, world }) => {
+  test("is granted in queue order", async ({ coordinator, root, world }) => {
     const sessions = await Promise.all(Array.from({ length: 4 }, () => coordinator.open()));
     const lockPath = `${root}/lock`;
     const order: number[] = [];
@@ -88,7 +88,7 @@ export function lockContract(name: string, setUp: SetUp): void {
     await other.close();
   });
 
-  test("holds under lost connections and lost answers", async (subject) => {
+  test("holds under lost connections and lost replies", async (subject) => {
     const { coordinator, root, world, disturb } = subject;
     const lockPath = `${root}/lock`;
     const overseer = await coordinator.open();

@@ -61,7 +61,7 @@ Deno.test("ZooKeeper: on IPv6, and with a shorter session than was asked for", a
   );
 });
 
-Deno.test("ZooKeeper: a server with another subject than the others is told so at once", async () => {
+Deno.test("ZooKeeper: a server with another subject than the others logs that at once", async () => {
   using ssl = new OpenSsl();
   ssl.make("ca");
   for (const name of ["db1", "db2"]) ssl.make(name, { by: "ca", extensions: SERVER });

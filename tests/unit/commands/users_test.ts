@@ -5,7 +5,7 @@ import { X509Certificate } from "node:crypto";
 import { FakeClient, kv, run } from "./fake.ts";
 import { hashOfToken } from "../../../core/platform/certificates.ts";
 
-Deno.test("cert: an authority signs servers and users, and is not made twice", async () => {
+Deno.test("cert: a CA signs servers and users, and is not made twice", async () => {
   const folder = Deno.makeTempDirSync({ prefix: "kv-certs-" });
   const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", folder);
   const parsed = (name: string) => new X509Certificate(Deno.readTextFileSync(`${folder}/${name}`));

@@ -74,7 +74,7 @@ Deno.test("embedded: persistent nodes and their versions are there at the next s
   await second.close();
 });
 
-Deno.test("embedded: a second one on the same folder is refused, until the first is closed", async () => {
+Deno.test("embedded: a second one on the same directory is refused, until the first is closed", async () => {
   const disk = new MemoryDisk();
   const first = open(disk);
   assertEquals(assertThrows(() => open(disk), DiskError).fault, "locked");
@@ -85,7 +85,7 @@ Deno.test("embedded: a second one on the same folder is refused, until the first
   await open(disk).close();
 });
 
-Deno.test("embedded: every damaged byte and every cut of the file is noticed", async () => {
+Deno.test("embedded: every corrupt byte and every truncation of the file is detected", async () => {
   const disk = new MemoryDisk();
   const first = open(disk);
   const session = await first.open();
@@ -95,7 +95,7 @@ Deno.test("embedded: every damaged byte and every cut of the file is noticed", a
   const expectDamaged = (bytes: Uint8Array) => {
     const damaged = new MemoryDisk();
     damaged.files.set("coordinator/coordinator", bytes);
-    const error = assertThrows(() => open(damaged), KvError, "coordinator/coordinator is damaged");
+    const error = assertThrows(() => open(damaged), KvError, "coordinator/coordinator is corrupt");
     assertEquals(error.code, "damaged");
   };
   for (let i = 0; i < whole.length; i++) {
@@ -131,7 +131,7 @@ Deno.test("embedded: a full disk refuses the change, keeps the state, and recove
   await again.close();
 });
 
-Deno.test("embedded: after a failed sync it answers nothing more, and tells why", async () => {
+Deno.test("embedded: after a failed sync every call fails, with the reason", async () => {
   const disk = new MemoryDisk();
   const told: string[] = [];
   const coordinator = open(disk, ({ message }) => told.push(message));
@@ -163,7 +163,7 @@ Deno.test("session: a path is completed below a node that allows it, though thos
   await coordinator.close();
 });
 
-Deno.test("session: passes that fail for long are told of once", async () => {
+Deno.test("session: a long run of failed passes is logged once", async () => {
   const coordinator = open(new MemoryDisk());
   const sim = new SimWorld(9);
   const warnings: string[] = [];
@@ -328,7 +328,7 @@ Deno.test("simulated: a killed process is silent, its session ends in time; a pa
   })());
 });
 
-Deno.test("simulated: a lost answer may hide a committed write, and each write is shown to the checker", async () => {
+Deno.test("simulated: a lost reply may hide a committed write, and each write is shown to the checker", async () => {
   const sim = new SimWorld(4, { lossAfter: 1 });
   const writes: string[] = [];
   sim.ensemble.onCommit(({ path, data, version, client }) =>
@@ -498,7 +498,7 @@ for (const [how, serve] of Object.entries(hopeless)) {
   });
 }
 
-Deno.test("zookeeper: opening where nobody listens fails with the address", async () => {
+Deno.test("zookeeper: opening on a closed port fails with the address", async () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const address = `127.0.0.1:${listener.addr.port}`;
   listener.close();
@@ -506,10 +506,10 @@ Deno.test("zookeeper: opening where nobody listens fails with the address", asyn
 });
 
 const badAnswers = {
-  "no answer": undefined,
-  "an answer to another question": packet(99, 0, 1, 0),
+  "no reply": undefined,
+  "a reply to another request": packet(99, 0, 1, 0),
   "an error that the library does not know": packet(0, 0, 1, -118),
-  "an answer that is cut short": packet(0, 0, 1, 0, 1),
+  "a truncated reply": packet(0, 0, 1, 0, 1),
 } as const;
 
 for (const [what, answer] of Object.entries(badAnswers)) {
