@@ -1,22 +1,37 @@
-/** Beside gets and puts, clients do what programs do: they add to numbers, list, watch and lock. All of it is judged. */
+/**
+ * The workload beside gets and puts: adds, lists, watches and locks, and the checks of their results. Watches and locks run
+ * through the npm package's own code, with aborts, releases and lost rights.
+ */
 
-import { type Answer, answerOfGet, type KeyOperation, type Request } from "../../core/check/history.ts";
+import {
+  type Answer,
+  answerOfGet,
+  type KeyOperation,
+  type Request,
+  SURE_SHARE,
+} from "../../core/check/history.ts";
 import { checkTold, type Told } from "../../core/check/told.ts";
-import type { Change, Client } from "../../core/client/api.ts";
+import type { Client } from "../../core/client/api.ts";
+import type { Change } from "../../core/client/package.d.ts";
+import { KvError as PackageError } from "../../core/client/package/errors.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-import type { World } from "../../core/platform/ports.ts";
+import type { Address, World } from "../../core/platform/ports.ts";
+import { Application } from "./application.ts";
 import type { History } from "./history.ts";
 import type { Habit } from "./plan.ts";
 import type { SeededRandom } from "./world/random.ts";
 
 /** A client of the run, as far as it is needed here. */
-interface Doer {
+interface Actor {
   readonly name: string;
   readonly client: Client;
   readonly random: SeededRandom;
-  readonly world: Pick<World, "clock">;
+  readonly world: World;
   readonly workload: {
-    readonly plan: { readonly keys: readonly string[] };
+    readonly plan: { readonly keys: readonly string[]; readonly strictDeadlines: boolean };
+    readonly masters: readonly Address[];
+    readonly after: (delayMs: number, act: () => void) => void;
     readonly violated: (what: string) => void;
   };
   operate(key: string, request: Request, timeoutMs: number): Promise<Answer>;
@@ -24,41 +39,57 @@ interface Doer {
 
 export const SUMS = ["sum0", "sum1"];
 const LOCK = "lock";
-/** The judge knows no order of more than 31 operations on a key that overlap, and a list is one of each key. */
+/** The checker handles at most 31 concurrent operations on a key, and a list is a read of every key. */
 const LISTS_MAX = 3;
 
-/** A watch of all keys, as far as it has come. */
-export interface Watched {
-  readonly by: Doer;
-  readonly told: ReadonlyMap<string, readonly Told[]>;
-  /** Place in the history; Infinity: it has not told all that was there. */
-  readonly readyAt: number;
+/** A watch that was aborted or lost its rights must end within this many steps, and one more for each of its events. */
+const END_STEPS_MAX = 100;
+
+/** A watch of all keys, and what it has reported so far. */
+interface Watched {
+  readonly by: Actor;
+  readonly told: Map<string, Told[]>;
+  /** The position in the history at its `ready`; Infinity before that. */
+  readyAt: number;
+  events: number;
+  /** It runs to the end, so it must report the last write of each key. */
+  isLive: boolean;
 }
 
-/** A client was given the lock. */
-interface Locked {
-  /** The highest token that anybody had been given when it asked. */
+/** One call of `lock`. */
+interface Claim {
+  /** The highest token that had been granted when the call began. */
   readonly before: number;
-  readonly token: number;
+  /** 0 until the lock is granted. */
+  token: number;
+  /** The lock was released, or its first TTL may have run out. */
+  mayBeOver: boolean;
 }
 
 /** The habits of all clients, and what came of them. */
 export class Programs {
   readonly watches: Watched[] = [];
-  /** By key: the version that all living watches had told in the end. */
+  /** By key: the version that all living watches had reported in the end. */
   complete: ReadonlyMap<string, number> = new Map();
-  readonly #locks: Locked[] = [];
+  readonly #applications = new WeakMap<Actor, Application>();
+  /** The claims that were granted. */
+  readonly #claims: Claim[] = [];
+  /** The holders of claims that were aborted, have failed or were released. No put may name them any more. */
+  readonly #endedHolders = new Set<string>();
+  readonly #lockViolations: string[] = [];
   #highestToken = 0;
   #lists = 0;
 
   constructor(private readonly history: History, private readonly habits: ReadonlySet<Habit>) {}
 
-  begin(client: Doer): void {
-    if (this.habits.has("watches")) void this.#watch(client);
+  begin(client: Actor): void {
+    if (!this.habits.has("watches")) return;
+    void this.#watch(client);
+    client.world.clock.after(client.random.below(3000), () => void this.#watchBriefly(client));
   }
 
-  /** Does one thing that programs do; undefined: clients of this run only get and put. */
-  act(client: Doer): Promise<unknown> | undefined {
+  /** Runs one add, list or lock. Returns undefined if the clients of this run only get and put. */
+  act(client: Actor): Promise<unknown> | undefined {
     const able = (["adds", "lists", "locks"] as const).filter((habit) => this.habits.has(habit));
     if (able.length === 0) return undefined;
     const habit = client.random.pick(able);
@@ -67,7 +98,7 @@ export class Programs {
   }
 
   /** Pages of all keys. Each key counts as read once, at some time from the first page to the last. */
-  async #list({ client, name, random, workload, world }: Doer): Promise<void> {
+  async #list({ client, name, random, workload, world }: Actor): Promise<void> {
     if (this.#lists >= LISTS_MAX) return;
     this.#lists++;
     const { keys } = workload.plan;
@@ -106,72 +137,178 @@ export class Programs {
     reads.delete(key);
   }
 
-  async #lock({ client, random, world, workload }: Doer): Promise<void> {
-    const before = this.#highestToken;
+  /** Holds the lock for a moment, unless the wait is aborted or the user loses its rights first. */
+  async #lock(by: Actor): Promise<void> {
+    const { random, world: { clock }, workload } = by;
+    const application = this.#applicationOf(by);
+    const ttlMs = random.pick([500, 3000]);
+    const claim: Claim = { before: this.#highestToken, token: 0, mayBeOver: !workload.plan.strictDeadlines };
+    workload.after(SURE_SHARE * ttlMs, () => claim.mayBeOver = true);
+    const controller = new AbortController();
+    const locking = application.kv.lock(LOCK, {
+      ttlMs,
+      waitMs: random.pick([0, 5000]),
+      signal: controller.signal,
+    });
+    const holder = application.lastUuid;
+    const cancelAbort = clock.after(random.chance(0.4) ? random.exponential(200) : 60_000, () => {
+      this.#endedHolders.add(holder);
+      controller.abort();
+    });
+    if (random.chance(0.1)) clock.after(random.below(1000), () => this.#revokeBriefly(by));
     try {
-      const lock = await client.lock(LOCK, { ttlMs: random.pick([500, 3000]), waitMs: 5000 });
-      this.#locks.push({ before, token: lock.token });
-      this.#highestToken = Math.max(this.#highestToken, lock.token);
-      await world.clock.sleep(random.below(1000));
+      const lock = await locking.finally(cancelAbort);
+      this.#granted(claim, lock.token);
+      await clock.sleep(random.below(1000));
+      claim.mayBeOver = true;
+      this.#endedHolders.add(holder);
       await lock.release();
     } catch (error) {
-      if (!(error instanceof KvError)) workload.violated(`a lock has failed: ${messageOf(error)}`);
+      this.#endedHolders.add(holder);
+      if (!(error instanceof PackageError)) workload.violated(`a lock has failed: ${messageOf(error)}`);
     }
   }
 
-  async #watch(by: Doer): Promise<void> {
-    const told = new Map<string, Told[]>();
-    const watched = { by, told, readyAt: Infinity };
+  #granted(claim: Claim, token: number): void {
+    if (token <= claim.before || this.#claims.some((other) => other.token === token)) {
+      this.#lockViolations.push(`a lock has token ${token}, after ${claim.before}`);
+    }
+    const holder = this.#claims.find((other) => other.token < token && !other.mayBeOver);
+    if (holder !== undefined) {
+      this.#lockViolations.push(`token ${token} was granted while ${holder.token} was held`);
+    }
+    claim.token = token;
+    this.#claims.push(claim);
+    this.#highestToken = Math.max(this.#highestToken, token);
+  }
+
+  #revokeBriefly(by: Actor): void {
+    const application = this.#applicationOf(by);
+    if (application.isRevoked) return;
+    application.isRevoked = true;
+    by.world.clock.after(by.random.below(1000), () => application.isRevoked = false);
+  }
+
+  /** All locks of a client share one application, so that they also queue behind each other. */
+  #applicationOf(by: Actor): Application {
+    let application = this.#applications.get(by);
+    if (application !== undefined) return application;
+    this.#applications.set(by, application = new Application(by.world, by.workload.masters));
+    application.onSend = ({ value }) => {
+      if (!this.#endedHolders.has(readBinary(value))) return;
+      by.workload.violated(`${by.name} took or renewed a lock after its abort, failure or release`);
+    };
+    return application;
+  }
+
+  /** Watches all keys to the end of the run. */
+  async #watch(by: Actor): Promise<void> {
+    const watched = this.#newWatch(by);
+    watched.isLive = true;
+    const error = await this.#follow(watched, new Application(by.world, by.workload.masters));
+    watched.isLive = false;
+    // A replica that stays corrupt is the only lasting error here.
+    if (error !== "damaged") {
+      by.workload.violated(`the watch of ${by.name} ended by itself: ${error ?? "no error"}`);
+    }
+  }
+
+  /** Watches all keys for a moment. Then it aborts the watch, or the user loses its rights. */
+  async #watchBriefly(by: Actor): Promise<void> {
+    const { name, random, world: { clock }, workload } = by;
+    const application = new Application(by.world, workload.masters);
+    const watched = this.#newWatch(by);
+    const controller = new AbortController();
+    let end: string | undefined;
+    const pause = () => clock.sleep(random.below(300));
+    void this.#follow(watched, application, controller.signal, pause).then((code) =>
+      end = code ?? "no error"
+    );
+    await clock.sleep(random.below(5000));
+    const losesRights = watched.readyAt < Infinity && random.chance(0.6);
+    if (losesRights) application.isRevoked = true;
+    else controller.abort();
+    // Counting the steps makes this independent of pauses of the process.
+    const steps = () => END_STEPS_MAX + watched.events;
+    for (let i = 0; i < steps() && (end === undefined || application.streams.size > 0); i++) {
+      await clock.sleep(300);
+    }
+    if (end !== (losesRights ? "forbidden" : "no error") && end !== "damaged") {
+      const cause = losesRights ? "lost its rights" : "was aborted";
+      workload.violated(`a watch of ${name} ${cause}, and then: ${end ?? "it did not end"}`);
+    }
+    if (application.streams.size > 0) {
+      workload.violated(`a watch of ${name} has ended, and left a stream open`);
+    }
+  }
+
+  #newWatch(by: Actor): Watched {
+    const watched = { by, told: new Map(), readyAt: Infinity, events: 0, isLive: false };
     this.watches.push(watched);
-    // It is refused as long as no server was ever there.
-    while (!await by.client.ring().then(() => true, () => false)) await by.world.clock.sleep(100);
+    return watched;
+  }
+
+  /** Records the events of a watch. Resolves with the code of its error, or undefined if it ends without one. */
+  async #follow(
+    watched: Watched,
+    { kv }: Application,
+    signal?: AbortSignal,
+    pause?: () => Promise<void>,
+  ): Promise<string | undefined> {
+    const { by, told } = watched;
     const gaps: Told[] = [];
-    for await (const change of by.client.watch({ prefix: "" })) {
-      if (change.type === "ready") watched.readyAt = this.history.position;
-      else if (change.type !== "gap") this.#told(told, gaps, change);
-      else for (const all of [gaps, ...told.values()]) all.push(change);
+    for (;;) {
+      try {
+        for await (const change of kv.watch({ prefix: "" }, { signal })) {
+          if (signal?.aborted) by.workload.violated(`a watch of ${by.name} had an event after its abort`);
+          watched.events++;
+          if (change.type === "ready") watched.readyAt = this.history.position;
+          else if (change.type !== "gap") this.#told(told, gaps, change);
+          else for (const all of [gaps, ...told.values()]) all.push(change);
+          await pause?.();
+        }
+        return undefined;
+      } catch (error) {
+        if (!(error instanceof PackageError)) throw error;
+        // A watch cannot start before the client has reached a server once.
+        if (error.code !== "unavailable" || watched.events > 0) return error.code;
+        await by.world.clock.sleep(100);
+      }
     }
   }
 
-  /** `gaps`: those so far. A key that is told for the first time may have changed before any of them. */
+  /** A key that is reported for the first time may have changed before any of the `gaps` so far. */
   #told(
     told: Map<string, Told[]>,
     gaps: readonly Told[],
-    change: Extract<Change, { readonly key: Uint8Array }>,
+    change: Extract<Change, { readonly type: "put" | "delete" }>,
   ): void {
-    const { type, version } = change;
-    const key = new TextDecoder().decode(change.key);
-    const news: Told = type === "put"
-      ? { type, version, value: new TextDecoder().decode(change.value) }
-      : { type, version };
+    const { key, version } = change.type === "put" ? change.entry : change;
+    const news: Told = change.type === "put"
+      ? { type: "put", version, value: change.entry.text() }
+      : { type: "delete", version };
     const before = told.get(key);
     if (before === undefined) told.set(key, [...gaps, news]);
     else before.push(news);
   }
 
-  /** Whether all watches that live have told this version of the key. */
-  isTold(key: string, version = Infinity, isAlive: (by: Doer) => boolean): boolean {
+  /** Whether all live watches have reported this version of the key. */
+  isTold(key: string, version = Infinity, isAlive: (by: Actor) => boolean): boolean {
     const isIt = (change: Told) => "version" in change && change.version >= version;
-    return this.watches.every(({ by, told }) => !isAlive(by) || told.get(key)?.some(isIt));
+    return this.watches.every(({ by, told, isLive }) => !isLive || !isAlive(by) || told.get(key)?.some(isIt));
   }
 
   /** Lists what watches and locks did wrong. */
-  violations(isParted: (key: string) => boolean, isAlive: (by: Doer) => boolean): string[] {
+  violations(isParted: (key: string) => boolean, isAlive: (by: Actor) => boolean): string[] {
     const found: string[] = [];
-    for (const { by, told, readyAt } of this.watches) {
+    for (const { by, told, readyAt, isLive } of this.watches) {
       for (const [key, operations] of this.history.byKey) {
         if (isParted(key)) continue;
-        const through = isAlive(by) ? this.complete.get(key) ?? 0 : 0;
+        const through = isLive && isAlive(by) ? this.complete.get(key) ?? 0 : 0;
         const wrong = checkTold(operations, told.get(key) ?? [], readyAt, through);
         if (wrong !== undefined) found.push(`the watch of ${by.name} on ${key}: ${wrong}`);
       }
     }
-    if (isParted(LOCK)) return found;
-    const tokens = new Set<number>();
-    for (const { before, token } of this.#locks) {
-      if (token <= before || tokens.has(token)) found.push(`a lock has token ${token}, after ${before}`);
-      tokens.add(token);
-    }
-    return found;
+    return isParted(LOCK) ? found : [...found, ...this.#lockViolations];
   }
 }
