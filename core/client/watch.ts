@@ -216,8 +216,10 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
   /** Subscribes each slot at its current owner. */
   #check(): void {
     const { clock, source: { current: ring, replacement } } = this.context;
-    if (replacement !== undefined && this.#replaced.failedAt(clock.monotonicMs())) {
-      return this.#fail(replacement);
+    if (replacement !== undefined) {
+      // The other cluster's nodes may have the same addresses, so the watch must not resume there.
+      if (this.#replaced.failedAt(clock.monotonicMs())) this.#fail(replacement);
+      return;
     }
     if (ring === undefined || ring === this.#ring && !this.#needsFeed) return;
     this.#ring = ring;

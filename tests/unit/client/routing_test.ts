@@ -533,6 +533,7 @@ Deno.test("a cluster that was replaced: the calls say so, and one line of the lo
   await assertRejects(() => world.run(client.put(KEY_A, "1")), KvError, words);
   assertEquals((await client.ring()).version, 5);
   assertEquals(world.logged.filter((line) => line.startsWith("warn")).length, 1);
+  await assertRejects(() => world.run(client.watch(KEY_A).next()), KvError, words);
 });
 
 Deno.test("a master that lives and knows no newer ring: in need others are asked", async () => {

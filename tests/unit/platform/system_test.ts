@@ -29,3 +29,11 @@ Deno.test("clock: each repeats until it is cancelled, whatever the periods of ot
   await later;
   assertEquals(fired.sort().join(""), "aabbbbcc");
 });
+
+Deno.test("a delay above 2^31 ms does not fire at once", async () => {
+  let hasFired = false;
+  const cancel = systemClock.after(2 ** 31 + 1, () => hasFired = true);
+  await systemClock.sleep(5);
+  cancel();
+  assertEquals(hasFired, false);
+});
