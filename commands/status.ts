@@ -1,34 +1,42 @@
 /** `kv status`: a verdict on the cluster, and a line for each server. */
 
-import { clientFlags, type Command, ExitCode, outputFlag } from "./framework/command.ts";
+import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framework/command.ts";
 import { duration, type Io, jsonLine, painted, size } from "./framework/io.ts";
+import { masterState, roleInRing, serverTable } from "./status/table.ts";
 import type { ClusterStatus, ServerStatus, SyncSummary } from "../core/client/api.ts";
 import { countOf } from "../core/client/insight/cluster_view.ts";
 import { type Health, healthOf } from "../core/client/insight/health.ts";
 import { wrap } from "../core/platform/config.ts";
 import { UnreachableError } from "../core/platform/errors.ts";
-import type { FollowerStatus, SlotStatus, StatusReply, TransferStatus } from "../proto/gen/kv/v1/kv.ts";
+import type { FollowerStatus, SlotStatus, TransferStatus } from "../proto/gen/kv/v1/kv.ts";
 
 export const statusCommand: Command = {
-  summary: "show the servers, and what is wrong with them",
+  summary: "show the health of the cluster and its servers",
   usage: "status [flags]",
-  description: `Prints a verdict on the whole cluster, what is wrong, and what to do:
-  healthy      all keys can be read and written, and every copy is up to date
+  description: `Prints a verdict on the cluster, each problem, and what to do about it:
+  healthy      all keys can be read and written, and every replica is in sync
   degraded     all keys can be read and written, but something needs repair
-  unavailable  some keys cannot be read or written
-Then comes a line for each server. Below a data node stand the servers that copy its slots, and how
-far they are. With --output json it prints {"verdict": {"state", "problems": [{"state", "what",
-"todo", "slots"}]}, "forced"}, and then a document for each server. "forced" lists the last times
-that an operator forced an owner on slots; it is missing if nobody ever did. The exit code is 3 if the
-verdict is "unavailable".`,
+  unavailable  some keys cannot be read or written; the exit code is 3
+At a terminal, a table of the servers follows. With --verbose or into a pipe, each server gets a
+detailed line, and each data node a line for each follower, with its lag.
+
+With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo",
+"slots"}]}, "forced"}, and then a document for each server. "forced" lists the latest times that an
+operator forced an owner on slots; it is absent if that never happened.`,
   examples: ["kv status", "kv status --output json --addr :9666,:9667"],
   isBrief: true,
-  flags: [...clientFlags, outputFlag],
+  flags: [
+    ...clientFlags,
+    outputFlag,
+    flag("verbose", "at a terminal, print all details instead of the table"),
+  ],
   async run({ io, flags, connect }) {
     const { ring, servers } = await (await connect()).status();
     const health = healthOf(ring, servers);
     if (flags.required("output") === "json") {
       io.out(statusDocuments({ ring, servers }).map(jsonLine).join(""));
+    } else if (io.columns !== undefined && !flags.boolean("verbose")) {
+      io.out(healthText(io, health) + serverTable(servers));
     } else {
       io.out(healthText(io, health) + servers.map((server) => fitting(io, serverText(server))).join(""));
     }
@@ -45,12 +53,12 @@ export function statusDocuments({ ring, servers }: ClusterStatus): unknown[] {
 const PAUSE_SHOWN_MS = 100;
 
 /** `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv 0.1.0`, and lines for its followers. */
-function serverText({ address, node, standby, reply, error, sync }: ServerStatus): string {
+function serverText(server: ServerStatus): string {
+  const { address, node, reply, error, sync } = server;
   const label = node === undefined ? "" : ` label ${node.label}${node.leaving ? " leaving" : ""}`;
   if (reply === undefined) {
-    const role = node !== undefined ? "data" : standby ? "standby" : "server";
     const reason = error instanceof UnreachableError ? error.absence ?? "no reply in time" : error?.message;
-    return `${role} ${address}${label} does not answer (${reason})\n`;
+    return `${roleInRing(server)} ${address}${label} does not answer (${reason})\n`;
   }
   const { role, ringVersion, coordinator, uptimeMs, version, slots, followers, longestPauseMs } = reply;
   const parts = [
@@ -64,10 +72,6 @@ function serverText({ address, node, standby, reply, error, sync }: ServerStatus
     `kv ${version}`,
   ];
   return `${parts.join(", ")}\n${followers.map(followerText).join("")}`;
-}
-
-function masterState({ active, halted }: StatusReply): string {
-  return active ? "active" : halted !== "" ? "halted" : "waiting";
 }
 
 function slotsText(slots: readonly SlotStatus[]): string[] {
