@@ -3,12 +3,13 @@ import { bindKeyCalls } from "../cluster/key_calls.ts";
 import type { ServerOptions } from "../cluster/session.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing, VERSION } from "../cluster/rings.ts";
-import { Answers } from "./answers.ts";
+import { Executor } from "./executor.ts";
 import { Expiry } from "./expiry.ts";
 import { Lists } from "./lists.ts";
 import { Watches } from "./watches.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
-import { Operations } from "./operations.ts";
+import { OperateStream, Senders } from "./operate_stream.ts";
+import { UnaryCalls } from "./unary_calls.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
 import type { Config } from "../platform/config.ts";
@@ -34,7 +35,7 @@ import {
   type Ring,
   sameRef,
 } from "../ring/ring.ts";
-import { admin } from "../rpc/messages.ts";
+import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/server.ts";
 import { Engine } from "../storage/engine.ts";
@@ -209,11 +210,15 @@ export class DataNode {
     const { engine, ownership } = this.#slots;
     const { config, world } = this.options;
     const { clock } = world;
-    const operations = new Operations(engine, ownership, config, clock);
-    this.#slots.answers = operations.answers;
-    operations.bind(services, this.self.id);
-    bindKeyCalls(services, this.#rings, world, operations.ownKeys);
-    this.#expiry = new Expiry(engine, ownership, operations, clock);
+    const { senders } = this.#slots;
+    const executor = new Executor(engine, ownership, config, clock);
+    ownership.onAnswered(senders.sendReplies);
+    services.stream(kv.operate, (replies, caller) => {
+      replies.send({ replies: [], nodeId: this.self.id });
+      return new OperateStream(executor, clock, replies, senders, caller);
+    });
+    bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
+    this.#expiry = new Expiry(engine, ownership, executor, clock);
     new Lists(engine, ownership, config.msn).bind(services);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
@@ -344,7 +349,7 @@ export class DataNode {
       aside: this.#slots.engine.rescue.aside(),
       ...{ minInSync, transferBytesPerSecond },
       longestPauseMs: replica.watch.time.longestPauseMs,
-      traffic: this.#slots.answers.traffic(clock.monotonicMs()),
+      traffic: this.#slots.senders.metrics.traffic(clock.monotonicMs()),
       ...{ masters: [...this.#membership?.masters ?? []], halted: "" },
     };
   }
@@ -446,8 +451,7 @@ export class Copies {
   readonly leftovers: Leftovers;
   readonly watches: Watches;
   readonly uncommitted: Uncommitted;
-  /** Counts the operations of clients. */
-  answers = new Answers();
+  readonly senders = new Senders();
 
   /** @param began called when a slot has begun to be served */
   constructor(
@@ -483,7 +487,7 @@ export class Copies {
       { name, kind: "gauge", help, values: followers.map((each) => [{ follower: each.address }, of(each)]) }
     );
     return [
-      ...this.answers.metrics(),
+      ...this.senders.metrics.metrics(),
       histogram("kv_log_sync_duration_seconds", "The time of a sync of the log.", engine.syncTimes),
       histogram("kv_replication_wait_seconds", "The time until a copy answers.", replicator.answerTimes),
       perFollower("kv_follower_lag_records", "Records that a copy has not stored yet.", ({ lag }) => lag),

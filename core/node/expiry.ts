@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from "../platform/ports.ts";
-import type { Operations } from "./operations.ts";
+import type { Executor } from "./executor.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -20,7 +20,7 @@ export class Expiry {
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Ownership,
-    private readonly operations: Operations,
+    private readonly executor: Executor,
     private readonly clock: Clock,
   ) {
     this.stop = clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
@@ -40,7 +40,7 @@ export class Expiry {
       for (const key of keys) {
         const hash = fnv1a32Binary(key);
         if (owners.has(slotOf(hash, this.engine.options.settings.msn))) {
-          this.operations.expire(key, hash, NOBODY);
+          this.executor.expire(key, hash, NOBODY);
         }
       }
     } while (this.#row > 0 && this.clock.monotonicMs() - startMs < SWEEP_MS_MAX);

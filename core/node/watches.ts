@@ -237,7 +237,7 @@ class WatchStream implements Incoming<WatchRequest> {
     try {
       const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
       if (!this.#anyOrder && !engine.isOrdered(slot)) {
-        void engine.order(slot).then(() => this.wake(watch));
+        void engine.order(slot, () => this.#slots.get(slot) === watch).then(() => this.wake(watch));
         return undefined;
       }
       const changes = this.#changes(watch, owner, budget);

@@ -1,12 +1,9 @@
 /** Writes between append and commit: what is decided on, who waits for an answer, and how much memory that may take. */
 
 import { assert } from "../platform/assert.ts";
-import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { crc32 } from "../platform/checksum.ts";
-import { KvError } from "../platform/errors.ts";
 import { NumberMap } from "../platform/number_map.ts";
-import { mix } from "../storage/entries/sessions.ts";
-import { type LogRecord, Outcome } from "../storage/log/record.ts";
+import { type LogRecord, RecordKind } from "../storage/log/record.ts";
+import type { Waiter } from "./write.ts";
 
 /** While there are more clients, those that wait for nothing are not remembered. */
 const IDLE_CLIENTS_MAX = 64;
@@ -24,13 +21,13 @@ export interface PendingRecord {
   readonly exists: boolean;
   /** When that is to be deleted, by the slot's clock; 0: never. */
   readonly dueMs: number;
-  readonly outcome: Outcome;
+  readonly outcome: number;
   /** The version that the answer carries: the record's LSN, or the present value's where nothing is changed. */
   readonly version: number;
   readonly clientId: string;
   readonly sequence: number;
   /** See {@link Waiter.done}. */
-  readonly told: Uint8Array | undefined;
+  readonly reply: Uint8Array | undefined;
   /** See `LogRecord`. */
   readonly requestHash: number;
   /** Undefined: it has its answer. */
@@ -79,27 +76,19 @@ export class PendingRecords {
     return new Set(this.#all().map(({ clientId }) => clientId));
   }
 
-  /** Adds the record that the write has made. `version` and `told`: see {@link PendingRecord}. */
-  add(
-    { lsn, requestHash, dueMs }: LogRecord,
-    request: WriteRequest,
-    outcome: Outcome,
-    version: number,
-    told: Uint8Array | undefined,
-    waiter: Waiter,
-  ): void {
-    const { clientId, sequence } = request;
-    const key = changes(outcome) ? request.key : "";
+  /** Adds a record that was just appended. `version` and `reply`: see {@link PendingRecord}. */
+  add(appended: LogRecord, version: number, reply: Uint8Array | undefined, waiter: Waiter | undefined): void {
+    const { lsn, key, outcome, clientId, sequence, requestHash, dueMs } = appended;
     const record: PendingRecord = {
       lsn,
       key,
-      hash: request.hash | 0,
+      hash: appended.hash | 0,
       otherKey: undefined,
-      exists: key !== "" && request.kind !== "delete",
+      exists: appended.kind === RecordKind.Put,
       dueMs,
       outcome,
       version,
-      told,
+      reply,
       clientId,
       sequence,
       requestHash,
@@ -108,7 +97,7 @@ export class PendingRecords {
       others: undefined,
       next: undefined,
     };
-    this.#hold(record, key.length + request.value.length);
+    this.#hold(record, key.length + appended.value.length);
     this.#link(record);
     if (clientId === "") return;
     const { byWriteId } = this.uncommitted;
@@ -252,78 +241,4 @@ export class Uncommitted {
     this.#bytes -= bytes;
     assert(this.#bytes >= 0, "no more memory is given back than was taken");
   }
-}
-
-/** A write as it reaches the owner of its slot. */
-export interface WriteRequest {
-  readonly kind: "put" | "delete" | "add";
-  /** Binary string. */
-  readonly key: string;
-  readonly hash: number;
-  /** Empty for a delete; for an add the number to add, as decimal text. */
-  readonly value: Uint8Array;
-  readonly condition: Condition;
-  /** Binary string of 16 characters; "" when the caller does without "at most once". */
-  readonly clientId: string;
-  readonly sequence: number;
-  readonly lowestUnfinished: number;
-  /** Whether the caller has sent the same sequence before. */
-  readonly retry: boolean;
-  /** A value that is new goes by itself after this time; 0: it stays. */
-  readonly ttlMs: number;
-}
-
-const KINDS = { delete: 0, put: 1, add: 2 } as const;
-
-/** A hash of what the write asks for; 0 for one without a client id, which is never compared. */
-export function requestHash({ kind, hash, value, condition, clientId, ttlMs }: WriteRequest): number {
-  if (clientId === "") return 0;
-  const asked = condition === undefined ? 0 : "absent" in condition ? 1 : 2 + condition.version;
-  const asks = mix(crc32(value, hash), 3 * asked + KINDS[kind]);
-  return ttlMs === 0 ? asks : mix(asks, ttlMs);
-}
-
-/** The state that a conditional write asks for: no value, or a value of this version. */
-export type Condition = { readonly absent: true } | { readonly version: number } | undefined;
-
-/** Waits for the answer of a write; exactly one of the two is called, once. */
-export interface Waiter {
-  /** `told`: the sum of an add. Or the value that was there when a condition did not hold, unless that is long. */
-  done(outcome: number, version: number, epoch: number, told?: Uint8Array): void;
-  failed(error: KvError): void;
-}
-
-/** Whether a write with this outcome has changed its key. */
-export function changes(outcome: Outcome): boolean {
-  return outcome !== Outcome.ConditionFailed && outcome !== Outcome.NotFound;
-}
-
-/** Decides what a write does to a key that has this version, 0 for none. */
-export function decide({ kind, condition }: WriteRequest, version: number): Outcome {
-  if (condition !== undefined) {
-    const holds = "absent" in condition ? version === 0 : version === condition.version && version > 0;
-    if (!holds) return Outcome.ConditionFailed;
-  }
-  if (kind === "add") return Outcome.Added;
-  if (kind === "put") return version === 0 ? Outcome.Created : Outcome.Updated;
-  return version === 0 ? Outcome.NotFound : Outcome.Deleted;
-}
-
-const WHOLE_NUMBER = /^-?(0|[1-9]\d{0,15})$/;
-
-/** Adds to a value, both as decimal text; no value counts as 0. Throws KvError `invalid` unless all are whole numbers. */
-export function sumOf(present: Uint8Array | undefined, by: Uint8Array): Uint8Array {
-  const sum = numberIn("value", present) + numberIn("number to add", by);
-  if (Number.isSafeInteger(sum)) return bytesFromBinary(String(sum));
-  throw new KvError("invalid", `the sum would be beyond ${Number.MAX_SAFE_INTEGER}; nothing was done`);
-}
-
-function numberIn(what: string, text: Uint8Array | undefined): number {
-  if (text === undefined) return 0;
-  // A longer text is no number, and may be very long.
-  const digits = readBinary(text, 0, Math.min(text.length, 20));
-  const number = WHOLE_NUMBER.test(digits) ? Number(digits) : NaN;
-  if (Number.isSafeInteger(number)) return number;
-  const bound = `a whole number up to ${Number.MAX_SAFE_INTEGER}`;
-  throw new KvError("invalid", `the ${what} is not ${bound}, as decimal text; nothing was done`);
 }

@@ -4,10 +4,11 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { RESULTS_MAX } from "../platform/limits.ts";
 import { timeOfUuidV7 } from "../platform/system.ts";
-import { type PendingRecords, requestHash, type Waiter, type WriteRequest } from "./pending.ts";
+import type { PendingRecords } from "./pending.ts";
+import { requestHash, type Waiter, type WriteRequest } from "./write.ts";
 import type { Engine } from "../storage/engine.ts";
-import type { ClientSessions, WriteResult } from "../storage/entries/sessions.ts";
-import { bareRecord, type LogRecord, Outcome, RecordKind } from "../storage/log/record.ts";
+import { type ClientSessions, replyOf } from "../storage/entries/sessions.ts";
+import { bareRecord, type LogRecord, RecordKind } from "../storage/log/record.ts";
 
 /** Clients that one record drops, at most: it has to fit into a message. */
 const FORGOTTEN_MAX = 1 << 16;
@@ -51,7 +52,7 @@ export class Retries {
     const result = client.result(sequence);
     if (result !== undefined) {
       if (!isRetryOf(result, request)) waiter.failed(this.#idTaken(clientId));
-      else waiter.done(result.outcome, result.lsn, result.epoch, toldAgain(result));
+      else waiter.done(result.outcome, result.lsn, result.epoch, replyOf(result));
       return true;
     }
     const forgetting = this.#beingForgotten;
@@ -117,11 +118,6 @@ export class Retries {
     const message = "the client was idle for too long; nothing was done";
     return new KvError("client-forgotten", message, { slot, clientIdAboveMs });
   }
-}
-
-/** The sum is kept with the result. A value that did not fit a condition is not: the client can read what is there now. */
-function toldAgain({ outcome, sum }: WriteResult): Uint8Array | undefined {
-  return outcome === Outcome.Added ? bytesFromBinary(String(sum)) : undefined;
 }
 
 /** Makes a record that drops these clients, at least one. */

@@ -1,19 +1,12 @@
 /** The owner of one slot in one epoch: decides writes, appends them, commits them, and answers. */
 
-import { known } from "../platform/assert.ts";
+import type { Decision } from "../keyspace/command.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Cancel, Clock } from "../platform/ports.ts";
-import {
-  changes,
-  decide,
-  type PendingRecord,
-  PendingRecords,
-  requestHash,
-  sumOf,
-  type Uncommitted,
-  type Waiter,
-  type WriteRequest,
-} from "./pending.ts";
+import type { Clock } from "../platform/ports.ts";
+import { AppendedView } from "./appended_view.ts";
+import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.ts";
+import { WaitQueue } from "./wait_queue.ts";
+import { requestHash, type Waiter, type WriteRequest } from "./write.ts";
 import { Retries } from "./retries.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
@@ -38,22 +31,12 @@ import {
   RecordKind,
 } from "../storage/log/record.ts";
 
-const EMPTY = new Uint8Array(0);
-/** Nobody asks for the delete of a value whose time is over. */
-const EXPIRY: Omit<WriteRequest, "key" | "hash"> = {
-  ...{ kind: "delete", value: EMPTY, condition: undefined },
-  ...{ clientId: "", sequence: 0, lowestUnfinished: 0, retry: false, ttlMs: 0 },
-};
 /** The share of a promise that the owner counts on: clocks may run at rates this far apart. */
 const LEASE_SHARE = 0.8;
 /** The clocks have parted: the machine was suspended, and its monotonic clock stood still; or the wall clock was set. */
 export const CLOCKS_APART_MS = 50;
-/** Longer than a slot takes to change its owner, as a rule, and far shorter than clients wait. */
-const DEFER_MS = 250;
-/** Each holds the message that it came with. */
+/** At most so many operations wait for a slot to be served. */
 const DEFERRED_MAX = 128;
-/** A longer value that did not fit a condition is left to a read: many of them would fill the memory. */
-const TOLD_BYTES_MAX = 4096;
 
 /** The promises of this process to the owners before it: not to serve a slot before a given time. */
 export interface GivenPromises {
@@ -96,13 +79,6 @@ export interface OwnerParts {
   readonly confirm?: (() => void) | undefined;
 }
 
-/** Waits for the slot to be served, or for the copies to confirm an answer. */
-interface Deferred {
-  readonly again: () => void;
-  /** The promises of all copies that count must reach beyond this; undefined: no answer waits, but an operation. */
-  readonly beyondMs: number | undefined;
-}
-
 /**
  * - A write is decided against the last _appended_ state (committed plus pending records), under the write
  *   lock of its file. It is committed when the whole effective in-sync set has it on stable storage. Then it
@@ -135,9 +111,8 @@ export class SlotOwner implements Owner {
   readonly #waitUntilMs: number;
   /** Writes are held off until then, so that the slot can be handed over. */
   #heldUntilMs = 0;
-  /** Each is tried once more as soon as there is a chance for it, or after a while. */
-  #deferred: Deferred[] = [];
-  #cancelDeferred: Cancel | undefined;
+  readonly #waiting: WaitQueue;
+  readonly #view: AppendedView;
   /** The last one is used again: thousands may ask at once, and an error costs more than a write. */
   #refusal: KvError | undefined;
   awaitedMs = -1;
@@ -148,6 +123,8 @@ export class SlotOwner implements Owner {
     this.#engine = parts.engine;
     this.#pending = new PendingRecords(parts.uncommitted);
     this.#retries = new Retries(parts.engine, this.#pending, slot, parts.clientsMax);
+    this.#waiting = new WaitQueue(parts.clock);
+    this.#view = new AppendedView(parts.engine, parts.clocks, slot);
     this.inSync = new InSyncSet(this, parts.self);
     this.#waitUntilMs = parts.clock.monotonicMs() + parts.waitForCopiesMs;
   }
@@ -267,7 +244,7 @@ export class SlotOwner implements Owner {
     this.#why = why;
     const message = `the write was under way in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.#fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
-    this.#retryDeferred();
+    this.#waiting.release();
   }
 
   /** The committed value. Throws `unavailable` while the slot does not serve, `damaged` when the value is. */
@@ -296,24 +273,24 @@ export class SlotOwner implements Owner {
     if (!this.mustConfirm) return answer();
     // A promise reaches so far beyond the time at which it was asked for.
     const beyondMs = this.awaitedMs = this.#parts.clock.monotonicMs() + this.#leaseMs;
-    const again = () => this.inSync.leaseUntilMs > beyondMs ? answer() : asker.failed(this.#unavailable());
-    this.#defer({ again, beyondMs });
+    const resume = () => this.inSync.leaseUntilMs > beyondMs ? answer() : asker.failed(this.#unavailable());
+    this.#waiting.add({ resume, beyondMs });
     this.#parts.confirm?.();
   }
 
   /**
-   * Decides and appends under the caller's write lock of the key's file; the waiter is answered later, or at once. While
-   * the slot is not served, `again` may be kept instead, see {@link defer}.
+   * Decides and appends a write, under the caller's write lock of the key's file. If the slot takes no writes now, `again` may
+   * be called later instead of the waiter; see {@link defer}.
    */
-  write(
+  write<W extends Waiter>(
     request: WriteRequest,
-    waiter: Waiter,
-    again?: () => void,
+    waiter: W,
+    again?: (request: WriteRequest, waiter: W) => void,
     nowMs?: number,
   ): void {
     const refusal = this.#writeRefusal(nowMs);
     if (refusal !== undefined) {
-      if (again === undefined || !this.defer(again)) waiter.failed(refusal);
+      if (again === undefined || !this.#deferWrite(request, waiter, again)) waiter.failed(refusal);
       return;
     }
     const { uncommitted } = this.#parts;
@@ -321,21 +298,23 @@ export class SlotOwner implements Owner {
     if (!uncommitted.mayTake(this.#pending.heldBytes)) return waiter.failed(this.#notNow(uncommitted.why));
     if (request.clientId !== "" && this.#retries.answer(request, waiter)) return;
     const before = this.#lastOf(request.key, request.hash);
-    const present = before?.exists ? before.lsn : 0;
-    const version = before === undefined
-      ? this.#engine.versionOf(this.slot, request.key, request.hash)
-      : present;
-    const outcome = decide(request, version);
-    let told: Uint8Array | undefined;
+    const view = this.#view.of(request.key, request.hash, before);
+    const { version } = view;
+    let decision: Decision;
     try {
-      told = this.#toldBy(outcome, request, before);
+      decision = request.command.run(view, request);
     } catch (error) {
       return this.#afterwards(before, waiter, () => waiter.failed(asKvError(error)));
     }
-    if (changes(outcome) || (request.retry && request.clientId !== "")) {
-      this.#append(request, outcome, version, told, waiter);
+    // A retry is logged even without an effect: an earlier attempt may still arrive, and must find this result.
+    if (decision.effect !== "none" || (request.retry && request.clientId !== "")) {
+      this.#append(request, decision, version, waiter);
     } else {
-      this.#afterwards(before, waiter, () => waiter.done(outcome, version, this.epoch, told));
+      this.#afterwards(
+        before,
+        waiter,
+        () => waiter.done(decision.outcome, version, this.epoch, decision.reply),
+      );
     }
   }
 
@@ -366,10 +345,15 @@ export class SlotOwner implements Owner {
     const last = this.#pending.last(key, hash);
     const dueMs = last === undefined ? this.#engine.dueMsOf(this.slot, key, hash) : last.dueMs;
     if (this.ttlMs(dueMs) > 0) return last;
-    let failure: KvError | undefined;
-    const waiter = { done: () => {}, failed: (error: KvError) => void (failure = error) };
-    this.#append({ ...EXPIRY, key, hash }, Outcome.Expired, 0, undefined, waiter);
-    if (failure !== undefined) throw failure;
+    const lsn = this.#nextWriteLsn;
+    const record = {
+      ...bareRecord(RecordKind.Delete, this.slot, this.epoch, lsn),
+      key,
+      hash,
+      outcome: Outcome.Expired,
+    };
+    this.#engine.append(record);
+    this.#pending.add(record, lsn, undefined, undefined);
     return this.#pending.last(key, hash);
   }
 
@@ -380,28 +364,12 @@ export class SlotOwner implements Owner {
     else this.#pending.join(before, { done, failed: (error) => waiter.failed(error) });
   }
 
-  /** See {@link Waiter.done}. Throws KvError `invalid` if the value is no number to add to. */
-  #toldBy(
-    outcome: Outcome,
-    { key, hash, value }: WriteRequest,
-    before: PendingRecord | undefined,
-  ): Uint8Array | undefined {
-    if (outcome !== Outcome.Added && outcome !== Outcome.ConditionFailed) return undefined;
-    const present = before === undefined
-      ? this.#engine.read(this.slot, key, hash)?.value
-      : before.exists
-      ? this.recordAt(before.lsn)?.value
-      : undefined;
-    if (outcome === Outcome.Added) return sumOf(present, value);
-    return present !== undefined && present.length <= TOLD_BYTES_MAX ? present : undefined;
-  }
-
   /** Answers the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
   answer(): void {
     if (this.#state !== "serving") return;
     const throughLsn = this.#mayCommitLsn();
     for (let record = this.#pending.oldest; record && record.lsn <= throughLsn; record = record.next) {
-      record.waiter?.done(record.outcome, record.version, this.epoch, record.told);
+      record.waiter?.done(record.outcome, record.version, this.epoch, record.reply);
       record.waiter = undefined;
     }
   }
@@ -415,10 +383,10 @@ export class SlotOwner implements Owner {
     for (;;) {
       const record = this.#pending.takeThrough(throughLsn);
       if (record === undefined) return;
-      const { outcome, version, told, waiter, others } = record;
-      waiter?.done(outcome, version, this.epoch, told);
+      const { outcome, version, reply, waiter, others } = record;
+      waiter?.done(outcome, version, this.epoch, reply);
       if (others === undefined) continue;
-      for (const other of others) other.done(outcome, version, this.epoch, told);
+      for (const other of others) other.done(outcome, version, this.epoch, reply);
     }
   }
 
@@ -578,54 +546,50 @@ export class SlotOwner implements Owner {
    * none soon. After a refusal its client would ask again and again, and hear late that the slot is served.
    */
   defer(again: () => void): boolean {
-    if (this.#state === "closed" || this.#deferred.length >= DEFERRED_MAX) return false;
-    this.#defer({ again, beyondMs: undefined });
+    if (!this.#mayDefer) return false;
+    this.#waiting.add({ resume: again, beyondMs: undefined });
     return true;
   }
 
-  #defer(deferred: Deferred): void {
-    this.#deferred.push(deferred);
-    this.#cancelDeferred ??= this.#parts.clock.after(DEFER_MS, () => this.#retryDeferred());
+  get #mayDefer(): boolean {
+    return this.#state !== "closed" && this.#waiting.length < DEFERRED_MAX;
+  }
+
+  /** A waiting write counts against the node's memory for writes. Its value is copied, so that its message can be freed. */
+  #deferWrite<W>(
+    request: WriteRequest,
+    waiter: W,
+    again: (request: WriteRequest, waiter: W) => void,
+  ): boolean {
+    const { uncommitted } = this.#parts;
+    if (!this.#mayDefer || !uncommitted.mayTake(Infinity)) return false;
+    const kept = { ...request, value: new Uint8Array(request.value) };
+    const bytes = uncommitted.take(kept.key.length + kept.value.length);
+    return this.defer(() => {
+      uncommitted.giveBack(bytes);
+      again(kept, waiter);
+    });
   }
 
   #tryDeferred(): void {
-    if (this.#deferred.length === 0 || !this.canAnswer) return;
+    if (this.#waiting.length === 0 || !this.canAnswer) return;
     const { held, inSync: { leaseUntilMs } } = this;
-    this.#retryDeferred(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
+    this.#waiting.release(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
   }
 
-  /** Has those that are due tried, once the present change is complete. */
-  #retryDeferred(isDue: (deferred: Deferred) => boolean = () => true): void {
-    const { due, rest = [] } = Object.groupBy(this.#deferred, (each) => isDue(each) ? "due" : "rest");
-    if (due === undefined) return;
-    this.#cancelDeferred?.();
-    this.#cancelDeferred = undefined;
-    this.#deferred = [];
-    for (const deferred of rest) this.#defer(deferred);
-    queueMicrotask(() => due.forEach(({ again }) => again()));
+  // Records of writes.
+
+  get #nextWriteLsn(): number {
+    return lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#level);
   }
 
-  // Writes, and what is remembered of them.
-
-  /**
-   * Appends what the write has done. Logs a retry that changes nothing, too. An earlier sending of it may still be on
-   * its way, and must find this answer instead of taking effect.
-   */
-  #append(
-    request: WriteRequest,
-    outcome: Outcome,
-    version: number,
-    told: Uint8Array | undefined,
-    waiter: Waiter,
-  ): void {
+  /** @param version that of the key before the write */
+  #append(request: WriteRequest, decision: Decision, version: number, waiter: Waiter): void {
     try {
-      // A delete at a value's end has no client. Whose write comes right behind it must not be forgotten.
       if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.epoch);
-      const value = outcome === Outcome.Added ? known(told, "the sum") : request.value;
-      const lsn = lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#level);
-      const record = this.#recordOf(request, outcome, version, value, lsn);
+      const record = this.#recordOf(request, decision, version);
       this.#engine.append(record);
-      this.#pending.add(record, request, outcome, changes(outcome) ? record.lsn : version, told, waiter);
+      this.#pending.add(record, decision.effect === "none" ? version : record.lsn, decision.reply, waiter);
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       waiter.failed(error);
@@ -634,39 +598,25 @@ export class SlotOwner implements Owner {
 
   #recordOf(
     request: WriteRequest,
-    outcome: Outcome,
+    { effect, value, expiresAtMs, outcome }: Decision,
     version: number,
-    value: Uint8Array,
-    lsn: number,
   ): LogRecord {
-    const { clientId, sequence } = request;
-    const isPut = request.kind !== "delete";
-    const changed = changes(outcome);
+    const hasEffect = effect !== "none";
     return {
-      kind: changed ? isPut ? RecordKind.Put : RecordKind.Delete : RecordKind.Note,
+      kind: !hasEffect ? RecordKind.Note : effect === "store" ? RecordKind.Put : RecordKind.Delete,
       slot: this.slot,
       epoch: this.epoch,
-      lsn,
-      key: changed ? request.key : "",
-      hash: changed ? request.hash : 0,
-      value: changed ? isPut ? value : EMPTY : noteValue(version),
-      clientId,
-      sequence,
+      lsn: this.#nextWriteLsn,
+      key: hasEffect ? request.key : "",
+      hash: hasEffect ? request.hash : 0,
+      value: hasEffect ? value : noteValue(version),
+      clientId: request.clientId,
+      sequence: request.sequence,
       lowestUnfinished: this.#retries.lowestKept(request),
       outcome,
       requestHash: requestHash(request),
-      dueMs: changed && isPut ? this.#dueMsOf(request) : 0,
+      dueMs: expiresAtMs,
     };
-  }
-
-  /** When the new value's time is over. A sum keeps the time of the value that was there. */
-  #dueMsOf({ kind, key, hash, ttlMs }: WriteRequest): number {
-    if (kind === "add") {
-      const last = this.#pending.last(key, hash);
-      const isThere = last?.exists ?? this.#engine.versionOf(this.slot, key, hash) > 0;
-      if (isThere) return last?.dueMs ?? this.#engine.dueMsOf(this.slot, key, hash);
-    }
-    return ttlMs === 0 ? 0 : this.#parts.clocks.dueMs(this.slot, ttlMs);
   }
 
   #fail(fromLsn: number, error: KvError): void {

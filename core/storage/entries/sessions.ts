@@ -1,5 +1,5 @@
 import { known } from "../../platform/assert.ts";
-import { ByteReader, ByteWriter, readBinary } from "../../platform/bytes.ts";
+import { ByteReader, bytesFromBinary, ByteWriter, readBinary } from "../../platform/bytes.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
 import { type LogRecord, noteVersion, Outcome, RecordKind } from "../log/record.ts";
 
@@ -146,6 +146,11 @@ export interface WriteResult {
   readonly requestHash: number;
   /** The answer of an add; otherwise 0. */
   readonly sum: number;
+}
+
+/** The value that a retry gets in its reply. Only a sum is stored; a client can read any other value again. */
+export function replyOf({ outcome, sum }: WriteResult): Uint8Array | undefined {
+  return outcome === Outcome.Added ? bytesFromBinary(String(sum)) : undefined;
 }
 
 /** Numbers per result: sequence, lsn, epoch, outcome, request hash, sum. */

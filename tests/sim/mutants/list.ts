@@ -523,9 +523,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a read reports expiry without logging it",
-    file: "core/node/operations.ts",
-    find: "      this.expire(key, hash, { done: again, failed: (error) => reader.failed(error) });",
-    replace: "      again satisfies () => void;\n      reader.notFound();",
+    file: "core/node/executor.ts",
+    find: "if (owner.ttlMs(view.expiresAtMs) === 0) {",
+    replace:
+      "if (owner.ttlMs(view.expiresAtMs) === 0) return reader.notFound();\n      if (view.version < 0) {",
     why: "an expired key becomes visible again",
   },
   {
@@ -546,22 +547,22 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "an expiry evicts the client that writes",
     file: "core/replication/slot_owner.ts",
-    find: 'if (request.clientId !== "") this.#retries',
-    replace: "this.#retries",
+    find: "    if (this.ttlMs(dueMs) > 0) return last;\n",
+    replace: '    if (this.ttlMs(dueMs) > 0) return last;\n    this.#retries.forgetIdle("", this.epoch);\n',
     why: "the client returns without its other results",
   },
   {
     name: "a retried add returns another sum",
-    file: "core/replication/retries.ts",
+    file: "core/storage/entries/sessions.ts",
     find: "bytesFromBinary(String(sum))",
     replace: "bytesFromBinary(String(sum + 1))",
     why: "two adds return the same sum",
   },
   {
     name: "add uses the committed value",
-    file: "core/replication/slot_owner.ts",
-    find: "    const present = before === undefined\n",
-    replace: "    const present = before === undefined || outcome === Outcome.Added\n",
+    file: "core/replication/appended_view.ts",
+    find: "if (pending === undefined) return this.engine.read(",
+    replace: "if (pending === undefined || pending.outcome === 6) return this.engine.read(",
     why: "one of two concurrent adds is lost",
   },
   {

@@ -3,7 +3,8 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
 import { Ownership } from "../../../core/replication/ownership.ts";
-import { Uncommitted, type WriteRequest } from "../../../core/replication/pending.ts";
+import { Uncommitted } from "../../../core/replication/pending.ts";
+import type { WriteRequest } from "../../../core/replication/write.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";

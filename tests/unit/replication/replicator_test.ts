@@ -4,6 +4,7 @@ import { assert, assertEquals, fail } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { Copies } from "../../../core/node/data_node.ts";
 import { MasterCalls } from "../../../core/node/membership.ts";
+import { COMMANDS } from "../../../core/keyspace/commands.ts";
 import { type Config, defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Log } from "../../../core/platform/ports.ts";
@@ -92,7 +93,7 @@ function put(
   key = `key of ${slot}`,
 ): void {
   const value = new Uint8Array(bytes);
-  const request = { kind: "put", key, hash: slot, value, condition: undefined } as const;
+  const request = { command: COMMANDS.put, key, hash: slot, value, condition: undefined } as const;
   const ids = { clientId: "", sequence: 0, lowestUnfinished: 0, retry: false, ttlMs: 0 };
   const failed = (error: KvError) => fail(error.message);
   ownership.owners.get(slot)!.write({ ...request, ...ids }, { done, failed });

@@ -1,8 +1,10 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { COMMANDS } from "../../../core/keyspace/commands.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { RESULTS_MAX } from "../../../core/platform/limits.ts";
-import { Uncommitted, type Waiter, type WriteRequest } from "../../../core/replication/pending.ts";
+import { Uncommitted } from "../../../core/replication/pending.ts";
+import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
@@ -48,7 +50,7 @@ Deno.test("slot owner: a retry that changes nothing is logged, and an earlier se
   // The retry of sequence 7 finds a value; then the key is deleted, and the first sending of 7 arrives.
   owner.write(put(7, { condition: { absent: true }, retry: true }), collect(answers));
   await nextGroup(engine);
-  owner.write(put(1, { kind: "delete", clientId: "" }), collect(answers));
+  owner.write(put(1, { command: COMMANDS.delete, clientId: "" }), collect(answers));
   await nextGroup(engine);
   owner.write(put(7, { condition: { absent: true } }), collect(answers));
   const failed = `${Outcome.ConditionFailed} 2`;
@@ -77,7 +79,7 @@ Deno.test("slot owner: another write under the id of a former one is refused and
   const others: Partial<WriteRequest>[] = [
     { value: bytesFromBinary("other") },
     { key: "l", hash: fnv1a32Binary("l") },
-    { kind: "delete", value: new Uint8Array(0) },
+    { command: COMMANDS.delete, value: new Uint8Array(0) },
     { condition: { absent: true } },
     { condition: { version: 2 } },
   ];
@@ -254,7 +256,11 @@ Deno.test("slot owner: what is refused because the copy is damaged was not appen
   const answers: string[] = [];
   const before = engine.slot(SLOT).lastLsn;
   engine.distrust(SLOT, "unlike the others");
-  for (const fields of [{}, { kind: "delete" }, { retry: true }, { condition: { absent: true } }] as const) {
+  for (
+    const fields of [{}, { command: COMMANDS.delete }, { retry: true }, {
+      condition: { absent: true },
+    }] as const
+  ) {
     assertThrows(() => owner.write(put(1, fields), collect(answers)), KvError, "damaged");
   }
   assertThrows(() => owner.read("k", fnv1a32Binary("k")), KvError, "damaged");
@@ -349,7 +355,7 @@ Deno.test("slot owner: an answer to be confirmed waits for heartbeats of all oth
 });
 
 const add = (sequence: number, by: string, fields: Partial<WriteRequest> = {}) =>
-  put(sequence, { kind: "add", value: bytesFromBinary(by), ...fields });
+  put(sequence, { command: COMMANDS.add, value: bytesFromBinary(by), ...fields });
 
 /** Collects "outcome version told" or the error's code. */
 function collectTold(answers: string[]): Waiter {

@@ -1,5 +1,6 @@
+import { COMMANDS } from "../../../core/keyspace/commands.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
-import type { Waiter, WriteRequest } from "../../../core/replication/pending.ts";
+import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { SlotClocks } from "../../../core/replication/slot_clocks.ts";
@@ -30,7 +31,12 @@ export function unheard(clock: Clock): Pick<OwnerParts, "began" | "committed" | 
 
 /** A put of the key "k", with what the caller changes. */
 export function put(sequence: number, fields: Partial<WriteRequest> = {}): WriteRequest {
-  const plain = { kind: "put", key: "k", hash: fnv1a32Binary("k"), value: bytesFromBinary("v") } as const;
+  const plain = {
+    command: COMMANDS.put,
+    key: "k",
+    hash: fnv1a32Binary("k"),
+    value: bytesFromBinary("v"),
+  } as const;
   const id = {
     clientId: "0123456789abcdef",
     sequence,

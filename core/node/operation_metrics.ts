@@ -1,8 +1,14 @@
-import { Histogram, type Metric } from "../platform/metrics.ts";
-import { ErrorCode, OperationKind, Outcome, type Reply, type Traffic } from "../../proto/gen/kv/v1/kv.ts";
+/** Counts and latencies of the operations that a node has served, for /metrics and `kv status`. */
 
-/** By `OperationKind`. */
-const NAMES = ["", "get", "put", "delete", "add"];
+import { commandOf, COMMANDS } from "../keyspace/commands.ts";
+import { Histogram, type Metric } from "../platform/metrics.ts";
+import { ErrorCode, Outcome, type Reply, type Traffic } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The part of a reply that is counted. */
+export type Counted = Pick<Reply, "error" | "outcome" | "found">;
+
+/** One more than the highest code of a command. Code 0 stands for unknown commands. */
+const CODES = Math.max(...Object.values(COMMANDS).map(({ code }) => code)) + 1;
 
 // Where the outcomes of a kind are counted: those of writes by their number, then these.
 const FOUND = 14;
@@ -23,33 +29,33 @@ const STEP_MS = 5000;
 const STEPS = 60;
 
 /** Counts the operations that a node has answered, and how long they took. */
-export class Answers {
-  readonly #counts = new Float64Array(NAMES.length * PLACES);
-  readonly #times = NAMES.map(() => new Histogram());
+export class OperationMetrics {
+  readonly #counts = new Float64Array(CODES * PLACES);
+  readonly #times = Array.from({ length: CODES }, () => new Histogram());
   /** The last ones with answers; the newest last. */
   #steps: Step[] = [];
 
   add(
-    kind: OperationKind,
-    { error, outcome, found }: Pick<Reply, "error" | "outcome" | "found">,
+    code: number,
+    { error, outcome, found }: Counted,
     cameAtMs: number,
     nowMs: number,
   ): void {
     const ms = nowMs - cameAtMs;
     const step = this.#stepAt(nowMs);
-    if (kind === OperationKind.GET) step.reads++;
+    const isRead = commandOf(code)?.access === "read";
+    if (isRead) step.reads++;
     else step.writes++;
     step.times.observe(ms);
     const place = error !== undefined
       ? FIRST_ERROR + error.code
-      : kind !== OperationKind.GET
+      : !isRead
       ? outcome
       : found
       ? FOUND
       : NOT_FOUND;
-    const at = kind * PLACES + place;
-    if (at < this.#counts.length) this.#counts[at]!++;
-    this.#times[kind]?.observe(ms);
+    this.#counts[code * PLACES + place]!++;
+    this.#times[code]!.observe(ms);
   }
 
   #stepAt(nowMs: number): Step {
@@ -76,12 +82,14 @@ export class Answers {
 
   metrics(): Metric[] {
     const counted = Array.from(this.#counts, (count, at) => ({ count, at })).filter(({ count }) => count > 0);
-    const times = this.#times.map((time, kind) => [{ operation: NAMES[kind]! }, time] as const).slice(1);
+    const times = Object.values(COMMANDS).map(({ name, code }) =>
+      [{ operation: name }, this.#times[code]!] as const
+    );
     return [
       {
         ...{ name: "kv_operations_total", kind: "counter", help: "Operations that were answered." },
         values: counted.map(({ count, at }) => {
-          const [operation, outcome] = [NAMES[Math.floor(at / PLACES)]!, nameOf(at % PLACES)];
+          const [operation, outcome] = [commandOf(Math.floor(at / PLACES))?.name ?? "", nameOf(at % PLACES)];
           return [{ operation, outcome }, count];
         }),
       },

@@ -1,16 +1,12 @@
 import { assert, assertEquals } from "@std/assert";
-import {
-  type IncomingWrite,
-  OperateStream,
-  Operations,
-  type Reader,
-  Senders,
-} from "../../../core/node/operations.ts";
+import { COMMANDS } from "../../../core/keyspace/commands.ts";
+import { Executor, type IncomingWrite, type Reader } from "../../../core/node/executor.ts";
+import { OperateStream, Senders } from "../../../core/node/operate_stream.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, uuidV7 } from "../../../core/platform/system.ts";
 import type { Ownership } from "../../../core/replication/ownership.ts";
-import type { Waiter } from "../../../core/replication/pending.ts";
+import type { Waiter } from "../../../core/replication/write.ts";
 import type { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { fnv1a32 } from "../../../core/ring/keys.ts";
 import { kv } from "../../../core/rpc/messages.ts";
@@ -35,7 +31,7 @@ class Answering {
 
   constructor(readonly valueBytes: number, readonly when: "at once" | "when told") {}
 
-  get(key: Uint8Array, reader: Reader): void {
+  read(_command: unknown, key: Uint8Array, reader: Reader): void {
     this.executed++;
     const answer = () => reader.found(new Uint8Array(this.valueBytes).fill(key[0]!), 1, 0);
     if (this.when === "at once") answer();
@@ -119,9 +115,9 @@ for (const [count, bytes] of [[64, MIB], [128, 64 << 10], [4, 2 * MIB]] as const
 
 Deno.test("operate: gets of 1 MiB that are answered all at the same time, later, are all answered", async () => {
   const operations = new Answering(MIB, "when told");
-  const get = operations.get.bind(operations);
-  operations.get = (key, reader) => {
-    get(key, reader);
+  const get = operations.read.bind(operations);
+  operations.read = (command, key, reader) => {
+    get(command, key, reader);
     if (operations.executed === 64) queueMicrotask(() => operations.waiting.forEach((answer) => answer()));
   };
   const replies = await exchange(operations, [gets(64)], 64);
@@ -244,7 +240,10 @@ Deno.test("operate: the replies of all streams leave before one of them begins f
 Deno.test("operate: the time that a caller still waits counts from the arrival of the message", () => {
   const untilMs: number[] = [];
   const note = (caller: { untilMs: number }) => void untilMs.push(caller.untilMs);
-  const operations = { get: (_key: Uint8Array, reader: Reader) => note(reader), write: () => {} };
+  const operations = {
+    read: (_command: unknown, _key: Uint8Array, reader: Reader) => note(reader),
+    write: () => {},
+  };
   const clock = new TestClock();
   clock.advance(100);
   const stream = new OperateStream(operations, clock, new Sent());
@@ -255,7 +254,7 @@ Deno.test("operate: the time that a caller still waits counts from the arrival o
 Deno.test("operate: few gets wait for slots to be served, so that those of other slots do not wait behind them", () => {
   const mayWait: boolean[] = [];
   const operations = {
-    get: (_key: Uint8Array, _reader: Reader, waits = true) => void mayWait.push(waits),
+    read: (_command: unknown, _key: Uint8Array, _reader: Reader, waits = true) => void mayWait.push(waits),
     write: () => {},
   };
   const stream = new OperateStream(operations, new TestClock(), new Sent());
@@ -278,9 +277,9 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
     confirm: (_asker: unknown, answer: () => void) => void waiting.push(answer),
     defer: (again: () => void) => waiting.push(again) > 0,
   };
-  const operations = new Operations(
+  const operations = new Executor(
     engine,
-    { ownerOf: () => owner, onAnswered: () => {} } as unknown as Ownership,
+    { ownerOf: () => owner } as unknown as Ownership,
     { keyBytesMax: 10, valueBytesMax: 10 },
     clock,
   );
@@ -288,7 +287,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   const id = { clientId: "", sequence: 0, lowestUnfinished: 1 };
   const answers: string[] = [];
   const write = (fields: Partial<IncomingWrite>, untilMs = Infinity) => {
-    operations.write({ kind: "put", ...plain, ...id, ...fields }, {
+    operations.write({ command: COMMANDS.put, ...plain, ...id, ...fields }, {
       done: () => answers.push("done"),
       failed: ({ code, message }) => answers.push(`${code}: ${message}`),
       untilMs,
@@ -323,7 +322,7 @@ for (const why of ["to be confirmed", "for the slot to be served"]) {
   });
 }
 
-Deno.test("operations: a get reads its value after the prefetch, and only while the client takes answers", async () => {
+Deno.test("executor: a get reads its value after the prefetch, and only while the client takes answers", async () => {
   const clock = new TestClock();
   let read = 0;
   const { engine, operations } = await operationsOf(
@@ -342,7 +341,7 @@ Deno.test("operations: a get reads its value after the prefetch, and only while 
   await engine.close();
 });
 
-Deno.test("operations: a write that waits for its file's lock until nobody waits for it is not executed", async () => {
+Deno.test("executor: a write that waits for its file's lock until nobody waits for it is not executed", async () => {
   const clock = new TestClock();
   const { engine, write, answers } = await operationsOf(clock);
   const lock = engine.lockOf(fnv1a32(bytesOf("k")));
@@ -358,7 +357,7 @@ Deno.test("operations: a write that waits for its file's lock until nobody waits
   await engine.close();
 });
 
-Deno.test("operations: a client id that is no UUID version 7, or from a far future, is refused", async () => {
+Deno.test("executor: a client id that is no UUID version 7, or from a far future, is refused", async () => {
   const clock = new TestClock();
   clock.wallAheadMs = Date.UTC(2030, 0);
   const { engine, write } = await operationsOf(clock);
@@ -388,7 +387,7 @@ Deno.test("operations: a client id that is no UUID version 7, or from a far futu
   await engine.close();
 });
 
-Deno.test("operations: what a newer client asks for and is not known here is refused, and done in no other way", async () => {
+Deno.test("executor: what a newer client asks for and is not known here is refused, and done in no other way", async () => {
   const { engine, operations, answers } = await operationsOf(new TestClock());
   const replies: Reply[] = [];
   const outgoing = {
@@ -414,12 +413,12 @@ Deno.test("operations: what a newer client asks for and is not known here is ref
   await engine.close();
 });
 
-Deno.test("operations: keys from before the limit was lowered can be read and deleted, but not written", async () => {
+Deno.test("executor: keys from before the limit was lowered can be read and deleted, but not written", async () => {
   const { engine, operations, write } = await operationsOf(new TestClock());
   const long = bytesOf("k".repeat(11));
   const get = (key: Uint8Array) => {
     let answer = "";
-    operations.get(key, {
+    operations.read(COMMANDS.get, key, {
       found: () => answer = "found",
       notFound: () => answer = "not found",
       failed: ({ code }) => answer = code,
@@ -428,10 +427,10 @@ Deno.test("operations: keys from before the limit was lowered can be read and de
     });
     return answer;
   };
-  assertEquals([get(long), write({ kind: "delete", key: long })], ["not found", "done"]);
+  assertEquals([get(long), write({ command: COMMANDS.delete, key: long })], ["not found", "done"]);
   assert(write({ key: long }).startsWith("too-large: "));
   const tooLong = new Uint8Array(4097);
   assertEquals(get(tooLong), "too-large");
-  assert(write({ kind: "delete", key: tooLong }).startsWith("too-large: "));
+  assert(write({ command: COMMANDS.delete, key: tooLong }).startsWith("too-large: "));
   await engine.close();
 });

@@ -1,0 +1,96 @@
+/**
+ * The commands on single keys, and their table. To add one, write its function and its row here: dispatch, rights, limits,
+ * deduplication and metrics follow from the row.
+ */
+
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import {
+  type Command,
+  type Condition,
+  type Decision,
+  keep,
+  type KeyView,
+  remove,
+  store,
+  type WriteArguments,
+  type WriteView,
+} from "./command.ts";
+import { OperationKind, Outcome } from "../../proto/gen/kv/v1/kv.ts";
+
+export const COMMANDS = {
+  get: { name: "get", code: OperationKind.GET, access: "read", run: get },
+  put: { name: "put", code: OperationKind.PUT, access: "write", hashTag: 1, run: put },
+  delete: {
+    name: "delete",
+    code: OperationKind.DELETE,
+    access: "write",
+    removesOnly: true,
+    hashTag: 0,
+    run: del,
+  },
+  add: { name: "add", code: OperationKind.ADD_NUMBER, access: "write", hashTag: 2, run: add },
+} as const satisfies Record<string, Command>;
+
+const BY_CODE: (Command | undefined)[] = [];
+for (const command of Object.values(COMMANDS)) BY_CODE[command.code] = command;
+
+/** The command with this wire number; undefined if a newer client asks for one that this server lacks. */
+export function commandOf(code: number): Command | undefined {
+  return BY_CODE[code];
+}
+
+function get(view: KeyView): Uint8Array | undefined {
+  return view.value();
+}
+
+function put(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
+  if (!holds(condition, view)) return conditionFailed(view);
+  return store(view.version === 0 ? Outcome.CREATED : Outcome.UPDATED, value, view.expiryAfter(ttlMs));
+}
+
+function del(view: WriteView, { condition }: WriteArguments): Decision {
+  if (!holds(condition, view)) return conditionFailed(view);
+  return view.version === 0 ? keep(Outcome.NOT_FOUND) : remove(Outcome.DELETED);
+}
+
+/** A missing value counts as 0 and gets the TTL. An existing one keeps its expiry time. */
+function add(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
+  if (!holds(condition, view)) return conditionFailed(view);
+  const sum = integerIn("value", view.value()) + integerIn("number to add", value);
+  if (!Number.isSafeInteger(sum)) {
+    throw new KvError("invalid", `the sum would be beyond ±${Number.MAX_SAFE_INTEGER}; nothing was done`);
+  }
+  const text = bytesFromBinary(String(sum));
+  return store(Outcome.ADDED, text, view.version > 0 ? view.expiresAtMs : view.expiryAfter(ttlMs), text);
+}
+
+function holds(condition: Condition, { version }: KeyView): boolean {
+  if (condition === undefined) return true;
+  return "absent" in condition ? version === 0 : version === condition.version && version > 0;
+}
+
+/** A failed condition returns the current value up to this size. Many longer ones in flight would fill the memory. */
+const RETURNED_BYTES_MAX = 4096;
+
+function conditionFailed(view: KeyView): Decision {
+  const value = view.value();
+  return keep(
+    Outcome.CONDITION_FAILED,
+    value !== undefined && value.length <= RETURNED_BYTES_MAX ? value : undefined,
+  );
+}
+
+const INTEGER = /^-?(0|[1-9]\d{0,15})$/;
+
+function integerIn(what: string, text: Uint8Array | undefined): number {
+  if (text === undefined) return 0;
+  // A longer text is no safe integer, and may be very long.
+  const digits = readBinary(text, 0, Math.min(text.length, 20));
+  const number = INTEGER.test(digits) ? Number(digits) : NaN;
+  if (Number.isSafeInteger(number)) return number;
+  const cause = digits !== digits.trim() && INTEGER.test(digits.trim())
+    ? "has whitespace or a line end around its digits; store the digits alone (printf, not echo)"
+    : `is not a decimal integer within ±${Number.MAX_SAFE_INTEGER}`;
+  throw new KvError("invalid", `the ${what} ${cause}; nothing was done`);
+}

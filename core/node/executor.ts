@@ -1,0 +1,258 @@
+/**
+ * Runs commands on this node's slots, for any front end: validates them, takes the lock of the key's file, and hands them
+ * to the slot's owner. Front ends check the caller's rights.
+ */
+
+import type { KeyView, ReadCommand } from "../keyspace/command.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import type { Config } from "../platform/config.ts";
+import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
+import type { Clock } from "../platform/ports.ts";
+import { timeOfUuidV7 } from "../platform/system.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import type { Waiter, WriteIdentity, WriteRequest } from "../replication/write.ts";
+import { fnv1a32 } from "../ring/keys.ts";
+import { asKvError } from "../rpc/errors.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { FileLock } from "../storage/entries/data_files.ts";
+import type { Entry } from "../storage/entries/entries.ts";
+
+/** A write as a front end hands it in, not yet validated. */
+export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
+
+interface Deadline {
+  /** By the monotonic clock. An operation that has not started by then is refused. */
+  readonly untilMs: number;
+}
+
+/** The caller of a write. */
+export type Writer = Waiter & Deadline;
+
+/** The caller of a read. Exactly one of `found`, `notFound` and `failed` is called, once. */
+export interface Reader extends Deadline {
+  /** Continues a read that had to wait, once the client accepts replies: until then its value would only take memory. */
+  resume(read: () => void): void;
+  /** @param ttlMs the remaining TTL; 0: none */
+  found(value: Uint8Array, version: number, ttlMs: number): void;
+  notFound(): void;
+  failed(error: KvError): void;
+}
+
+/** One instance for all: an overloaded node has no time to build errors. */
+const TOO_LATE = new KvError(
+  "unavailable",
+  "the node was too busy to start before the deadline; nothing was done",
+);
+/**
+ * How far the timestamp of a client ID may lie ahead. Once a slot has evicted a client, new clients need higher IDs, so an
+ * ID near the maximum would lock them all out.
+ */
+const ID_AHEAD_MS_MAX = 10 * 366 * 24 * 3_600_000;
+/** An earlier wall clock is wrong: many machines start at 1970 until they have reached a time server. */
+const LEAST_WALL_MS = Date.UTC(2026, 0);
+
+/** Every operation of a client passes through here, so this is where the limits are enforced. */
+export class Executor {
+  /** The last client ID that passed validation. Most writes of a message share it. */
+  #validClientId: string | undefined;
+  readonly #view = new CommittedView();
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly ownership: Pick<Ownership, "ownerOf">,
+    private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax">,
+    private readonly clock: Clock,
+  ) {}
+
+  /** @param mayWait whether the read may wait briefly for a slot that is not being served */
+  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
+    const fault = keyFault(bytes, KEY_BYTES_MAX);
+    if (fault !== undefined) return reader.failed(fault);
+    const read = { command, key: readBinary(bytes), hash: fnv1a32(bytes), reader };
+    const fetched = this.engine.prefetch(read.key, read.hash);
+    if (fetched === undefined) this.#lockAndRead(read, mayWait);
+    else void fetched.then(() => reader.resume(() => this.#lockAndRead(read, mayWait)));
+  }
+
+  write(write: IncomingWrite, writer: Writer): void {
+    const { command, value, condition, clientId, sequence, lowestUnfinished, retry, ttlMs } = write;
+    const keyBytesMax = command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
+    const fault = keyFault(write.key, keyBytesMax) ?? this.#valueFault(value) ?? ttlFault(ttlMs) ??
+      this.#identityFault(write);
+    if (fault !== undefined) return writer.failed(fault);
+    const [key, hash] = [readBinary(write.key), fnv1a32(write.key)];
+    // Spelled out: a spread would cost more than the rest of this method.
+    const request = {
+      command,
+      key,
+      hash,
+      value,
+      condition,
+      clientId,
+      sequence,
+      lowestUnfinished,
+      retry,
+      ttlMs,
+    };
+    this.#lockAndWrite(request, writer, true);
+  }
+
+  /** Deletes the key's value if it has expired. The waiter is notified when that has committed. */
+  expire(key: string, hash: number, waiter: Waiter): void {
+    const lock = this.engine.lockOf(hash);
+    lock.write(() => {
+      try {
+        this.ownership.ownerOf(hash).expire(key, hash, waiter);
+      } catch (error) {
+        waiter.failed(asKvError(error));
+      } finally {
+        lock.releaseWrite();
+      }
+    });
+  }
+
+  /** @param isConfirmed see {@link SlotOwner.confirm} */
+  #lockAndRead(read: Read, mayWait: boolean, isConfirmed = false): void {
+    const lock = this.engine.lockOf(read.hash);
+    if (lock.tryRead()) this.#read(read, lock, mayWait, isConfirmed);
+    else lock.read(() => this.#read(read, lock, mayWait, isConfirmed));
+  }
+
+  /** Runs under the lock, and releases it. */
+  #read(read: Read, lock: FileLock, mayWait: boolean, isConfirmed: boolean): void {
+    const { command, key, hash, reader } = read;
+    let owner: SlotOwner | undefined;
+    try {
+      this.#checkDeadline(reader);
+      owner = this.ownership.ownerOf(hash);
+      if (owner.mustConfirm && !isConfirmed) {
+        owner.checkAnswer();
+        return owner.confirm(reader, this.#readAgain(read, true));
+      }
+      const view = this.#view.of(owner.read(key, hash));
+      if (owner.ttlMs(view.expiresAtMs) === 0) {
+        return this.expire(key, hash, {
+          done: this.#readAgain(read),
+          failed: (error) => reader.failed(error),
+        });
+      }
+      const value = command.run(view);
+      if (value === undefined) reader.notFound();
+      else reader.found(value, view.version, owner.ttlToTell(view.expiresAtMs));
+    } catch (cause) {
+      const error = asKvError(cause);
+      const waits = mayWait && error.code === "unavailable" && owner?.defer(this.#readAgain(read));
+      if (!waits) reader.failed(error);
+    } finally {
+      lock.releaseRead();
+    }
+  }
+
+  #readAgain(read: Read, isConfirmed = false): () => void {
+    return () => read.reader.resume(() => this.#lockAndRead(read, false, isConfirmed));
+  }
+
+  #lockAndWrite(request: WriteRequest, writer: Writer, mayWait: boolean): void {
+    const lock = this.engine.lockOf(request.hash);
+    if (lock.tryWrite()) this.#write(request, writer, lock, mayWait);
+    else lock.write(() => this.#write(request, writer, lock, mayWait));
+  }
+
+  /** Runs under the lock, and releases it. */
+  #write(request: WriteRequest, writer: Writer, lock: FileLock, mayWait: boolean): void {
+    try {
+      const nowMs = this.#checkDeadline(writer);
+      this.ownership.ownerOf(request.hash).write(
+        request,
+        writer,
+        mayWait ? this.#writeAgain : undefined,
+        nowMs,
+      );
+    } catch (error) {
+      writer.failed(asKvError(error));
+    } finally {
+      lock.releaseWrite();
+    }
+  }
+
+  readonly #writeAgain = (request: WriteRequest, writer: Writer): void =>
+    this.#lockAndWrite(request, writer, false);
+
+  /** Returns the current time. */
+  #checkDeadline({ untilMs }: Deadline): number {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs >= untilMs) throw TOO_LATE;
+    return nowMs;
+  }
+
+  #valueFault(value: Uint8Array): KvError | undefined {
+    const { valueBytesMax } = this.limits;
+    if (value.length <= valueBytesMax) return undefined;
+    return new KvError(
+      "too-large",
+      `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
+    );
+  }
+
+  #identityFault({ clientId, sequence }: WriteIdentity): KvError | undefined {
+    if (clientId === "" && sequence === 0) return undefined;
+    if (clientId !== this.#validClientId) {
+      const fault = clientIdFault(bytesFromBinary(clientId), this.clock.wallMs());
+      if (fault !== undefined) return new KvError("invalid", fault);
+      this.#validClientId = clientId;
+    }
+    if (Number.isSafeInteger(sequence) && sequence >= 1) return undefined;
+    return new KvError("invalid", `the sequence is ${sequence}; it counts a client's writes from 1`);
+  }
+}
+
+interface Read {
+  readonly command: ReadCommand;
+  /** A binary string. */
+  readonly key: string;
+  readonly hash: number;
+  readonly reader: Reader;
+}
+
+/** A committed entry as a view. One instance serves all reads. */
+class CommittedView implements KeyView {
+  version = 0;
+  expiresAtMs = 0;
+  #value: Uint8Array | undefined;
+
+  of(entry: Entry | undefined): this {
+    this.version = entry?.version ?? 0;
+    this.expiresAtMs = entry?.dueMs ?? 0;
+    this.#value = entry?.value;
+    return this;
+  }
+
+  value(): Uint8Array | undefined {
+    return this.#value;
+  }
+}
+
+function keyFault(key: Uint8Array, bytesMax: number): KvError | undefined {
+  if (key.length === 0) return new KvError("invalid", "the key is empty; it must have at least 1 byte");
+  if (key.length <= bytesMax) return undefined;
+  return new KvError("too-large", `the key has ${key.length} bytes, over the limit of ${bytesMax}`);
+}
+
+function ttlFault(ttlMs: number): KvError | undefined {
+  if (ttlMs <= TTL_MS_MAX) return undefined;
+  return new KvError("invalid", `the TTL is ${ttlMs} ms, over the limit of ${TTL_MS_MAX} ms (100 years)`);
+}
+
+function clientIdFault(id: Uint8Array, wallMs: number): string | undefined {
+  if (id.length !== 16) return `the client id has ${id.length} bytes; a UUID has 16`;
+  if (id[6]! >> 4 !== 7 || id[8]! >> 6 !== 2) {
+    return "the client id is not a UUID version 7 (RFC 9562); generate a new one whenever the client starts";
+  }
+  const createdMs = timeOfUuidV7(id);
+  if (createdMs <= Math.max(wallMs, LEAST_WALL_MS) + ID_AHEAD_MS_MAX) return undefined;
+  const [created, now] = [createdMs, wallMs].map((ms) => new Date(ms).toISOString().slice(0, -14));
+  return `the timestamp of the client id is ${created}, but the server's date is ${now}; ` +
+    "correct the clock of the client's machine, and restart the client";
+}

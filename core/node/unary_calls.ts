@@ -1,0 +1,102 @@
+/** The front end for unary gRPC calls on single keys. */
+
+import type { OwnKeys } from "../cluster/key_calls.ts";
+import type { Command, WriteCommand } from "../keyspace/command.ts";
+import { COMMANDS } from "../keyspace/commands.ts";
+import { known } from "../platform/assert.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import type { Clock } from "../platform/ports.ts";
+import { NO_IDENTITY } from "../replication/write.ts";
+import { asKvError, errorToDetail } from "../rpc/errors.ts";
+import type { Executor } from "./executor.ts";
+import { conditionFrom } from "./operate_stream.ts";
+import type { Counted, OperationMetrics } from "./operation_metrics.ts";
+import type {
+  AddReply,
+  AddRequest,
+  DeleteRequest,
+  GetReply,
+  GetRequest,
+  PutRequest,
+  WriteReply,
+} from "../../proto/gen/kv/v1/kv.ts";
+
+const EMPTY = new Uint8Array(0);
+
+/** Turns each call into a command for the executor. */
+export class UnaryCalls implements OwnKeys {
+  constructor(
+    private readonly executor: Executor,
+    private readonly metrics: OperationMetrics,
+    private readonly clock: Clock,
+  ) {}
+
+  get({ key }: GetRequest): Promise<GetReply> {
+    return this.#run<GetReply>(
+      COMMANDS.get,
+      (resolve, failed, untilMs) =>
+        this.executor.read(COMMANDS.get, key, {
+          found: (value, version, ttlMs) => resolve({ found: true, value, version, ttlMs }),
+          notFound: () => resolve({ found: false, value: EMPTY, version: 0, ttlMs: 0 }),
+          failed,
+          resume: (read) => read(),
+          untilMs,
+        }),
+    );
+  }
+
+  put(request: PutRequest): Promise<WriteReply> {
+    return this.#write(COMMANDS.put, request);
+  }
+
+  delete(request: DeleteRequest): Promise<WriteReply> {
+    return this.#write(COMMANDS.delete, { ...request, value: EMPTY, ttlMs: 0 });
+  }
+
+  async add({ by, ...request }: AddRequest): Promise<AddReply> {
+    const operand = { value: bytesFromBinary(String(by)), condition: undefined };
+    const { value, version } = await this.#write(COMMANDS.add, { ...request, ...operand });
+    return { sum: Number(readBinary(known(value, "the sum"))), version };
+  }
+
+  #write(command: WriteCommand, { key, value, ttlMs, condition, writeId }: PutRequest): Promise<WriteReply> {
+    const identity = writeId === undefined
+      ? NO_IDENTITY
+      : { ...writeId, clientId: readBinary(writeId.clientId) };
+    return this.#run<WriteReply>(
+      command,
+      (resolve, failed, untilMs) =>
+        this.executor.write(
+          { command, key, value, ttlMs, condition: conditionFrom(condition), ...identity },
+          {
+            done: (outcome, version, epoch, value) => resolve({ outcome, version, epoch, value }),
+            failed,
+            untilMs,
+          },
+        ),
+    );
+  }
+
+  /** Starts the command, and counts its result. */
+  async #run<A extends Partial<Counted>>(
+    { code }: Command,
+    start: (resolve: (reply: A) => void, failed: (error: unknown) => void, untilMs: number) => void,
+  ): Promise<A> {
+    const arrivedMs = this.clock.monotonicMs();
+    const count = (reply: Partial<Counted>) =>
+      this.metrics.add(
+        code,
+        { error: undefined, outcome: 0, found: false, ...reply },
+        arrivedMs,
+        this.clock.monotonicMs(),
+      );
+    try {
+      const reply = await new Promise<A>((resolve, reject) => start(resolve, reject, Infinity));
+      count(reply);
+      return reply;
+    } catch (error) {
+      count({ error: errorToDetail(asKvError(error)) });
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,46 @@
+/** The view that a write is decided on: a key's last appended state, committed or not. */
+
+import type { WriteView } from "../keyspace/command.ts";
+import { known } from "../platform/assert.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { PendingRecord } from "./pending.ts";
+import type { SlotClocks } from "./slot_clocks.ts";
+
+/** An owner points one view at one key after another, so that a write allocates none. */
+export class AppendedView implements WriteView {
+  version = 0;
+  #key = "";
+  #hash = 0;
+  #pending: PendingRecord | undefined;
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly clocks: SlotClocks,
+    private readonly slot: number,
+  ) {}
+
+  /** @param pending the key's last uncommitted record */
+  of(key: string, hash: number, pending: PendingRecord | undefined): this {
+    this.#key = key;
+    this.#hash = hash;
+    this.#pending = pending;
+    if (pending === undefined) this.version = this.engine.versionOf(this.slot, key, hash);
+    else this.version = pending.exists ? pending.lsn : 0;
+    return this;
+  }
+
+  get expiresAtMs(): number {
+    return this.#pending?.dueMs ?? this.engine.dueMsOf(this.slot, this.#key, this.#hash);
+  }
+
+  value(): Uint8Array | undefined {
+    const pending = this.#pending;
+    if (pending === undefined) return this.engine.read(this.slot, this.#key, this.#hash)?.value;
+    if (!pending.exists) return undefined;
+    return known(this.engine.slot(this.slot).recordFrom(pending.lsn), "an uncommitted record").value;
+  }
+
+  expiryAfter(ttlMs: number): number {
+    return ttlMs === 0 ? 0 : this.clocks.dueMs(this.slot, ttlMs);
+  }
+}

@@ -1,0 +1,43 @@
+/** Operations that wait briefly at an owner: for its slot to be served, or for its followers to confirm a reply. */
+
+import type { Cancel, Clock } from "../platform/ports.ts";
+
+/** Longer than a slot usually takes to change owners, and far shorter than a client's timeout. */
+const WAIT_MS = 250;
+
+export interface Waiting {
+  readonly resume: () => void;
+  /** For a confirmation: the leases of all in-sync followers must reach beyond this. Otherwise undefined. */
+  readonly beyondMs: number | undefined;
+}
+
+/** Resumes each entry exactly once: when its owner releases it, or after {@link WAIT_MS}. */
+export class WaitQueue {
+  #waiting: Waiting[] = [];
+  #cancelTimeout: Cancel | undefined;
+
+  constructor(private readonly clock: Clock) {}
+
+  get length(): number {
+    return this.#waiting.length;
+  }
+
+  add(waiting: Waiting): void {
+    this.#waiting.push(waiting);
+    this.#cancelTimeout ??= this.clock.after(WAIT_MS, () => this.release());
+  }
+
+  /** Resumes the entries that are ready, in a microtask: the owner's current state change completes first. */
+  release(isReady: (waiting: Waiting) => boolean = () => true): void {
+    const { ready, others = [] } = Object.groupBy(
+      this.#waiting,
+      (each) => isReady(each) ? "ready" : "others",
+    );
+    if (ready === undefined) return;
+    this.#cancelTimeout?.();
+    this.#cancelTimeout = undefined;
+    this.#waiting = [];
+    for (const waiting of others) this.add(waiting);
+    queueMicrotask(() => ready.forEach(({ resume }) => resume()));
+  }
+}
