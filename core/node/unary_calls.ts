@@ -5,7 +5,7 @@ import type { Command, WriteCommand } from "../keyspace/command.ts";
 import { COMMANDS } from "../keyspace/commands.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import type { Clock } from "../platform/ports.ts";
+import type { Call, Clock } from "../platform/ports.ts";
 import { NO_IDENTITY } from "../replication/write.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import type { Executor } from "./executor.ts";
@@ -31,9 +31,10 @@ export class UnaryCalls implements OwnKeys {
     private readonly clock: Clock,
   ) {}
 
-  get({ key }: GetRequest): Promise<GetReply> {
+  get({ key }: GetRequest, call: Call): Promise<GetReply> {
     return this.#run<GetReply>(
       COMMANDS.get,
+      call,
       (resolve, failed, untilMs) =>
         this.executor.read(COMMANDS.get, key, {
           found: (value, version, ttlMs) => resolve({ found: true, value, version, ttlMs }),
@@ -45,41 +46,43 @@ export class UnaryCalls implements OwnKeys {
     );
   }
 
-  put(request: PutRequest): Promise<WriteReply> {
-    return this.#write(COMMANDS.put, request);
+  put(request: PutRequest, call: Call): Promise<WriteReply> {
+    return this.#write(COMMANDS.put, request, call);
   }
 
-  delete(request: DeleteRequest): Promise<WriteReply> {
-    return this.#write(COMMANDS.delete, { ...request, value: EMPTY, ttlMs: 0 });
+  delete(request: DeleteRequest, call: Call): Promise<WriteReply> {
+    return this.#write(COMMANDS.delete, { ...request, value: EMPTY, ttlMs: 0 }, call);
   }
 
-  async add({ by, ...request }: AddRequest): Promise<AddReply> {
+  async add({ by, ...request }: AddRequest, call: Call): Promise<AddReply> {
     const operand = { value: bytesFromBinary(String(by)), condition: undefined };
-    const { value, version } = await this.#write(COMMANDS.add, { ...request, ...operand });
+    const { value, version } = await this.#write(COMMANDS.add, { ...request, ...operand }, call);
     return { sum: Number(readBinary(known(value, "the sum"))), version };
   }
 
-  #write(command: WriteCommand, { key, value, ttlMs, condition, writeId }: PutRequest): Promise<WriteReply> {
+  #write(
+    command: WriteCommand,
+    { key, value, ttlMs, condition, writeId }: PutRequest,
+    call: Call,
+  ): Promise<WriteReply> {
     const identity = writeId === undefined
       ? NO_IDENTITY
       : { ...writeId, clientId: readBinary(writeId.clientId) };
-    return this.#run<WriteReply>(
-      command,
-      (resolve, failed, untilMs) =>
-        this.executor.write(
-          { command, key, value, ttlMs, condition: conditionFrom(condition), ...identity },
-          {
-            done: (outcome, version, epoch, value) => resolve({ outcome, version, epoch, value }),
-            failed,
-            untilMs,
-          },
-        ),
-    );
+    return this.#run<WriteReply>(command, call, (resolve, failed, untilMs) =>
+      this.executor.write(
+        { command, key, value, ttlMs, condition: conditionFrom(condition), ...identity },
+        {
+          done: (outcome, version, epoch, value) => resolve({ outcome, version, epoch, value }),
+          failed,
+          untilMs,
+        },
+      ));
   }
 
   /** Starts the command, and counts its result. */
   async #run<A extends Partial<Counted>>(
     { code }: Command,
+    call: Call,
     start: (resolve: (reply: A) => void, failed: (error: unknown) => void, untilMs: number) => void,
   ): Promise<A> {
     const arrivedMs = this.clock.monotonicMs();
@@ -91,7 +94,9 @@ export class UnaryCalls implements OwnKeys {
         this.clock.monotonicMs(),
       );
     try {
-      const reply = await new Promise<A>((resolve, reject) => start(resolve, reject, Infinity));
+      const reply = await new Promise<A>((resolve, reject) =>
+        start(resolve, reject, arrivedMs + call.timeLeftMs())
+      );
       count(reply);
       return reply;
     } catch (error) {

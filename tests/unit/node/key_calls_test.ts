@@ -34,3 +34,14 @@ Deno.test("key calls: the server refuses what no client may send, and stores not
     await run(client.delete("k"));
   }
 });
+
+Deno.test("key calls: a server stops forwarding a write when its caller has gone", async () => {
+  const { stage, client, transport, run } = await cluster();
+  const { masters: [master], nodes } = stage.cluster;
+  const request = messageWith(PutRequest, { key: bytesOf("k"), atMostOnce: false });
+  for (const node of nodes) node.kill("process");
+  await assertRejects(() => run(transport.call(master!.program!.address, kv.put, request, 300)), KvError);
+  for (const node of nodes) node.start();
+  await stage.pass(6000);
+  assertEquals(await run(client.get("k")), undefined);
+});
