@@ -120,7 +120,7 @@ export class EmbeddedCoordinator implements Coordinator {
     this.options.log("error", why);
     if (!(error instanceof DiskError && error.fault === "full")) {
       this.#fail(why, "expired");
-      const wayOut = "Nothing is lost. Check the disk, then restart the cluster";
+      const wayOut = "Nothing is lost. Check the disk, then start the cluster again";
       this.options.failed?.(new KvError("unavailable", `${why}. ${wayOut}`));
     }
     throw new CoordinatorError("connection-loss", path, why, { cause: error });
