@@ -1,9 +1,11 @@
 /** The programs in `programs/`, with the client as npm installs it, in Node and in Deno, while data nodes are killed. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { cpSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openClient, openObserver } from "./harness/load.ts";
+import { builtPackage, NPM_INSTALL, output } from "./harness/package.ts";
 import { eventually, pause, TempFolder } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
@@ -17,29 +19,11 @@ const KILL_EVERY_MS = 3000;
 const CHANGES = 20;
 const HOLDERS = 4;
 
-/** A folder with the programs and the installed client, as their author would have it. */
-async function install(folder: string): Promise<void> {
-  for (const { name } of Deno.readDirSync(PROGRAMS)) {
-    Deno.copyFileSync(`${PROGRAMS}/${name}`, `${folder}/${name}`);
-  }
-  Deno.writeTextFileSync(`${folder}/package.json`, JSON.stringify({ private: true, type: "module" }));
-  await output([`${PROJECT}scripts/build`, "client"], folder);
-  await output(
-    ["npm", "install", "--silent", "--no-audit", "--no-fund", `${PROJECT}bin/kv-client.tgz`],
-    folder,
-  );
-}
-
-/** Runs a command to its end, which must be good. */
-async function output(
-  [program, ...args]: readonly string[],
-  cwd: string,
-  env: Record<string, string> = {},
-): Promise<string> {
-  const { code, stdout, stderr } = await new Deno.Command(program!, { args, cwd, env }).output();
-  const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
-  assertEquals(code, 0, `${program} ${args.join(" ")}: ${err}${out}`);
-  return out!;
+/** Sets up an application directory with the programs and the installed client. */
+async function install(directory: string): Promise<void> {
+  cpSync(PROGRAMS, directory, { recursive: true });
+  Deno.writeTextFileSync(`${directory}/package.json`, "{}");
+  await output([...NPM_INSTALL, await builtPackage()], directory);
 }
 
 Deno.test("programs", async (t) => {
@@ -48,11 +32,10 @@ Deno.test("programs", async (t) => {
   await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, standbys: 1 });
   using observer = openObserver(cluster.masterAddresses);
   const app = `${folder.path}/app`;
-  Deno.mkdirSync(app);
   await install(app);
   const env = { KV_ADDR: cluster.masterAddresses.join() };
   const run = (runtime: keyof typeof RUNTIMES, name: string) =>
-    output([...RUNTIMES[runtime], `${name}.js`], app, env);
+    output([...RUNTIMES[runtime], `${name}.mjs`], app, env);
 
   let isOver = false;
   let kills = 0;
@@ -91,7 +74,7 @@ Deno.test("programs", async (t) => {
 
     await t.step(`${runtime}: a watch sees every change`, async () => {
       using client = openClient(cluster.masterAddresses);
-      const args = [...RUNTIMES[runtime].slice(1), "settings.js"];
+      const args = [...RUNTIMES[runtime].slice(1), "settings.mjs"];
       const program = new Deno.Command(RUNTIMES[runtime][0], { args, cwd: app, env, stdout: "piped" })
         .spawn();
       let seen = "";

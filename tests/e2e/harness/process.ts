@@ -32,6 +32,8 @@ export interface SpawnOptions {
   readonly via?: readonly string[];
   /** Standard error goes into the pipe of standard output, so that it can be seen what came first. */
   readonly merged?: boolean;
+  /** Signals go to its whole process group, as from a terminal. For wrappers that do not forward them, such as npx. */
+  readonly group?: boolean;
 }
 
 /** Runs kv until it ends by itself. */
@@ -47,6 +49,7 @@ export class KvProcess implements AsyncDisposable {
   err = "";
 
   readonly #args: readonly string[];
+  readonly #isGroup: boolean;
   readonly #child: Deno.ChildProcess;
   readonly #finished: Promise<Deno.CommandStatus>;
   #status: Deno.CommandStatus | undefined;
@@ -55,12 +58,14 @@ export class KvProcess implements AsyncDisposable {
   constructor(args: readonly string[], options: SpawnOptions = {}) {
     const { program: kv = kvProgram, cwd, stdin = "", via = [], merged = false } = options;
     this.#args = args;
+    this.#isGroup = options.group === true;
     const merging = merged ? ["sh", "-c", 'exec "$0" "$@" 2>&1'] : [];
     const [program, ...rest] = [...via, ...merging, kv, ...args];
     this.#child = new Deno.Command(program!, {
       args: rest,
       env: kv === BINARY ? BINARY_ENV : {},
       ...(cwd === undefined ? {} : { cwd }),
+      detached: this.#isGroup,
       stdin: "piped",
       stdout: "piped",
       stderr: "piped",
@@ -130,10 +135,11 @@ export class KvProcess implements AsyncDisposable {
   /** Sends the signal without waiting for what comes of it; nothing when the process has ended. */
   signal(signal: Deno.Signal): void {
     try {
-      this.#child.kill(signal);
+      if (this.#isGroup && !this.hasEnded) Deno.kill(-this.pid, signal);
+      else this.#child.kill(signal);
     } catch (error) {
       // Deno's answer for a process that has ended; its number may be another's by now.
-      if (!(error instanceof TypeError)) throw error;
+      if (!(error instanceof TypeError || error instanceof Deno.errors.NotFound)) throw error;
     }
   }
 

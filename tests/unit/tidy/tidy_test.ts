@@ -19,7 +19,15 @@ import { readSource, type Source } from "./source.ts";
 const ROOT = new URL("../../../", import.meta.url);
 
 const FOLDERS = new Set(["commands", "core", "proto", "scripts", "tests"]);
-const FILES = new Set(["LICENSE", "README.md", "cfg.yaml", "deno.json", "deno.lock", "main.ts"]);
+const FILES = new Set([
+  "LICENSE",
+  "README.md",
+  "cfg.yaml",
+  "deno.json",
+  "deno.lock",
+  "main.ts",
+  "package.json",
+]);
 
 /** Top-level names that git ignores. */
 const IGNORED = new Set(
@@ -47,7 +55,7 @@ function exists(path: string): boolean {
 }
 
 const OURS = [...FOLDERS].flatMap((folder) => [...filesBelow(folder)]).concat([...FILES].filter(exists))
-  .filter((path) => !/^proto\/(gen|google|grpc)\//.test(path)).sort();
+  .filter((path) => !/^(proto\/(gen|google|grpc)|core\/client\/gen)\//.test(path)).sort();
 const SOURCES = OURS.filter((path) => path.endsWith(".ts")).map((path) => readSource(path, read(path)));
 
 /** Parses the text as if it were a file of the project. */

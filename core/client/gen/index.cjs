@@ -1,0 +1,10831 @@
+// Generated from core/client/package.ts by "scripts/build gen". Do not edit.
+"use strict";
+var __create = Object.create;
+var __defProp = Object.defineProperty;
+var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
+var __getOwnPropNames = Object.getOwnPropertyNames;
+var __getProtoOf = Object.getPrototypeOf;
+var __hasOwnProp = Object.prototype.hasOwnProperty;
+var __export = (target, all) => {
+  for (var name in all)
+    __defProp(target, name, { get: all[name], enumerable: true });
+};
+var __copyProps = (to, from, except, desc) => {
+  if (from && typeof from === "object" || typeof from === "function") {
+    for (let key of __getOwnPropNames(from))
+      if (!__hasOwnProp.call(to, key) && key !== except)
+        __defProp(to, key, { get: () => from[key], enumerable: !(desc = __getOwnPropDesc(from, key)) || desc.enumerable });
+  }
+  return to;
+};
+var __toESM = (mod, isNodeMode, target) => (target = mod != null ? __create(__getProtoOf(mod)) : {}, __copyProps(
+  // If the importer is in node compatibility mode or this is not an ESM
+  // file that has been converted to a CommonJS file using a Babel-
+  // compatible transform (i.e. "__esModule" has not been set), then set
+  // "default" to the CommonJS "module.exports" for node compatibility.
+  1 ? __defProp(target, "default", { value: mod, enumerable: true }) : target,
+  mod
+));
+var __toCommonJS = (mod) => __copyProps(__defProp({}, "__esModule", { value: true }), mod);
+
+// core/client/package.ts
+var package_exports = {};
+__export(package_exports, {
+  KvError: () => KvError2,
+  connect: () => connect2
+});
+module.exports = __toCommonJS(package_exports);
+
+// core/platform/errors.ts
+var KvError = class extends Error {
+  code;
+  fields;
+  name;
+  constructor(code, message, fields = {}, options) {
+    super(message, options), this.code = code, this.fields = fields, this.name = "KvError";
+  }
+};
+var UnreachableError = class extends KvError {
+  name = "UnreachableError";
+  /** Why there is nobody at the address, such as "connection refused". Then nothing was sent. Otherwise undefined. */
+  absence;
+  constructor(message, options = {}) {
+    super("unreachable", message, {}, options);
+    this.absence = options.absence;
+  }
+};
+function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}
+
+// core/client/abort.ts
+function abortedError({ reason }) {
+  return reason instanceof KvError && reason.code !== "outcome-unknown" ? reason : new KvError("unavailable", "the call was aborted");
+}
+function closedError() {
+  return new KvError("unavailable", "the client was closed");
+}
+var subscriptions = /* @__PURE__ */ new WeakMap();
+function onAbort(signal, callback) {
+  if (signal?.aborted) callback();
+  if (signal === void 0 || signal.aborted) return () => {
+  };
+  let subscription = subscriptions.get(signal);
+  if (subscription === void 0) {
+    const callbacks2 = /* @__PURE__ */ new Set();
+    subscription = {
+      callbacks: callbacks2,
+      listener: () => callbacks2.forEach((each) => each())
+    };
+    subscriptions.set(signal, subscription);
+    signal.addEventListener("abort", subscription.listener);
+  }
+  const { callbacks, listener } = subscription;
+  const own = () => callback();
+  callbacks.add(own);
+  return () => {
+    if (!callbacks.delete(own) || callbacks.size > 0) return;
+    subscriptions.delete(signal);
+    signal.removeEventListener("abort", listener);
+  };
+}
+function abortable(work, signal) {
+  return new Promise((resolve, reject) => {
+    const cancel = onAbort(signal, () => reject(abortedError(signal)));
+    work.then(resolve, reject).finally(cancel);
+  });
+}
+var Scope = class {
+  #controller = new AbortController();
+  signal = this.#controller.signal;
+  #links;
+  constructor(parent, caller) {
+    this.#links = [
+      onAbort(parent, () => this.abort(parent.reason)),
+      onAbort(caller, () => this.abort(abortedError(caller)))
+    ];
+  }
+  abort(reason) {
+    this.#controller.abort(reason);
+  }
+  /** Detaches the scope from the signals, which may live much longer. */
+  close() {
+    for (const cancel of this.#links) cancel();
+  }
+};
+function deferred() {
+  let settlers;
+  const promise = new Promise((resolve, reject) => settlers = {
+    resolve,
+    reject
+  });
+  return {
+    promise,
+    ...settlers
+  };
+}
+
+// core/client/bulk.ts
+var BATCH_KEYS = 256;
+var ABORT_GRACE_MS = 500;
+var PartialFailure = class extends KvError {
+  count;
+  failure;
+  constructor(count2, failure, message) {
+    super("outcome-unknown", message, failure.fields, {
+      cause: failure
+    }), this.count = count2, this.failure = failure;
+  }
+};
+var Tally = class {
+  applied = 0;
+  #unknown = 0;
+  /** Waits for all writes, and then rejects if one of them failed. */
+  async add(writes) {
+    for (const each of await Promise.allSettled(writes)) {
+      if (each.status === "rejected") {
+        if (each.reason instanceof KvError && each.reason.code === "outcome-unknown") this.#unknown++;
+      } else if (each.value.outcome !== "not-found" && each.value.outcome !== "condition-failed") {
+        this.applied++;
+      }
+    }
+    return await Promise.all(writes);
+  }
+  /** The error of the whole call. It stays as it is only if the call had no effect. */
+  failure(error, verb) {
+    if (!(error instanceof KvError) || this.applied + this.#unknown === 0) return error;
+    const keys = `${this.applied} ${this.applied === 1 ? "key" : "keys"}`;
+    const more = this.#unknown === 0 ? "" : ` and possibly ${this.#unknown} more`;
+    return new PartialFailure(this.applied, error, `stopped after ${verb} ${keys}${more}: ${error.message}`);
+  }
+};
+async function putAll(writes) {
+  const tally = new Tally();
+  try {
+    return await tally.add(writes);
+  } catch (error) {
+    throw tally.failure(error, "writing");
+  }
+}
+async function deleteAll(entries, deleteKey, clock, signal) {
+  const tally = new Tally();
+  const inFlight = new AbortController();
+  let cancelGrace = () => {
+  };
+  const unsubscribe = onAbort(signal, () => {
+    cancelGrace = clock.after(ABORT_GRACE_MS, () => inFlight.abort());
+  });
+  const batch = [];
+  const flush = () => {
+    signal.throwIfAborted();
+    return tally.add(batch.splice(0).map((key) => deleteKey(key, inFlight.signal)));
+  };
+  try {
+    for await (const { key } of entries) {
+      if (batch.push(key) === BATCH_KEYS) await flush();
+    }
+    await flush();
+    return tally.applied;
+  } catch (error) {
+    throw tally.failure(error, "deleting");
+  } finally {
+    unsubscribe();
+    cancelGrace();
+  }
+}
+
+// core/platform/assert.ts
+var Bug = class extends Error {
+  name = "Bug";
+};
+function assert(condition, what) {
+  if (!condition) end(`this must be true, and is not: ${what}`);
+}
+function known(value, what) {
+  if (value === void 0 || value === null) end(`this must be known, and is not: ${what}`);
+  return value;
+}
+function end(message) {
+  const bug = new Bug(message);
+  reportError(bug);
+  throw bug;
+}
+
+// core/platform/number_map.ts
+var CELLS_MIN = 8;
+var NumberMap = class {
+  /** Pairs of a key and its value, which is undefined in a free cell. A power of two of them, at most half taken. */
+  #cells = new Array(2 * CELLS_MIN).fill(void 0);
+  #size = 0;
+  get size() {
+    return this.#size;
+  }
+  get(key) {
+    return this.#cells[this.#find(key) + 1];
+  }
+  set(key, value) {
+    const cells = this.#cells;
+    const at = this.#find(key);
+    if (cells[at + 1] === void 0) this.#size++;
+    cells[at] = key;
+    cells[at + 1] = value;
+    if (4 * this.#size > cells.length) this.#grow();
+  }
+  /** Takes the entry out, and returns its value. Later entries close the gap (Knuth, TAOCP vol. 3, 6.4, algorithm R). */
+  take(key) {
+    const cells = this.#cells;
+    const mask = cells.length - 1;
+    let gap = this.#find(key);
+    const value = cells[gap + 1];
+    if (value === void 0) return void 0;
+    for (let at = gap + 2 & mask; cells[at + 1] !== void 0; at = at + 2 & mask) {
+      if ((at - firstCell(cells[at], mask) & mask) < (at - gap & mask)) continue;
+      cells[gap] = cells[at];
+      cells[gap + 1] = cells[at + 1];
+      gap = at;
+    }
+    cells[gap + 1] = void 0;
+    this.#size--;
+    return value;
+  }
+  /** The entries as they are now, in the order of their keys. */
+  entries() {
+    return this.#unordered().sort((a, b) => a[0] - b[0]);
+  }
+  /** Their values. */
+  values() {
+    return this.entries().map((entry) => entry[1]);
+  }
+  /** The cell of the key, or the free one where it belongs. */
+  #find(key) {
+    const cells = this.#cells;
+    const mask = cells.length - 1;
+    let at = firstCell(key, mask);
+    while (cells[at + 1] !== void 0 && cells[at] !== key) at = at + 2 & mask;
+    return at;
+  }
+  #unordered() {
+    const cells = this.#cells;
+    const entries = [];
+    for (let at = 0; entries.length < this.#size; at += 2) {
+      if (cells[at + 1] !== void 0) entries.push([
+        cells[at],
+        cells[at + 1]
+      ]);
+    }
+    return entries;
+  }
+  #grow() {
+    const entries = this.#unordered();
+    this.#cells = new Array(2 * this.#cells.length).fill(void 0);
+    this.#size = 0;
+    for (const [key, value] of entries) this.set(key, value);
+  }
+};
+function firstCell(key, mask) {
+  const mixed = Math.imul(key, 2654435761);
+  return (mixed ^ mixed >>> 15) << 1 & mask;
+}
+
+// core/platform/text.ts
+var EXCERPT_CHARACTERS = 80;
+var strict = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+function utf8(bytes) {
+  try {
+    return strict.decode(bytes);
+  } catch {
+    return void 0;
+  }
+}
+var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+function printable(text, kept = "") {
+  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+function excerpt(text) {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
+}
+
+// core/platform/system.ts
+var TIMER_MS_MAX = 2 ** 31 - 1;
+var systemClock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, Math.ceil(delayMs));
+  return () => clearTimeout(timer);
+});
+var briefClock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+function clockWith(setTimer) {
+  const after = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
+  const repeated = /* @__PURE__ */ new Set();
+  let timer;
+  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
+  const wakeAt = (dueMs) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(dueMs - performance.now()));
+    timer = dueMs === Infinity ? void 0 : {
+      dueMs,
+      cancel: after(delayMs, () => tick(dueMs))
+    };
+  };
+  const tick = (dueMs) => {
+    const nowMs = Math.max(dueMs, performance.now());
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.dueMs <= nowMs) {
+        due.push(each);
+        each.dueMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.dueMs);
+    }
+    wakeAt(firstMs);
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  return {
+    monotonicMs: () => performance.now(),
+    wallMs: () => Date.now(),
+    after,
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    every(periodMs, fire) {
+      const added = {
+        periodMs,
+        fire,
+        dueMs: nextDueMs(periodMs, performance.now())
+      };
+      repeated.add(added);
+      if (added.dueMs < (timer?.dueMs ?? Infinity)) wakeAt(added.dueMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    }
+  };
+}
+var systemRandom = {
+  number: () => Math.random(),
+  below: (bound) => Math.floor(Math.random() * bound),
+  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
+  uuid: () => crypto.randomUUID()
+};
+function uuidV7(clock, random, leastMs = 0) {
+  const bytes = random.bytes(16);
+  let ms = Math.max(clock.wallMs(), leastMs);
+  for (let i = 5; i >= 0; i--) {
+    bytes[i] = ms % 256;
+    ms = Math.floor(ms / 256);
+  }
+  bytes[6] = 112 | bytes[6] & 15;
+  bytes[8] = 128 | bytes[8] & 63;
+  return bytes;
+}
+function environment(name) {
+  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+  return value?.trim() || void 0;
+}
+var ORDER = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+function stderrLog(least, name) {
+  return (level, message, fields = {}) => {
+    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
+    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
+    try {
+      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
+    } catch {
+    }
+  };
+}
+function formatValue(value) {
+  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
+  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+}
+var FIRST_MS = 20;
+var MOST_MS = 250;
+function backoffMs(failures, random) {
+  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return fullMs * (0.5 + 0.5 * random.number());
+}
+
+// proto/wire.ts
+var EMPTY_BYTES = new Uint8Array(0);
+var SHARED_BYTES = 64 << 10;
+var SLACK_BYTES = 1 << 10;
+var VARINT_BYTES_MAX = 10;
+var UINT32_MAX = 4294967295;
+var INT32_END = 2 ** 31;
+var SHORT_TEXT = 64;
+var GROUP_DEPTH_MAX = 100;
+var WireType = {
+  Varint: 0,
+  Fixed64: 1,
+  Delimited: 2,
+  GroupStart: 3,
+  GroupEnd: 4,
+  Fixed32: 5
+};
+var shared = new Uint8Array(SHARED_BYTES);
+var used = 0;
+var encoder = new TextEncoder();
+var decoder = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+var recentTexts = new Array(256).fill("");
+var Writer = class _Writer {
+  #bytes = shared;
+  #start = used;
+  #at = used;
+  /** For each open nested message: the offset of its length prefix, and the bytes reserved for that prefix. */
+  #forks = [];
+  /** Size of the last length prefix. The next nested message often needs the same. */
+  #lengthBytes = 1;
+  static create() {
+    return new _Writer();
+  }
+  uint32(value) {
+    if (!(value >= 0 && value <= UINT32_MAX)) throw outOfRange("uint32", value);
+    this.#reserve(VARINT_BYTES_MAX);
+    this.#at = putVarint(this.#bytes, this.#at, value >>> 0);
+    return this;
+  }
+  int32(value) {
+    if (!(value >= -INT32_END && value < INT32_END)) throw outOfRange("int32", value);
+    return value >= 0 ? this.uint32(value) : this.int64(value);
+  }
+  uint64(value) {
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) throw outOfRange("uint64", value);
+    this.#reserve(VARINT_BYTES_MAX);
+    this.#at = putVarint(this.#bytes, this.#at, value);
+    return this;
+  }
+  int64(value) {
+    if (!(Math.abs(value) <= Number.MAX_SAFE_INTEGER)) throw outOfRange("int64", value);
+    if (value >= 0) return this.uint64(value);
+    this.#reserve(VARINT_BYTES_MAX);
+    let rest = BigInt.asUintN(64, BigInt(Math.trunc(value)));
+    for (; rest > 0x7fn; rest >>= 7n) this.#bytes[this.#at++] = Number(rest & 0x7fn) | 128;
+    this.#bytes[this.#at++] = Number(rest);
+    return this;
+  }
+  bool(value) {
+    return this.uint32(value ? 1 : 0);
+  }
+  fixed32(value) {
+    this.#reserve(4);
+    new DataView(this.#bytes.buffer).setUint32(this.#at, value, true);
+    this.#at += 4;
+    return this;
+  }
+  double(value) {
+    this.#reserve(8);
+    new DataView(this.#bytes.buffer).setFloat64(this.#at, value, true);
+    this.#at += 8;
+    return this;
+  }
+  bytes(value) {
+    this.#reserve(VARINT_BYTES_MAX + value.length);
+    const at = putVarint(this.#bytes, this.#at, value.length);
+    this.#bytes.set(value, at);
+    this.#at = at + value.length;
+    return this;
+  }
+  /** Copies short ASCII strings, such as ids and addresses, itself: that is faster than calling TextEncoder. */
+  string(value) {
+    if (value.length > SHORT_TEXT) return this.bytes(encoder.encode(value));
+    this.#reserve(VARINT_BYTES_MAX + value.length);
+    let at = putVarint(this.#bytes, this.#at, value.length);
+    for (let i = 0; i < value.length; i++) {
+      const code = value.charCodeAt(i);
+      if (code > 127) return this.bytes(encoder.encode(value));
+      this.#bytes[at++] = code;
+    }
+    this.#at = at;
+    return this;
+  }
+  /** Begins a nested message. */
+  fork() {
+    this.#reserve(VARINT_BYTES_MAX);
+    this.#forks.push(this.#at - this.#start, this.#lengthBytes);
+    this.#at += this.#lengthBytes;
+    return this;
+  }
+  /** Ends a nested message, and writes its length prefix. */
+  ldelim() {
+    this.#reserve(VARINT_BYTES_MAX);
+    const left = this.#forks.pop();
+    const at = this.#start + this.#forks.pop();
+    const length = this.#at - at - left;
+    const lengthBytes = varintBytes(length);
+    if (lengthBytes !== left) {
+      this.#bytes.copyWithin(at + lengthBytes, at + left, this.#at);
+      this.#at += lengthBytes - left;
+      this.#lengthBytes = lengthBytes;
+    }
+    putVarint(this.#bytes, at, length);
+    return this;
+  }
+  /** Returns the message. Its memory is never reused. */
+  finish() {
+    if (this.#bytes === shared) used = this.#at;
+    return this.#bytes.subarray(this.#start, this.#at);
+  }
+  #reserve(bytes) {
+    if (this.#at + bytes > this.#bytes.length) this.#grow(bytes);
+  }
+  #grow(bytes) {
+    const written = this.#bytes.subarray(this.#start, this.#at);
+    const needed = 2 * written.length + bytes + SLACK_BYTES;
+    const memory = new Uint8Array(Math.max(SHARED_BYTES, needed));
+    memory.set(written);
+    if (needed <= SHARED_BYTES) [shared, used] = [
+      memory,
+      0
+    ];
+    [this.#bytes, this.#start, this.#at] = [
+      memory,
+      0,
+      written.length
+    ];
+  }
+};
+function putVarint(bytes, at, value) {
+  while (value > 4294967295) {
+    bytes[at++] = value % 128 | 128;
+    value = Math.floor(value / 128);
+  }
+  while (value > 127) {
+    bytes[at++] = value & 127 | 128;
+    value >>>= 7;
+  }
+  bytes[at++] = value;
+  return at;
+}
+function varintBytes(value) {
+  let bytes = 1;
+  for (let rest = value; rest > 127; rest >>>= 7) bytes++;
+  return bytes;
+}
+var Reader = class _Reader {
+  buf;
+  pos;
+  len;
+  constructor(buf) {
+    this.buf = buf;
+    this.pos = 0;
+    this.len = buf.length;
+  }
+  static create(bytes) {
+    return new _Reader(bytes);
+  }
+  /** Reads the tag of the next field: its number times 8, plus its wire type. */
+  tag() {
+    const tag = this.uint32();
+    if (tag < 8) throw new RangeError("a field has the number 0");
+    return tag;
+  }
+  /** Checks that the last field of a nested message or a packed list ended exactly at its `end`. */
+  expectEnd(end2) {
+    if (this.pos !== end2) throw new RangeError("a field runs past the end of its message");
+  }
+  uint32() {
+    const first = this.buf[this.pos];
+    if (first < 128) {
+      this.pos++;
+      return first;
+    }
+    const value = this.#varint();
+    if (value > UINT32_MAX) throw outOfRange("uint32", value);
+    return value >>> 0;
+  }
+  /** A negative value takes 10 bytes. Some encoders write only its low 32 bits. */
+  int32() {
+    if (this.buf[this.pos] < 128) return this.buf[this.pos++];
+    const value = this.int64();
+    if (value < -INT32_END || value > UINT32_MAX) throw outOfRange("int32", value);
+    return value | 0;
+  }
+  uint64() {
+    const value = this.#varint();
+    if (value <= Number.MAX_SAFE_INTEGER) return value;
+    throw new RangeError(`an integer is above ${Number.MAX_SAFE_INTEGER}`);
+  }
+  int64() {
+    const from = this.pos;
+    const unsigned = this.#varint();
+    if (unsigned <= Number.MAX_SAFE_INTEGER) return unsigned;
+    let bits = 0n;
+    for (let at = this.pos - 1; at >= from; at--) bits = bits << 7n | BigInt(this.buf[at] & 127);
+    const value = Number(BigInt.asIntN(64, bits));
+    if (Number.isSafeInteger(value)) return value;
+    throw new RangeError(`an integer is beyond \xB1${Number.MAX_SAFE_INTEGER}`);
+  }
+  bool() {
+    return this.#varint() !== 0;
+  }
+  fixed32() {
+    return this.#view(4).getUint32(0, true);
+  }
+  double() {
+    return this.#view(8).getFloat64(0, true);
+  }
+  /** Returns a view into the message, not a copy. */
+  bytes() {
+    const length = this.uint32();
+    if (length === 0) return EMPTY_BYTES;
+    const from = this.#take(length);
+    return this.buf.subarray(from, from + length);
+  }
+  string() {
+    const { buf } = this;
+    const length = this.uint32();
+    const from = this.#take(length);
+    if (length === 0 || length > SHORT_TEXT) return textOf(buf.subarray(from, this.pos));
+    const place = (31 * buf[from] + 7 * buf[from + (length >> 1)] + buf[this.pos - 1]) % recentTexts.length;
+    const recent = recentTexts[place];
+    if (recent.length === length && isAsciiAt(recent, buf, from)) return recent;
+    return recentTexts[place] = textOf(buf.subarray(from, this.pos));
+  }
+  /** Skips an unknown field whose tag has been read. A group is skipped with all that it contains. */
+  skip(tag, depth = 0) {
+    if ((tag & 7) !== WireType.GroupStart) return this.skipType(tag & 7);
+    if (depth === GROUP_DEPTH_MAX) throw new RangeError(`groups are nested more than ${depth} deep`);
+    const endTag = tag - WireType.GroupStart + WireType.GroupEnd;
+    for (let inner = this.tag(); inner !== endTag; inner = this.tag()) this.skip(inner, depth + 1);
+  }
+  /** Skips the value of a field that is not a group. */
+  skipType(wireType) {
+    if (wireType === WireType.Varint) this.#varint();
+    else if (wireType === WireType.Fixed64) this.#take(8);
+    else if (wireType === WireType.Delimited) this.#take(this.uint32());
+    else if (wireType === WireType.Fixed32) this.#take(4);
+    else throw new RangeError(`a field has the unexpected wire type ${wireType}`);
+  }
+  /** Reads up to 64 bits. The result is exact up to 2^53, and rounded above. */
+  #varint() {
+    const { buf } = this;
+    let value = 0;
+    for (let count2 = 1, scale = 1; this.pos < this.len; count2++, scale *= 128) {
+      const byte = buf[this.pos++];
+      if (count2 === VARINT_BYTES_MAX && byte > 1) throw new RangeError("an integer has more than 64 bits");
+      value += (byte & 127) * scale;
+      if (byte < 128) return value;
+    }
+    throw cutOff();
+  }
+  #view(bytes) {
+    const { buffer, byteOffset } = this.buf;
+    return new DataView(buffer, byteOffset + this.#take(bytes), bytes);
+  }
+  /** Consumes `bytes` bytes, and returns their offset. */
+  #take(bytes) {
+    const from = this.pos;
+    if (from + bytes > this.len) throw cutOff();
+    this.pos = from + bytes;
+    return from;
+  }
+};
+function isAsciiAt(text, bytes, from) {
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code > 127 || code !== bytes[from + i]) return false;
+  }
+  return true;
+}
+function cutOff() {
+  return new RangeError("the message is cut off");
+}
+function outOfRange(type, value) {
+  return new RangeError(`${value} is out of range for a field of type ${type}`);
+}
+function textOf(bytes) {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    throw new RangeError("a string is not valid UTF-8");
+  }
+}
+
+// proto/gen/kv/v1/ring.ts
+var KeyAccess = /* @__PURE__ */ function(KeyAccess2) {
+  KeyAccess2[KeyAccess2["NONE"] = 0] = "NONE";
+  KeyAccess2[KeyAccess2["READ"] = 1] = "READ";
+  KeyAccess2[KeyAccess2["WRITE"] = 2] = "WRITE";
+  return KeyAccess2;
+}({});
+function keyAccessFromJSON(object) {
+  switch (object) {
+    case 0:
+    case "NONE":
+      return KeyAccess.NONE;
+    case 1:
+    case "READ":
+      return KeyAccess.READ;
+    case 2:
+    case "WRITE":
+      return KeyAccess.WRITE;
+    default:
+      throw new globalThis.Error("Unrecognized enum value " + object + " for enum KeyAccess");
+  }
+}
+function keyAccessToJSON(object) {
+  switch (object) {
+    case KeyAccess.NONE:
+      return "NONE";
+    case KeyAccess.READ:
+      return "READ";
+    case KeyAccess.WRITE:
+      return "WRITE";
+    default:
+      throw new globalThis.Error("Unrecognized enum value " + object + " for enum KeyAccess");
+  }
+}
+function createBaseNodeRef() {
+  return {
+    id: "",
+    incarnation: 0
+  };
+}
+var NodeRef = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.incarnation !== 0) {
+      writer.uint32(16).uint64(message.incarnation);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseNodeRef();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.id = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.incarnation = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      incarnation: isSet(object.incarnation) ? globalThis.Number(object.incarnation) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.incarnation !== 0) {
+      obj.incarnation = Math.round(message.incarnation);
+    }
+    return obj;
+  }
+};
+function createBaseRingNode() {
+  return {
+    ref: void 0,
+    address: "",
+    label: 0,
+    leaving: false,
+    standIn: false,
+    zone: ""
+  };
+}
+var RingNode = {
+  encode(message, writer = Writer.create()) {
+    if (message.ref !== void 0) {
+      NodeRef.encode(message.ref, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.label !== 0) {
+      writer.uint32(24).uint32(message.label);
+    }
+    if (message.leaving !== false) {
+      writer.uint32(32).bool(message.leaving);
+    }
+    if (message.standIn !== false) {
+      writer.uint32(40).bool(message.standIn);
+    }
+    if (message.zone !== "") {
+      writer.uint32(50).string(message.zone);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRingNode();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.label = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.leaving = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.standIn = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.zone = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      ref: isSet(object.ref) ? NodeRef.fromJSON(object.ref) : void 0,
+      address: isSet(object.address) ? globalThis.String(object.address) : "",
+      label: isSet(object.label) ? globalThis.Number(object.label) : 0,
+      leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
+      standIn: isSet(object.standIn) ? globalThis.Boolean(object.standIn) : false,
+      zone: isSet(object.zone) ? globalThis.String(object.zone) : ""
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.ref !== void 0) {
+      obj.ref = NodeRef.toJSON(message.ref);
+    }
+    if (message.address !== "") {
+      obj.address = message.address;
+    }
+    if (message.label !== 0) {
+      obj.label = Math.round(message.label);
+    }
+    if (message.leaving !== false) {
+      obj.leaving = message.leaving;
+    }
+    if (message.standIn !== false) {
+      obj.standIn = message.standIn;
+    }
+    if (message.zone !== "") {
+      obj.zone = message.zone;
+    }
+    return obj;
+  }
+};
+function createBaseRingStandby() {
+  return {
+    ref: void 0,
+    address: "",
+    leaving: false,
+    zone: ""
+  };
+}
+var RingStandby = {
+  encode(message, writer = Writer.create()) {
+    if (message.ref !== void 0) {
+      NodeRef.encode(message.ref, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.leaving !== false) {
+      writer.uint32(24).bool(message.leaving);
+    }
+    if (message.zone !== "") {
+      writer.uint32(34).string(message.zone);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRingStandby();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.ref = NodeRef.decode(reader, reader.uint32(), message.ref);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.leaving = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.zone = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      ref: isSet(object.ref) ? NodeRef.fromJSON(object.ref) : void 0,
+      address: isSet(object.address) ? globalThis.String(object.address) : "",
+      leaving: isSet(object.leaving) ? globalThis.Boolean(object.leaving) : false,
+      zone: isSet(object.zone) ? globalThis.String(object.zone) : ""
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.ref !== void 0) {
+      obj.ref = NodeRef.toJSON(message.ref);
+    }
+    if (message.address !== "") {
+      obj.address = message.address;
+    }
+    if (message.leaving !== false) {
+      obj.leaving = message.leaving;
+    }
+    if (message.zone !== "") {
+      obj.zone = message.zone;
+    }
+    return obj;
+  }
+};
+function createBaseSlotRun() {
+  return {
+    first: 0,
+    last: 0,
+    owner: void 0,
+    epoch: 0,
+    isr: [],
+    isrSeq: 0,
+    lineage: 0,
+    alone: []
+  };
+}
+var SlotRun = {
+  encode(message, writer = Writer.create()) {
+    if (message.first !== 0) {
+      writer.uint32(8).uint32(message.first);
+    }
+    if (message.last !== 0) {
+      writer.uint32(16).uint32(message.last);
+    }
+    if (message.owner !== void 0) {
+      NodeRef.encode(message.owner, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(32).uint64(message.epoch);
+    }
+    for (const v of message.isr) {
+      NodeRef.encode(v, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.isrSeq !== 0) {
+      writer.uint32(48).uint64(message.isrSeq);
+    }
+    if (message.lineage !== 0) {
+      writer.uint32(80).uint64(message.lineage);
+    }
+    for (const v of message.alone) {
+      LoneStart.encode(v, writer.uint32(90).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotRun();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.first = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.last = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.owner = NodeRef.decode(reader, reader.uint32(), message.owner);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.isr.push(NodeRef.decode(reader, reader.uint32()));
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.isrSeq = reader.uint64();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.lineage = reader.uint64();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+          message.alone.push(LoneStart.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      first: isSet(object.first) ? globalThis.Number(object.first) : 0,
+      last: isSet(object.last) ? globalThis.Number(object.last) : 0,
+      owner: isSet(object.owner) ? NodeRef.fromJSON(object.owner) : void 0,
+      epoch: isSet(object.epoch) ? globalThis.Number(object.epoch) : 0,
+      isr: globalThis.Array.isArray(object?.isr) ? object.isr.map((e) => NodeRef.fromJSON(e)) : [],
+      isrSeq: isSet(object.isrSeq) ? globalThis.Number(object.isrSeq) : 0,
+      lineage: isSet(object.lineage) ? globalThis.Number(object.lineage) : 0,
+      alone: globalThis.Array.isArray(object?.alone) ? object.alone.map((e) => LoneStart.fromJSON(e)) : []
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.first !== 0) {
+      obj.first = Math.round(message.first);
+    }
+    if (message.last !== 0) {
+      obj.last = Math.round(message.last);
+    }
+    if (message.owner !== void 0) {
+      obj.owner = NodeRef.toJSON(message.owner);
+    }
+    if (message.epoch !== 0) {
+      obj.epoch = Math.round(message.epoch);
+    }
+    if (message.isr?.length) {
+      obj.isr = message.isr.map((e) => NodeRef.toJSON(e));
+    }
+    if (message.isrSeq !== 0) {
+      obj.isrSeq = Math.round(message.isrSeq);
+    }
+    if (message.lineage !== 0) {
+      obj.lineage = Math.round(message.lineage);
+    }
+    if (message.alone?.length) {
+      obj.alone = message.alone.map((e) => LoneStart.toJSON(e));
+    }
+    return obj;
+  }
+};
+function createBaseLoneStart() {
+  return {
+    epoch: 0,
+    lastEpoch: 0,
+    lastLsn: 0
+  };
+}
+var LoneStart = {
+  encode(message, writer = Writer.create()) {
+    if (message.epoch !== 0) {
+      writer.uint32(8).uint64(message.epoch);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoneStart();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      epoch: isSet(object.epoch) ? globalThis.Number(object.epoch) : 0,
+      lastEpoch: isSet(object.lastEpoch) ? globalThis.Number(object.lastEpoch) : 0,
+      lastLsn: isSet(object.lastLsn) ? globalThis.Number(object.lastLsn) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.epoch !== 0) {
+      obj.epoch = Math.round(message.epoch);
+    }
+    if (message.lastEpoch !== 0) {
+      obj.lastEpoch = Math.round(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      obj.lastLsn = Math.round(message.lastLsn);
+    }
+    return obj;
+  }
+};
+function createBaseForcedOwner() {
+  return {
+    slots: [],
+    from: void 0,
+    to: void 0,
+    by: "",
+    atMs: 0,
+    ringVersion: 0
+  };
+}
+var ForcedOwner = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.from !== void 0) {
+      NodeRef.encode(message.from, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.to !== void 0) {
+      NodeRef.encode(message.to, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.by !== "") {
+      writer.uint32(34).string(message.by);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(40).uint64(message.atMs);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(48).uint64(message.ringVersion);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseForcedOwner();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.to = NodeRef.decode(reader, reader.uint32(), message.to);
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.by = reader.string();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.atMs = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      slots: globalThis.Array.isArray(object?.slots) ? object.slots.map((e) => globalThis.Number(e)) : [],
+      from: isSet(object.from) ? NodeRef.fromJSON(object.from) : void 0,
+      to: isSet(object.to) ? NodeRef.fromJSON(object.to) : void 0,
+      by: isSet(object.by) ? globalThis.String(object.by) : "",
+      atMs: isSet(object.atMs) ? globalThis.Number(object.atMs) : 0,
+      ringVersion: isSet(object.ringVersion) ? globalThis.Number(object.ringVersion) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.slots?.length) {
+      obj.slots = message.slots.map((e) => Math.round(e));
+    }
+    if (message.from !== void 0) {
+      obj.from = NodeRef.toJSON(message.from);
+    }
+    if (message.to !== void 0) {
+      obj.to = NodeRef.toJSON(message.to);
+    }
+    if (message.by !== "") {
+      obj.by = message.by;
+    }
+    if (message.atMs !== 0) {
+      obj.atMs = Math.round(message.atMs);
+    }
+    if (message.ringVersion !== 0) {
+      obj.ringVersion = Math.round(message.ringVersion);
+    }
+    return obj;
+  }
+};
+function createBaseAssignedRun() {
+  return {
+    first: 0,
+    last: 0,
+    label: 0
+  };
+}
+var AssignedRun = {
+  encode(message, writer = Writer.create()) {
+    if (message.first !== 0) {
+      writer.uint32(8).uint32(message.first);
+    }
+    if (message.last !== 0) {
+      writer.uint32(16).uint32(message.last);
+    }
+    if (message.label !== 0) {
+      writer.uint32(24).uint32(message.label);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAssignedRun();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.first = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.last = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.label = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      first: isSet(object.first) ? globalThis.Number(object.first) : 0,
+      last: isSet(object.last) ? globalThis.Number(object.last) : 0,
+      label: isSet(object.label) ? globalThis.Number(object.label) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.first !== 0) {
+      obj.first = Math.round(message.first);
+    }
+    if (message.last !== 0) {
+      obj.last = Math.round(message.last);
+    }
+    if (message.label !== 0) {
+      obj.label = Math.round(message.label);
+    }
+    return obj;
+  }
+};
+function createBaseClusterSettings() {
+  return {
+    msn: 0,
+    hash: "",
+    levels: 0
+  };
+}
+var ClusterSettings = {
+  encode(message, writer = Writer.create()) {
+    if (message.msn !== 0) {
+      writer.uint32(8).uint32(message.msn);
+    }
+    if (message.hash !== "") {
+      writer.uint32(18).string(message.hash);
+    }
+    if (message.levels !== 0) {
+      writer.uint32(24).uint32(message.levels);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseClusterSettings();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.msn = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.hash = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.levels = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      msn: isSet(object.msn) ? globalThis.Number(object.msn) : 0,
+      hash: isSet(object.hash) ? globalThis.String(object.hash) : "",
+      levels: isSet(object.levels) ? globalThis.Number(object.levels) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.msn !== 0) {
+      obj.msn = Math.round(message.msn);
+    }
+    if (message.hash !== "") {
+      obj.hash = message.hash;
+    }
+    if (message.levels !== 0) {
+      obj.levels = Math.round(message.levels);
+    }
+    return obj;
+  }
+};
+function createBaseRule() {
+  return {
+    prefix: EMPTY_BYTES,
+    access: 0
+  };
+}
+var Rule = {
+  encode(message, writer = Writer.create()) {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.access !== 0) {
+      writer.uint32(16).int32(message.access);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRule();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.prefix = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.access = reader.int32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      prefix: isSet(object.prefix) ? bytesFromBase64(object.prefix) : EMPTY_BYTES,
+      access: isSet(object.access) ? keyAccessFromJSON(object.access) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.prefix.length !== 0) {
+      obj.prefix = base64FromBytes(message.prefix);
+    }
+    if (message.access !== 0) {
+      obj.access = keyAccessToJSON(message.access);
+    }
+    return obj;
+  }
+};
+function createBaseUser() {
+  return {
+    name: "",
+    tokenHash: "",
+    admin: false,
+    rules: []
+  };
+}
+var User = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.tokenHash !== "") {
+      writer.uint32(18).string(message.tokenHash);
+    }
+    if (message.admin !== false) {
+      writer.uint32(24).bool(message.admin);
+    }
+    for (const v of message.rules) {
+      Rule.encode(v, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUser();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.tokenHash = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.admin = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.rules.push(Rule.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      tokenHash: isSet(object.tokenHash) ? globalThis.String(object.tokenHash) : "",
+      admin: isSet(object.admin) ? globalThis.Boolean(object.admin) : false,
+      rules: globalThis.Array.isArray(object?.rules) ? object.rules.map((e) => Rule.fromJSON(e)) : []
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.tokenHash !== "") {
+      obj.tokenHash = message.tokenHash;
+    }
+    if (message.admin !== false) {
+      obj.admin = message.admin;
+    }
+    if (message.rules?.length) {
+      obj.rules = message.rules.map((e) => Rule.toJSON(e));
+    }
+    return obj;
+  }
+};
+function createBaseRing() {
+  return {
+    version: 0,
+    clusterId: "",
+    settings: void 0,
+    nodes: [],
+    slots: [],
+    writer: "",
+    nonce: "",
+    previousNonce: "",
+    standbys: [],
+    copies: 0,
+    promiseMs: 0,
+    assigned: [],
+    forced: [],
+    users: [],
+    level: 0,
+    versionsAbove: 0
+  };
+}
+var Ring = {
+  encode(message, writer = Writer.create()) {
+    if (message.version !== 0) {
+      writer.uint32(8).uint64(message.version);
+    }
+    if (message.clusterId !== "") {
+      writer.uint32(18).string(message.clusterId);
+    }
+    if (message.settings !== void 0) {
+      ClusterSettings.encode(message.settings, writer.uint32(26).fork()).ldelim();
+    }
+    for (const v of message.nodes) {
+      RingNode.encode(v, writer.uint32(34).fork()).ldelim();
+    }
+    for (const v of message.slots) {
+      SlotRun.encode(v, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.writer !== "") {
+      writer.uint32(50).string(message.writer);
+    }
+    if (message.nonce !== "") {
+      writer.uint32(58).string(message.nonce);
+    }
+    if (message.previousNonce !== "") {
+      writer.uint32(66).string(message.previousNonce);
+    }
+    for (const v of message.standbys) {
+      RingStandby.encode(v, writer.uint32(74).fork()).ldelim();
+    }
+    if (message.copies !== 0) {
+      writer.uint32(128).uint32(message.copies);
+    }
+    if (message.promiseMs !== 0) {
+      writer.uint32(88).uint32(message.promiseMs);
+    }
+    for (const v of message.assigned) {
+      AssignedRun.encode(v, writer.uint32(114).fork()).ldelim();
+    }
+    for (const v of message.forced) {
+      ForcedOwner.encode(v, writer.uint32(122).fork()).ldelim();
+    }
+    for (const v of message.users) {
+      User.encode(v, writer.uint32(138).fork()).ldelim();
+    }
+    if (message.level !== 0) {
+      writer.uint32(144).uint32(message.level);
+    }
+    if (message.versionsAbove !== 0) {
+      writer.uint32(152).uint64(message.versionsAbove);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRing();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.clusterId = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.settings = ClusterSettings.decode(reader, reader.uint32(), message.settings);
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.nodes.push(RingNode.decode(reader, reader.uint32()));
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.slots.push(SlotRun.decode(reader, reader.uint32()));
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.writer = reader.string();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.nonce = reader.string();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.previousNonce = reader.string();
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+          message.standbys.push(RingStandby.decode(reader, reader.uint32()));
+          continue;
+        case 16:
+          if (tag !== 128) {
+            break;
+          }
+          message.copies = reader.uint32();
+          continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+          message.promiseMs = reader.uint32();
+          continue;
+        case 14:
+          if (tag !== 114) {
+            break;
+          }
+          message.assigned.push(AssignedRun.decode(reader, reader.uint32()));
+          continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+          message.forced.push(ForcedOwner.decode(reader, reader.uint32()));
+          continue;
+        case 17:
+          if (tag !== 138) {
+            break;
+          }
+          message.users.push(User.decode(reader, reader.uint32()));
+          continue;
+        case 18:
+          if (tag !== 144) {
+            break;
+          }
+          message.level = reader.uint32();
+          continue;
+        case 19:
+          if (tag !== 152) {
+            break;
+          }
+          message.versionsAbove = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  },
+  fromJSON(object) {
+    return {
+      version: isSet(object.version) ? globalThis.Number(object.version) : 0,
+      clusterId: isSet(object.clusterId) ? globalThis.String(object.clusterId) : "",
+      settings: isSet(object.settings) ? ClusterSettings.fromJSON(object.settings) : void 0,
+      nodes: globalThis.Array.isArray(object?.nodes) ? object.nodes.map((e) => RingNode.fromJSON(e)) : [],
+      slots: globalThis.Array.isArray(object?.slots) ? object.slots.map((e) => SlotRun.fromJSON(e)) : [],
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      nonce: isSet(object.nonce) ? globalThis.String(object.nonce) : "",
+      previousNonce: isSet(object.previousNonce) ? globalThis.String(object.previousNonce) : "",
+      standbys: globalThis.Array.isArray(object?.standbys) ? object.standbys.map((e) => RingStandby.fromJSON(e)) : [],
+      copies: isSet(object.copies) ? globalThis.Number(object.copies) : 0,
+      promiseMs: isSet(object.promiseMs) ? globalThis.Number(object.promiseMs) : 0,
+      assigned: globalThis.Array.isArray(object?.assigned) ? object.assigned.map((e) => AssignedRun.fromJSON(e)) : [],
+      forced: globalThis.Array.isArray(object?.forced) ? object.forced.map((e) => ForcedOwner.fromJSON(e)) : [],
+      users: globalThis.Array.isArray(object?.users) ? object.users.map((e) => User.fromJSON(e)) : [],
+      level: isSet(object.level) ? globalThis.Number(object.level) : 0,
+      versionsAbove: isSet(object.versionsAbove) ? globalThis.Number(object.versionsAbove) : 0
+    };
+  },
+  toJSON(message) {
+    const obj = {};
+    if (message.version !== 0) {
+      obj.version = Math.round(message.version);
+    }
+    if (message.clusterId !== "") {
+      obj.clusterId = message.clusterId;
+    }
+    if (message.settings !== void 0) {
+      obj.settings = ClusterSettings.toJSON(message.settings);
+    }
+    if (message.nodes?.length) {
+      obj.nodes = message.nodes.map((e) => RingNode.toJSON(e));
+    }
+    if (message.slots?.length) {
+      obj.slots = message.slots.map((e) => SlotRun.toJSON(e));
+    }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.nonce !== "") {
+      obj.nonce = message.nonce;
+    }
+    if (message.previousNonce !== "") {
+      obj.previousNonce = message.previousNonce;
+    }
+    if (message.standbys?.length) {
+      obj.standbys = message.standbys.map((e) => RingStandby.toJSON(e));
+    }
+    if (message.copies !== 0) {
+      obj.copies = Math.round(message.copies);
+    }
+    if (message.promiseMs !== 0) {
+      obj.promiseMs = Math.round(message.promiseMs);
+    }
+    if (message.assigned?.length) {
+      obj.assigned = message.assigned.map((e) => AssignedRun.toJSON(e));
+    }
+    if (message.forced?.length) {
+      obj.forced = message.forced.map((e) => ForcedOwner.toJSON(e));
+    }
+    if (message.users?.length) {
+      obj.users = message.users.map((e) => User.toJSON(e));
+    }
+    if (message.level !== 0) {
+      obj.level = Math.round(message.level);
+    }
+    if (message.versionsAbove !== 0) {
+      obj.versionsAbove = Math.round(message.versionsAbove);
+    }
+    return obj;
+  }
+};
+function bytesFromBase64(b64) {
+  if (globalThis.Buffer) {
+    return Uint8Array.from(globalThis.Buffer.from(b64, "base64"));
+  } else {
+    const bin = globalThis.atob(b64);
+    const arr = new Uint8Array(bin.length);
+    for (let i = 0; i < bin.length; ++i) {
+      arr[i] = bin.charCodeAt(i);
+    }
+    return arr;
+  }
+}
+function base64FromBytes(arr) {
+  if (globalThis.Buffer) {
+    return globalThis.Buffer.from(arr).toString("base64");
+  } else {
+    const bin = [];
+    arr.forEach((byte) => {
+      bin.push(globalThis.String.fromCharCode(byte));
+    });
+    return globalThis.btoa(bin.join(""));
+  }
+}
+function isSet(value) {
+  return value !== null && value !== void 0;
+}
+
+// proto/gen/kv/v1/admin.ts
+function createBaseDrainRequest() {
+  return {
+    node: void 0
+  };
+}
+var DrainRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDrainRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDrainReply() {
+  return {};
+}
+var DrainReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDrainReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRebalanceRequest() {
+  return {
+    undo: false
+  };
+}
+var RebalanceRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.undo !== false) {
+      writer.uint32(8).bool(message.undo);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRebalanceRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.undo = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopiesRequest() {
+  return {
+    node: void 0,
+    slots: []
+  };
+}
+var CopiesRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopiesRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 2:
+          if (tag === 16) {
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopiesReply() {
+  return {
+    copies: []
+  };
+}
+var CopiesReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.copies) {
+      CopyState.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopiesReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.copies.push(CopyState.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCopyState() {
+  return {
+    slot: 0,
+    lastEpoch: 0,
+    lastLsn: 0,
+    keys: 0,
+    bytes: 0,
+    unusable: "",
+    serving: false,
+    salvaged: void 0
+  };
+}
+var CopyState = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(32).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(40).uint64(message.bytes);
+    }
+    if (message.unusable !== "") {
+      writer.uint32(50).string(message.unusable);
+    }
+    if (message.serving !== false) {
+      writer.uint32(56).bool(message.serving);
+    }
+    if (message.salvaged !== void 0) {
+      SalvageReport.encode(message.salvaged, writer.uint32(66).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCopyState();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.keys = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.unusable = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.serving = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.salvaged = SalvageReport.decode(reader, reader.uint32(), message.salvaged);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSalvageReport() {
+  return {
+    lineage: 0,
+    lastEpoch: 0,
+    lastLsn: 0,
+    keysKept: 0,
+    keysLost: 0,
+    lost: [],
+    unusable: ""
+  };
+}
+var SalvageReport = {
+  encode(message, writer = Writer.create()) {
+    if (message.lineage !== 0) {
+      writer.uint32(8).uint64(message.lineage);
+    }
+    if (message.lastEpoch !== 0) {
+      writer.uint32(16).uint64(message.lastEpoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    if (message.keysKept !== 0) {
+      writer.uint32(32).uint64(message.keysKept);
+    }
+    if (message.keysLost !== 0) {
+      writer.uint32(40).uint64(message.keysLost);
+    }
+    for (const v of message.lost) {
+      writer.uint32(50).bytes(v);
+    }
+    if (message.unusable !== "") {
+      writer.uint32(58).string(message.unusable);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSalvageReport();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.lineage = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lastEpoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.keysKept = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.keysLost = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.lost.push(reader.bytes());
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.unusable = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseForceOwnerRequest() {
+  return {
+    slots: [],
+    node: void 0,
+    by: "",
+    ownerIsDead: false,
+    acceptEmpty: false
+  };
+}
+var ForceOwnerRequest = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.slots) {
+      ForcedSlot.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.by !== "") {
+      writer.uint32(26).string(message.by);
+    }
+    if (message.ownerIsDead !== false) {
+      writer.uint32(32).bool(message.ownerIsDead);
+    }
+    if (message.acceptEmpty !== false) {
+      writer.uint32(40).bool(message.acceptEmpty);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseForceOwnerRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.by = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ownerIsDead = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.acceptEmpty = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseForcedSlot() {
+  return {
+    slot: 0,
+    epoch: 0,
+    isrSeq: 0
+  };
+}
+var ForcedSlot = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.isrSeq !== 0) {
+      writer.uint32(24).uint64(message.isrSeq);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseForcedSlot();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.isrSeq = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseRaiseVersionsRequest() {
+  return {
+    above: 0
+  };
+}
+var RaiseVersionsRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.above !== 0) {
+      writer.uint32(8).uint64(message.above);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRaiseVersionsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.above = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseChangeUserRequest() {
+  return {
+    name: "",
+    change: void 0
+  };
+}
+var ChangeUserRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    switch (message.change?.$case) {
+      case "add":
+        writer.uint32(18).string(message.change.add);
+        break;
+      case "remove":
+        writer.uint32(24).bool(message.change.remove);
+        break;
+      case "admin":
+        writer.uint32(32).bool(message.change.admin);
+        break;
+      case "allow":
+        Rule.encode(message.change.allow, writer.uint32(42).fork()).ldelim();
+        break;
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseChangeUserRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.change = {
+            $case: "add",
+            add: reader.string()
+          };
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.change = {
+            $case: "remove",
+            remove: reader.bool()
+          };
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.change = {
+            $case: "admin",
+            admin: reader.bool()
+          };
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.change = {
+            $case: "allow",
+            allow: Rule.decode(reader, reader.uint32(), message.change?.$case === "allow" ? message.change.allow : void 0)
+          };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAcceptRingRequest() {
+  return {
+    from: void 0
+  };
+}
+var AcceptRingRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.from !== void 0) {
+      NodeRef.encode(message.from, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAcceptRingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.from = NodeRef.decode(reader, reader.uint32(), message.from);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+var AdminDefinition = {
+  name: "Admin",
+  fullName: "kv.v1.Admin",
+  methods: {
+    /** To a data node or standby: leave the cluster in order, then end. Answered when it has begun. */
+    drain: {
+      name: "Drain",
+      requestType: DrainRequest,
+      requestStream: false,
+      responseType: DrainReply,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: even out how many slots the data nodes own; answered with the ring that assigns them. */
+    rebalance: {
+      name: "Rebalance",
+      requestType: RebalanceRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To a data node or standby: what it has of these slots. */
+    copies: {
+      name: "Copies",
+      requestType: CopiesRequest,
+      requestStream: false,
+      responseType: CopiesReply,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To the active master: slots of which no complete copy is alive go to a node that may lack acknowledged writes; or a
+     * damaged copy that is the only one is used without what cannot be read of it. Answered with the ring that says so.
+     */
+    forceOwner: {
+      name: "ForceOwner",
+      requestType: ForceOwnerRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To the master that writes nothing because the coordinator's ring is not the one that the nodes know: the nodes' is to
+     * be the cluster's.
+     */
+    acceptRing: {
+      name: "AcceptRing",
+      requestType: AcceptRingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** To the active master: add a user, remove it, or change what it may do. Answered with the ring that says so. */
+    changeUser: {
+      name: "ChangeUser",
+      requestType: ChangeUserRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * To the active master: all writes get higher versions from now on. Clients of a cluster that was lost may know higher
+     * ones than its backup has, and no other write may get them.
+     */
+    raiseVersions: {
+      name: "RaiseVersions",
+      requestType: RaiseVersionsRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    }
+  }
+};
+
+// proto/gen/kv/v1/kv.ts
+var ErrorCode = /* @__PURE__ */ function(ErrorCode2) {
+  ErrorCode2[ErrorCode2["ERROR_CODE_UNSPECIFIED"] = 0] = "ERROR_CODE_UNSPECIFIED";
+  ErrorCode2[ErrorCode2["WRONG_OWNER"] = 1] = "WRONG_OWNER";
+  ErrorCode2[ErrorCode2["UNAVAILABLE"] = 2] = "UNAVAILABLE";
+  ErrorCode2[ErrorCode2["TOO_LARGE"] = 3] = "TOO_LARGE";
+  ErrorCode2[ErrorCode2["INVALID"] = 4] = "INVALID";
+  ErrorCode2[ErrorCode2["OUTCOME_UNKNOWN"] = 5] = "OUTCOME_UNKNOWN";
+  ErrorCode2[ErrorCode2["CLIENT_FORGOTTEN"] = 6] = "CLIENT_FORGOTTEN";
+  ErrorCode2[ErrorCode2["DISK_FULL"] = 7] = "DISK_FULL";
+  ErrorCode2[ErrorCode2["DAMAGED"] = 8] = "DAMAGED";
+  ErrorCode2[ErrorCode2["REFUSED"] = 10] = "REFUSED";
+  ErrorCode2[ErrorCode2["INTERNAL"] = 11] = "INTERNAL";
+  ErrorCode2[ErrorCode2["UNREACHABLE"] = 12] = "UNREACHABLE";
+  ErrorCode2[ErrorCode2["OVERLOADED"] = 13] = "OVERLOADED";
+  ErrorCode2[ErrorCode2["FORBIDDEN"] = 14] = "FORBIDDEN";
+  return ErrorCode2;
+}({});
+var OperationKind = /* @__PURE__ */ function(OperationKind2) {
+  OperationKind2[OperationKind2["OPERATION_KIND_UNSPECIFIED"] = 0] = "OPERATION_KIND_UNSPECIFIED";
+  OperationKind2[OperationKind2["GET"] = 1] = "GET";
+  OperationKind2[OperationKind2["PUT"] = 2] = "PUT";
+  OperationKind2[OperationKind2["DELETE"] = 3] = "DELETE";
+  OperationKind2[OperationKind2["ADD_NUMBER"] = 4] = "ADD_NUMBER";
+  return OperationKind2;
+}({});
+function createBaseErrorDetail() {
+  return {
+    code: 0,
+    message: "",
+    slot: void 0,
+    ringVersion: void 0,
+    clientIdAboveMs: void 0
+  };
+}
+var ErrorDetail = {
+  encode(message, writer = Writer.create()) {
+    if (message.code !== 0) {
+      writer.uint32(8).int32(message.code);
+    }
+    if (message.message !== "") {
+      writer.uint32(18).string(message.message);
+    }
+    if (message.slot !== void 0) {
+      writer.uint32(24).uint32(message.slot);
+    }
+    if (message.ringVersion !== void 0) {
+      writer.uint32(32).uint64(message.ringVersion);
+    }
+    if (message.clientIdAboveMs !== void 0) {
+      writer.uint32(40).uint64(message.clientIdAboveMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseErrorDetail();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.code = reader.int32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.message = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.clientIdAboveMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCondition() {
+  return {
+    kind: void 0
+  };
+}
+var Condition = {
+  encode(message, writer = Writer.create()) {
+    switch (message.kind?.$case) {
+      case "absent":
+        writer.uint32(8).bool(message.kind.absent);
+        break;
+      case "version":
+        writer.uint32(16).uint64(message.kind.version);
+        break;
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCondition();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.kind = {
+            $case: "absent",
+            absent: reader.bool()
+          };
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.kind = {
+            $case: "version",
+            version: reader.uint64()
+          };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWriteId() {
+  return {
+    clientId: EMPTY_BYTES,
+    sequence: 0,
+    lowestUnfinished: 0,
+    retry: false
+  };
+}
+var WriteId = {
+  encode(message, writer = Writer.create()) {
+    if (message.clientId.length !== 0) {
+      writer.uint32(10).bytes(message.clientId);
+    }
+    if (message.sequence !== 0) {
+      writer.uint32(16).uint64(message.sequence);
+    }
+    if (message.lowestUnfinished !== 0) {
+      writer.uint32(24).uint64(message.lowestUnfinished);
+    }
+    if (message.retry !== false) {
+      writer.uint32(32).bool(message.retry);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWriteId();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.clientId = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.sequence = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lowestUnfinished = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.retry = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseGetRequest() {
+  return {
+    key: EMPTY_BYTES,
+    passedOn: void 0
+  };
+}
+var GetRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.passedOn !== void 0) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseGetRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseGetReply() {
+  return {
+    found: false,
+    value: EMPTY_BYTES,
+    version: 0,
+    ttlMs: 0
+  };
+}
+var GetReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.found !== false) {
+      writer.uint32(8).bool(message.found);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseGetReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.found = reader.bool();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePutRequest() {
+  return {
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    condition: void 0,
+    writeId: void 0,
+    ttlMs: 0,
+    atMostOnce: void 0,
+    passedOn: void 0
+  };
+}
+var PutRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.condition !== void 0) {
+      Condition.encode(message.condition, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.writeId !== void 0) {
+      WriteId.encode(message.writeId, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(40).uint64(message.ttlMs);
+    }
+    if (message.atMostOnce !== void 0) {
+      writer.uint32(72).bool(message.atMostOnce);
+    }
+    if (message.passedOn !== void 0) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePutRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.atMostOnce = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDeleteRequest() {
+  return {
+    key: EMPTY_BYTES,
+    condition: void 0,
+    writeId: void 0,
+    atMostOnce: void 0,
+    passedOn: void 0
+  };
+}
+var DeleteRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.condition !== void 0) {
+      Condition.encode(message.condition, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.writeId !== void 0) {
+      WriteId.encode(message.writeId, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.atMostOnce !== void 0) {
+      writer.uint32(72).bool(message.atMostOnce);
+    }
+    if (message.passedOn !== void 0) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDeleteRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.atMostOnce = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAddRequest() {
+  return {
+    key: EMPTY_BYTES,
+    by: 0,
+    writeId: void 0,
+    ttlMs: 0,
+    atMostOnce: void 0,
+    passedOn: void 0
+  };
+}
+var AddRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.by !== 0) {
+      writer.uint32(16).int64(message.by);
+    }
+    if (message.writeId !== void 0) {
+      WriteId.encode(message.writeId, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    if (message.atMostOnce !== void 0) {
+      writer.uint32(72).bool(message.atMostOnce);
+    }
+    if (message.passedOn !== void 0) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAddRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.by = reader.int64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.atMostOnce = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseAddReply() {
+  return {
+    sum: 0,
+    version: 0
+  };
+}
+var AddReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.sum !== 0) {
+      writer.uint32(8).int64(message.sum);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAddReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.sum = reader.int64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWriteReply() {
+  return {
+    outcome: 0,
+    version: 0,
+    epoch: 0,
+    value: void 0
+  };
+}
+var WriteReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.outcome !== 0) {
+      writer.uint32(8).int32(message.outcome);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(24).uint64(message.epoch);
+    }
+    if (message.value !== void 0) {
+      writer.uint32(34).bytes(message.value);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWriteReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.outcome = reader.int32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseOperation() {
+  return {
+    id: 0,
+    kind: 0,
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    condition: void 0,
+    sequence: 0,
+    retry: false,
+    timeLeftMs: 0,
+    ttlMs: 0
+  };
+}
+var Operation = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.kind !== 0) {
+      writer.uint32(16).int32(message.kind);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(26).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(34).bytes(message.value);
+    }
+    if (message.condition !== void 0) {
+      Condition.encode(message.condition, writer.uint32(42).fork()).ldelim();
+    }
+    if (message.sequence !== 0) {
+      writer.uint32(48).uint64(message.sequence);
+    }
+    if (message.retry !== false) {
+      writer.uint32(56).bool(message.retry);
+    }
+    if (message.timeLeftMs !== 0) {
+      writer.uint32(64).uint32(message.timeLeftMs);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(72).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseOperation();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.kind = reader.int32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.sequence = reader.uint64();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.retry = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.timeLeftMs = reader.uint32();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseOperationBatch() {
+  return {
+    operations: [],
+    clientId: EMPTY_BYTES,
+    lowestUnfinished: 0
+  };
+}
+var OperationBatch = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.operations) {
+      Operation.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.clientId.length !== 0) {
+      writer.uint32(18).bytes(message.clientId);
+    }
+    if (message.lowestUnfinished !== 0) {
+      writer.uint32(24).uint64(message.lowestUnfinished);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseOperationBatch();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.operations.push(Operation.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.clientId = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lowestUnfinished = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseReply() {
+  return {
+    id: 0,
+    outcome: 0,
+    found: false,
+    value: EMPTY_BYTES,
+    version: 0,
+    epoch: 0,
+    error: void 0,
+    ttlMs: 0
+  };
+}
+var Reply = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.outcome !== 0) {
+      writer.uint32(16).int32(message.outcome);
+    }
+    if (message.found !== false) {
+      writer.uint32(24).bool(message.found);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(34).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(40).uint64(message.version);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(48).uint64(message.epoch);
+    }
+    if (message.error !== void 0) {
+      ErrorDetail.encode(message.error, writer.uint32(58).fork()).ldelim();
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(64).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.outcome = reader.int32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.found = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.error = ErrorDetail.decode(reader, reader.uint32(), message.error);
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseReplyBatch() {
+  return {
+    replies: [],
+    nodeId: ""
+  };
+}
+var ReplyBatch = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.replies) {
+      Reply.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReplyBatch();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.replies.push(Reply.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.nodeId = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseListRequest() {
+  return {
+    slots: [],
+    from: EMPTY_BYTES,
+    until: EMPTY_BYTES,
+    limit: 0,
+    keysOnly: false
+  };
+}
+var ListRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.from.length !== 0) {
+      writer.uint32(18).bytes(message.from);
+    }
+    if (message.until.length !== 0) {
+      writer.uint32(26).bytes(message.until);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(32).uint32(message.limit);
+    }
+    if (message.keysOnly !== false) {
+      writer.uint32(40).bool(message.keysOnly);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseListRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.from = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.until = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.limit = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.keysOnly = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseListedEntry() {
+  return {
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    version: 0,
+    ttlMs: 0
+  };
+}
+var ListedEntry = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseListedEntry();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseListReply() {
+  return {
+    entries: [],
+    next: EMPTY_BYTES,
+    refused: []
+  };
+}
+var ListReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.entries) {
+      ListedEntry.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.next.length !== 0) {
+      writer.uint32(18).bytes(message.next);
+    }
+    for (const v of message.refused) {
+      ErrorDetail.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseListReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.entries.push(ListedEntry.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.next = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseCountReply() {
+  return {
+    keys: 0,
+    refused: []
+  };
+}
+var CountReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.keys !== 0) {
+      writer.uint32(8).uint64(message.keys);
+    }
+    for (const v of message.refused) {
+      ErrorDetail.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCountReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.keys = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWatchRequest() {
+  return {
+    from: EMPTY_BYTES,
+    until: EMPTY_BYTES,
+    places: [],
+    taken: 0,
+    anyOrder: false
+  };
+}
+var WatchRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.from.length !== 0) {
+      writer.uint32(10).bytes(message.from);
+    }
+    if (message.until.length !== 0) {
+      writer.uint32(18).bytes(message.until);
+    }
+    for (const v of message.places) {
+      WatchPlace.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.taken !== 0) {
+      writer.uint32(32).uint64(message.taken);
+    }
+    if (message.anyOrder !== false) {
+      writer.uint32(40).bool(message.anyOrder);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWatchRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.from = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.until = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.places.push(WatchPlace.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.taken = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.anyOrder = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWatchPlace() {
+  return {
+    slot: 0,
+    lsn: 0,
+    below: EMPTY_BYTES,
+    asking: 0
+  };
+}
+var WatchPlace = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(16).uint64(message.lsn);
+    }
+    if (message.below.length !== 0) {
+      writer.uint32(26).bytes(message.below);
+    }
+    if (message.asking !== 0) {
+      writer.uint32(32).uint32(message.asking);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWatchPlace();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lsn = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.below = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.asking = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWatchReply() {
+  return {
+    number: 0,
+    news: []
+  };
+}
+var WatchReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.number !== 0) {
+      writer.uint32(8).uint64(message.number);
+    }
+    for (const v of message.news) {
+      SlotNews.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWatchReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.number = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.news.push(SlotNews.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSlotNews() {
+  return {
+    place: void 0,
+    changes: [],
+    stretch: void 0,
+    refused: void 0
+  };
+}
+var SlotNews = {
+  encode(message, writer = Writer.create()) {
+    if (message.place !== void 0) {
+      WatchPlace.encode(message.place, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.changes) {
+      Change.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.stretch !== void 0) {
+      Stretch.encode(message.stretch, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.refused !== void 0) {
+      ErrorDetail.encode(message.refused, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotNews();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.place = WatchPlace.decode(reader, reader.uint32(), message.place);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.changes.push(Change.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.stretch = Stretch.decode(reader, reader.uint32(), message.stretch);
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.refused = ErrorDetail.decode(reader, reader.uint32(), message.refused);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseChange() {
+  return {
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    version: 0,
+    deleted: false,
+    expired: false,
+    ttlMs: 0
+  };
+}
+var Change = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.deleted !== false) {
+      writer.uint32(32).bool(message.deleted);
+    }
+    if (message.expired !== false) {
+      writer.uint32(40).bool(message.expired);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(48).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseChange();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.deleted = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.expired = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseStretch() {
+  return {
+    from: EMPTY_BYTES,
+    until: EMPTY_BYTES,
+    entries: []
+  };
+}
+var Stretch = {
+  encode(message, writer = Writer.create()) {
+    if (message.from.length !== 0) {
+      writer.uint32(10).bytes(message.from);
+    }
+    if (message.until.length !== 0) {
+      writer.uint32(18).bytes(message.until);
+    }
+    for (const v of message.entries) {
+      ListedEntry.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseStretch();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.from = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.until = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.entries.push(ListedEntry.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseGetRingRequest() {
+  return {};
+}
+var GetRingRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseGetRingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWatchRingRequest() {
+  return {
+    aboveVersion: 0
+  };
+}
+var WatchRingRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.aboveVersion !== 0) {
+      writer.uint32(8).uint64(message.aboveVersion);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWatchRingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.aboveVersion = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseGetSlotRequest() {
+  return {
+    key: EMPTY_BYTES
+  };
+}
+var GetSlotRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseGetSlotRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseGetSlotReply() {
+  return {
+    hash: 0,
+    slot: 0,
+    epoch: 0,
+    ringVersion: 0,
+    owner: void 0
+  };
+}
+var GetSlotReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.hash !== 0) {
+      writer.uint32(8).uint32(message.hash);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(16).uint32(message.slot);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(24).uint64(message.epoch);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(32).uint64(message.ringVersion);
+    }
+    if (message.owner !== void 0) {
+      RingNode.encode(message.owner, writer.uint32(42).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseGetSlotReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.hash = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.owner = RingNode.decode(reader, reader.uint32(), message.owner);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePingRequest() {
+  return {};
+}
+var PingRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePingRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBasePingReply() {
+  return {
+    role: "",
+    active: false,
+    ringVersion: 0,
+    node: void 0
+  };
+}
+var PingReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.role !== "") {
+      writer.uint32(10).string(message.role);
+    }
+    if (message.active !== false) {
+      writer.uint32(16).bool(message.active);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(24).uint64(message.ringVersion);
+    }
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBasePingReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.role = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.active = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseStatusRequest() {
+  return {};
+}
+var StatusRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseStatusRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSlotStatus() {
+  return {
+    slot: 0,
+    epoch: 0,
+    lastLsn: 0,
+    committedLsn: 0,
+    keys: 0,
+    bytes: 0,
+    serving: false,
+    reason: "",
+    damaged: false
+  };
+}
+var SlotStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.lastLsn !== 0) {
+      writer.uint32(24).uint64(message.lastLsn);
+    }
+    if (message.committedLsn !== 0) {
+      writer.uint32(32).uint64(message.committedLsn);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(40).uint64(message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(48).uint64(message.bytes);
+    }
+    if (message.serving !== false) {
+      writer.uint32(56).bool(message.serving);
+    }
+    if (message.reason !== "") {
+      writer.uint32(66).string(message.reason);
+    }
+    if (message.damaged !== false) {
+      writer.uint32(96).bool(message.damaged);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSlotStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.lastLsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.committedLsn = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.keys = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.bytes = reader.uint64();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.serving = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.reason = reader.string();
+          continue;
+        case 12:
+          if (tag !== 96) {
+            break;
+          }
+          message.damaged = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTransferStatus() {
+  return {
+    slots: 0,
+    bytesSent: 0,
+    bytesLeft: 0,
+    bytesPerSecond: 0
+  };
+}
+var TransferStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.slots !== 0) {
+      writer.uint32(8).uint32(message.slots);
+    }
+    if (message.bytesSent !== 0) {
+      writer.uint32(16).uint64(message.bytesSent);
+    }
+    if (message.bytesLeft !== 0) {
+      writer.uint32(24).uint64(message.bytesLeft);
+    }
+    if (message.bytesPerSecond !== 0) {
+      writer.uint32(33).double(message.bytesPerSecond);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTransferStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slots = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.bytesSent = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.bytesLeft = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.bytesPerSecond = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFollowerStatus() {
+  return {
+    node: void 0,
+    address: "",
+    slots: 0,
+    inSync: 0,
+    lag: 0,
+    transfer: void 0
+  };
+}
+var FollowerStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.slots !== 0) {
+      writer.uint32(24).uint32(message.slots);
+    }
+    if (message.inSync !== 0) {
+      writer.uint32(32).uint32(message.inSync);
+    }
+    if (message.lag !== 0) {
+      writer.uint32(40).uint64(message.lag);
+    }
+    if (message.transfer !== void 0) {
+      TransferStatus.encode(message.transfer, writer.uint32(50).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFollowerStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slots = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.inSync = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.lag = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.transfer = TransferStatus.decode(reader, reader.uint32(), message.transfer);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseMismatchStatus() {
+  return {
+    slot: 0,
+    lsn: 0,
+    wrong: [],
+    agoMs: 0
+  };
+}
+var MismatchStatus = {
+  encode(message, writer = Writer.create()) {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(16).uint64(message.lsn);
+    }
+    for (const v of message.wrong) {
+      NodeRef.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.agoMs !== 0) {
+      writer.uint32(33).double(message.agoMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMismatchStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.lsn = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.wrong.push(NodeRef.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.agoMs = reader.double();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseStatusReply() {
+  return {
+    role: "",
+    address: "",
+    node: void 0,
+    active: false,
+    ringVersion: 0,
+    coordinator: "",
+    slots: [],
+    uptimeMs: 0,
+    version: "",
+    writer: "",
+    followers: [],
+    minInSync: 0,
+    transferBytesPerSecond: 0,
+    masters: [],
+    mismatches: [],
+    refusesWrites: "",
+    aside: [],
+    halted: "",
+    longestPauseMs: 0,
+    traffic: void 0,
+    keyBytesMax: void 0,
+    valueBytesMax: void 0
+  };
+}
+var StatusReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.role !== "") {
+      writer.uint32(10).string(message.role);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    if (message.node !== void 0) {
+      NodeRef.encode(message.node, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.active !== false) {
+      writer.uint32(32).bool(message.active);
+    }
+    if (message.ringVersion !== 0) {
+      writer.uint32(40).uint64(message.ringVersion);
+    }
+    if (message.coordinator !== "") {
+      writer.uint32(50).string(message.coordinator);
+    }
+    for (const v of message.slots) {
+      SlotStatus.encode(v, writer.uint32(58).fork()).ldelim();
+    }
+    if (message.uptimeMs !== 0) {
+      writer.uint32(65).double(message.uptimeMs);
+    }
+    if (message.version !== "") {
+      writer.uint32(74).string(message.version);
+    }
+    if (message.writer !== "") {
+      writer.uint32(82).string(message.writer);
+    }
+    for (const v of message.followers) {
+      FollowerStatus.encode(v, writer.uint32(90).fork()).ldelim();
+    }
+    if (message.minInSync !== 0) {
+      writer.uint32(96).uint32(message.minInSync);
+    }
+    if (message.transferBytesPerSecond !== 0) {
+      writer.uint32(104).uint64(message.transferBytesPerSecond);
+    }
+    for (const v of message.masters) {
+      writer.uint32(114).string(v);
+    }
+    for (const v of message.mismatches) {
+      MismatchStatus.encode(v, writer.uint32(122).fork()).ldelim();
+    }
+    if (message.refusesWrites !== "") {
+      writer.uint32(130).string(message.refusesWrites);
+    }
+    writer.uint32(138).fork();
+    for (const v of message.aside) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.halted !== "") {
+      writer.uint32(162).string(message.halted);
+    }
+    if (message.longestPauseMs !== 0) {
+      writer.uint32(169).double(message.longestPauseMs);
+    }
+    if (message.traffic !== void 0) {
+      Traffic.encode(message.traffic, writer.uint32(178).fork()).ldelim();
+    }
+    if (message.keyBytesMax !== void 0) {
+      writer.uint32(240).uint32(message.keyBytesMax);
+    }
+    if (message.valueBytesMax !== void 0) {
+      writer.uint32(248).uint32(message.valueBytesMax);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseStatusReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.role = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.address = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.active = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.ringVersion = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.coordinator = reader.string();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.slots.push(SlotStatus.decode(reader, reader.uint32()));
+          continue;
+        case 8:
+          if (tag !== 65) {
+            break;
+          }
+          message.uptimeMs = reader.double();
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+          message.version = reader.string();
+          continue;
+        case 10:
+          if (tag !== 82) {
+            break;
+          }
+          message.writer = reader.string();
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+          message.followers.push(FollowerStatus.decode(reader, reader.uint32()));
+          continue;
+        case 12:
+          if (tag !== 96) {
+            break;
+          }
+          message.minInSync = reader.uint32();
+          continue;
+        case 13:
+          if (tag !== 104) {
+            break;
+          }
+          message.transferBytesPerSecond = reader.uint64();
+          continue;
+        case 14:
+          if (tag !== 114) {
+            break;
+          }
+          message.masters.push(reader.string());
+          continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+          message.mismatches.push(MismatchStatus.decode(reader, reader.uint32()));
+          continue;
+        case 16:
+          if (tag !== 130) {
+            break;
+          }
+          message.refusesWrites = reader.string();
+          continue;
+        case 17:
+          if (tag === 136) {
+            message.aside.push(reader.uint32());
+            continue;
+          }
+          if (tag === 138) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.aside.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 20:
+          if (tag !== 162) {
+            break;
+          }
+          message.halted = reader.string();
+          continue;
+        case 21:
+          if (tag !== 169) {
+            break;
+          }
+          message.longestPauseMs = reader.double();
+          continue;
+        case 22:
+          if (tag !== 178) {
+            break;
+          }
+          message.traffic = Traffic.decode(reader, reader.uint32(), message.traffic);
+          continue;
+        case 30:
+          if (tag !== 240) {
+            break;
+          }
+          message.keyBytesMax = reader.uint32();
+          continue;
+        case 31:
+          if (tag !== 248) {
+            break;
+          }
+          message.valueBytesMax = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTraffic() {
+  return {
+    stepMs: 0,
+    reads: [],
+    writes: [],
+    slowMs: []
+  };
+}
+var Traffic = {
+  encode(message, writer = Writer.create()) {
+    if (message.stepMs !== 0) {
+      writer.uint32(9).double(message.stepMs);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.reads) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.writes) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(34).fork();
+    for (const v of message.slowMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTraffic();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 9) {
+            break;
+          }
+          message.stepMs = reader.double();
+          continue;
+        case 2:
+          if (tag === 16) {
+            message.reads.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.reads.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag === 24) {
+            message.writes.push(reader.uint32());
+            continue;
+          }
+          if (tag === 26) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.writes.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 4:
+          if (tag === 33) {
+            message.slowMs.push(reader.double());
+            continue;
+          }
+          if (tag === 34) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              message.slowMs.push(reader.double());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+var KVDefinition = {
+  name: "KV",
+  fullName: "kv.v1.KV",
+  methods: {
+    get: {
+      name: "Get",
+      requestType: GetRequest,
+      requestStream: false,
+      responseType: GetReply,
+      responseStream: false,
+      options: {}
+    },
+    put: {
+      name: "Put",
+      requestType: PutRequest,
+      requestStream: false,
+      responseType: WriteReply,
+      responseStream: false,
+      options: {}
+    },
+    delete: {
+      name: "Delete",
+      requestType: DeleteRequest,
+      requestStream: false,
+      responseType: WriteReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Adds to a decimal number in one step. Without a value the key counts as 0. */
+    add: {
+      name: "Add",
+      requestType: AddRequest,
+      requestStream: false,
+      responseType: AddReply,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * Many operations on one stream, answered in any order, each reply naming the id of its request. This is the fast
+     * way: put as many requests as are at hand into one message.
+     */
+    operate: {
+      name: "Operate",
+      requestType: OperationBatch,
+      requestStream: true,
+      responseType: ReplyBatch,
+      responseStream: true,
+      options: {}
+    },
+    /**
+     * Keys of the slots that this node owns, in the order of their bytes, page by page. A list has no common moment. What is
+     * there all the time is in it once.
+     */
+    list: {
+      name: "List",
+      requestType: ListRequest,
+      requestStream: false,
+      responseType: ListReply,
+      responseStream: false,
+      options: {}
+    },
+    count: {
+      name: "Count",
+      requestType: ListRequest,
+      requestStream: false,
+      responseType: CountReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Tells what some keys are, and then each committed change of them, in the order of the changes of each key. */
+    watch: {
+      name: "Watch",
+      requestType: WatchRequest,
+      requestStream: true,
+      responseType: WatchReply,
+      responseStream: true,
+      options: {}
+    }
+  }
+};
+var RoutingDefinition = {
+  name: "Routing",
+  fullName: "kv.v1.Routing",
+  methods: {
+    getRing: {
+      name: "GetRing",
+      requestType: GetRingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: false,
+      options: {}
+    },
+    /** The ring now, and each newer one. Each 10 s comes an empty message, with version 0: the server lives. */
+    watchRing: {
+      name: "WatchRing",
+      requestType: WatchRingRequest,
+      requestStream: false,
+      responseType: Ring,
+      responseStream: true,
+      options: {}
+    },
+    /** The slot of a key, and its owner. */
+    getSlot: {
+      name: "GetSlot",
+      requestType: GetSlotRequest,
+      requestStream: false,
+      responseType: GetSlotReply,
+      responseStream: false,
+      options: {}
+    },
+    ping: {
+      name: "Ping",
+      requestType: PingRequest,
+      requestStream: false,
+      responseType: PingReply,
+      responseStream: false,
+      options: {}
+    },
+    status: {
+      name: "Status",
+      requestType: StatusRequest,
+      requestStream: false,
+      responseType: StatusReply,
+      responseStream: false,
+      options: {}
+    }
+  }
+};
+
+// core/rpc/messages.ts
+var kv = methodsOf(KVDefinition);
+var routing = methodsOf(RoutingDefinition);
+var admin = methodsOf(AdminDefinition);
+function methodsOf(service) {
+  const methods = Object.entries(service.methods).map(([key, definition]) => {
+    const { requestType: request, responseType: reply } = definition;
+    const method = {
+      path: `/${service.fullName}/${definition.name}`,
+      requestStream: definition.requestStream,
+      encodeRequest: (message) => request.encode(message).finish(),
+      decodeRequest: (bytes) => request.decode(bytes),
+      encodeReply: (message) => reply.encode(message).finish(),
+      decodeReply: (bytes) => reply.decode(bytes)
+    };
+    return [
+      key,
+      method
+    ];
+  });
+  return Object.fromEntries(methods);
+}
+var OPEN_TIMEOUT_MS = 2e3;
+var TLS_HANDSHAKE_TIMEOUT_MS = 1e4;
+var MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
+var WINDOW_BYTES = 1 << 20;
+function encodeMessage(encode, message) {
+  const bytes = encode(message);
+  if (bytes.length <= MESSAGE_BYTES_MAX) return bytes;
+  const problem = `a message of ${bytes.length} bytes is over the limit of ${MESSAGE_BYTES_MAX}`;
+  throw new KvError("too-large", `${problem}; send less at once`);
+}
+function asBuffer(bytes) {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+function asBytes(buffer) {
+  return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
+}
+
+// core/client/connection.ts
+var BATCH_BYTES_MAX = 1024 * 1024;
+var BATCH_OPERATIONS_MAX = 128;
+var UNANSWERED_MAX = 1024;
+var GATHER_MS = 1;
+var SILENCE_MS = 500;
+var PING_TIMEOUT_MS = 1e3;
+var SENDING_ID_MAX = 2 ** 30 - 1;
+var NO_CLIENT_ID = new Uint8Array(0);
+var Connection = class {
+  node;
+  ports;
+  listener;
+  #phase;
+  /** Rises with each stream that is opened or left, so that late callbacks of an earlier one are recognised. */
+  #generation;
+  #queue;
+  #flushScheduled;
+  /** Defined => phase is opening or open. */
+  #stream;
+  /** The transport has asked to wait for `drained`. */
+  #blocked;
+  /** Sendings on this stream without an answer, by their ids. */
+  #unanswered;
+  #lastSendingId;
+  #gathering;
+  #heard;
+  #probe;
+  #rest;
+  #failures;
+  #lastError;
+  constructor(node, ports, listener) {
+    this.node = node;
+    this.ports = ports;
+    this.listener = listener;
+    this.#phase = "idle";
+    this.#generation = 0;
+    this.#queue = [];
+    this.#flushScheduled = false;
+    this.#stream = void 0;
+    this.#blocked = false;
+    this.#unanswered = new NumberMap();
+    this.#lastSendingId = 0;
+    this.#gathering = void 0;
+    this.#heard = false;
+    this.#probe = void 0;
+    this.#rest = void 0;
+    this.#failures = 0;
+    this.#lastError = void 0;
+    this.#flush = () => {
+      this.#flushScheduled = false;
+      if (this.#queue.length === 0) return;
+      if (this.#phase === "idle") this.#open();
+      if (this.#phase !== "open") return;
+      if (2 * this.#queue.length >= this.#unanswered.size) return this.#send();
+      this.#gathering ??= this.ports.clock.after(GATHER_MS, () => {
+        this.#gathering = void 0;
+        this.#send();
+      });
+    };
+  }
+  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
+  get lastError() {
+    return this.#lastError;
+  }
+  /** Opens the stream though nothing is to be sent yet. */
+  open() {
+    if (this.#phase === "idle") this.#open();
+  }
+  /** Sends the operation together with all others that are added in this turn of the event loop. */
+  add(operation) {
+    operation.queueAt(this);
+    this.#queue.push(operation);
+    if (this.#flushScheduled || !this.#maySend) return;
+    this.#flushScheduled = true;
+    queueMicrotask(this.#flush);
+  }
+  /** Does nothing to its operations: the caller has given them to others, or ends them. */
+  close() {
+    this.#leaveStream();
+    this.#enter("closed");
+    this.#queue = [];
+  }
+  #flush;
+  #send() {
+    const queue = this.#queue;
+    this.#queue = [];
+    let next = 0;
+    while (next < queue.length && this.#stream !== void 0 && this.#maySend) {
+      next = this.#sendBatch(this.#stream, queue, next);
+    }
+    if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
+  }
+  get #maySend() {
+    return !this.#blocked && this.#unanswered.size < UNANSWERED_MAX;
+  }
+  /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
+  #sendBatch(stream, queue, from) {
+    const operations = [];
+    let ids;
+    let bytes = 0;
+    let next = from;
+    const nowMs = this.ports.clock.monotonicMs();
+    for (; next < queue.length; next++) {
+      const operation = queue[next];
+      if (operation.state !== "queued" || operation.carrier !== this) continue;
+      if (operation.deadlineMs <= nowMs) continue;
+      if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
+      if (operations.length === BATCH_OPERATIONS_MAX) break;
+      if (operation.ids !== void 0 && operation.ids !== (ids ??= operation.ids)) break;
+      bytes += operation.bytes;
+      const id = this.#takeSendingId();
+      this.#unanswered.set(id, operation);
+      operations.push(operation.sending(id, nowMs));
+    }
+    if (operations.length === 0) return next;
+    this.#watch();
+    const clientId = ids?.clientId ?? NO_CLIENT_ID;
+    const lowestUnfinished = ids?.lowestUnfinished ?? 0;
+    if (!stream.send({
+      operations,
+      clientId,
+      lowestUnfinished
+    })) this.#blocked = this.#stream === stream;
+    return next;
+  }
+  #takeSendingId() {
+    do {
+      this.#lastSendingId = this.#lastSendingId === SENDING_ID_MAX ? 1 : this.#lastSendingId + 1;
+    } while (this.#unanswered.get(this.#lastSendingId) !== void 0);
+    return this.#lastSendingId;
+  }
+  #open() {
+    const generation = this.#enter("opening");
+    const whileOpen = (act) => {
+      if (generation === this.#generation) act();
+    };
+    const stream = this.ports.transport.stream(this.node.address, kv.operate, {
+      message: (batch) => whileOpen(() => this.#receive(batch)),
+      drained: () => whileOpen(() => this.#drained()),
+      closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection")))
+    });
+    if (generation !== this.#generation) return stream.cancel();
+    this.#stream = stream;
+  }
+  /** The node has told its name: operations may be sent. */
+  #opened(nodeId) {
+    const fault = this.#faultOf(nodeId);
+    if (fault !== void 0) return this.#failed(fault);
+    this.#phase = "open";
+    this.#lastError = void 0;
+    this.#flush();
+  }
+  /** Another node may have taken over the port. */
+  #faultOf(nodeId) {
+    const { address, ref } = this.node;
+    if (nodeId === ref.id) return void 0;
+    return new UnreachableError(`${address} does not answer (another node has its address now)`);
+  }
+  /** Rejects unless the node that is meant answers. */
+  async #ping() {
+    const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
+    const fault = node && this.#faultOf(node.id);
+    if (fault !== void 0) throw fault;
+  }
+  #receive({ replies, nodeId }) {
+    if (this.#phase === "opening") return this.#opened(nodeId);
+    this.#heard = true;
+    this.#failures = 0;
+    this.#lastError = void 0;
+    for (const reply of replies) {
+      const operation = this.#unanswered.take(reply.id);
+      if (operation === void 0) continue;
+      this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
+    }
+    this.#flush();
+  }
+  #drained() {
+    this.#blocked = false;
+    this.#flush();
+  }
+  #isLatest(operation, sendingId) {
+    return operation.state === "sent" && operation.carrier === this && operation.sendingId === sendingId;
+  }
+  /** The stream broke, or could not be opened: rests for a moment, then tries again if there is work. */
+  #failed(cause) {
+    const { address } = this.node;
+    const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
+      cause
+    });
+    this.#lastError = error;
+    const unanswered = this.#leaveStream();
+    this.#enter("resting");
+    this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
+    this.#rest = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+      this.#enter("idle");
+      this.#flush();
+    });
+    const hopeless = error.code === "forbidden" ? this.#queue.splice(0) : [];
+    for (const operation of hopeless) this.listener.lost(operation, error);
+    for (const [id, operation] of unanswered.entries()) {
+      if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
+    }
+  }
+  /** Cancels what belongs to the present phase; returns the sendings that will not be answered any more. */
+  #leaveStream() {
+    const unanswered = this.#unanswered;
+    const stream = this.#stream;
+    this.#unanswered = new NumberMap();
+    this.#stream = void 0;
+    this.#blocked = false;
+    this.#generation++;
+    this.#gathering?.();
+    this.#gathering = void 0;
+    this.#probe?.();
+    this.#probe = void 0;
+    this.#rest?.();
+    this.#rest = void 0;
+    stream?.cancel();
+    return unanswered;
+  }
+  #enter(phase) {
+    assert(this.#stream === void 0, "a phase begins without a stream");
+    this.#phase = phase;
+    return ++this.#generation;
+  }
+  /** While answers are owed, looks every now and then whether any came, and pings the node if none did. */
+  #watch() {
+    if (this.#probe !== void 0) return;
+    this.#heard = false;
+    this.#probe = this.ports.clock.after(SILENCE_MS, () => {
+      if (this.#heard || this.#unanswered.size === 0) {
+        this.#probe = void 0;
+        if (this.#unanswered.size > 0) this.#watch();
+        return;
+      }
+      void this.#probeNode();
+    });
+  }
+  async #probeNode() {
+    const generation = this.#generation;
+    try {
+      await this.#ping();
+    } catch (error) {
+      if (generation === this.#generation && !this.#heard) return this.#failed(error);
+    }
+    if (generation !== this.#generation) return;
+    this.#probe = void 0;
+    this.#watch();
+  }
+};
+
+// core/platform/bytes.ts
+var BYTE_BY_BYTE_MAX = 64;
+var ASCII_MAX = 127;
+function readBinary(bytes, from = 0, to = bytes.length) {
+  if (from === to) return "";
+  if (to - from > BYTE_BY_BYTE_MAX) {
+    return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
+  }
+  const codes = new Array(to - from);
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
+  return String.fromCharCode.apply(null, codes);
+}
+function writeBinary(text, into, at) {
+  for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
+}
+function bytesFromBinary(text) {
+  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
+  const bytes = newBytes(text.length);
+  writeBinary(text, bytes, 0);
+  return bytes;
+}
+var SLAB_BYTES = 16 * 1024;
+var SHARED_BYTES_MAX = 1024;
+var slab = new Uint8Array(SLAB_BYTES);
+var used2 = 0;
+function newBytes(length) {
+  assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
+  if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
+  if (used2 + length > SLAB_BYTES) {
+    slab = new Uint8Array(SLAB_BYTES);
+    used2 = 0;
+  }
+  used2 += length;
+  return slab.subarray(used2 - length, used2);
+}
+function copyOf(bytes) {
+  const copy = newBytes(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+function bytesFromText(text) {
+  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "utf8");
+  const bytes = newBytes(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code > ASCII_MAX) return Buffer.from(text, "utf8");
+    bytes[i] = code;
+  }
+  return bytes;
+}
+
+// core/ring/keys.ts
+var OFFSET_BASIS = 2166136261;
+var PRIME = 16777619;
+function fnv1a32(bytes) {
+  let hash = OFFSET_BASIS;
+  for (let i = 0; i < bytes.length; i++) {
+    hash = Math.imul(hash ^ bytes[i], PRIME);
+  }
+  return hash >>> 0;
+}
+function fnv1a32Binary(text) {
+  let hash = OFFSET_BASIS;
+  for (let i = 0; i < text.length; i++) {
+    hash = Math.imul(hash ^ text.charCodeAt(i), PRIME);
+  }
+  return hash >>> 0;
+}
+function slotOf(hash, msn) {
+  return hash % msn;
+}
+var FIRST_KEY = new Uint8Array(1);
+function rangeOf(prefix) {
+  const last = prefix.findLastIndex((byte) => byte < 255);
+  const until = new Uint8Array(prefix.subarray(0, last + 1));
+  if (last >= 0) until[last]++;
+  return {
+    from: prefix.length === 0 ? FIRST_KEY : prefix,
+    until
+  };
+}
+
+// proto/gen/google/protobuf/any.ts
+function createBaseAny() {
+  return {
+    typeUrl: "",
+    value: EMPTY_BYTES
+  };
+}
+var Any = {
+  encode(message, writer = Writer.create()) {
+    if (message.typeUrl !== "") {
+      writer.uint32(10).string(message.typeUrl);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseAny();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.typeUrl = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+
+// proto/gen/google/rpc/status.ts
+function createBaseStatus() {
+  return {
+    code: 0,
+    message: "",
+    details: []
+  };
+}
+var Status = {
+  encode(message, writer = Writer.create()) {
+    if (message.code !== 0) {
+      writer.uint32(8).int32(message.code);
+    }
+    if (message.message !== "") {
+      writer.uint32(18).string(message.message);
+    }
+    for (const v of message.details) {
+      Any.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseStatus();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.code = reader.int32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.message = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.details.push(Any.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+
+// core/rpc/errors.ts
+var Status2 = {
+  OK: 0,
+  UNKNOWN: 2,
+  INVALID_ARGUMENT: 3,
+  DEADLINE_EXCEEDED: 4,
+  NOT_FOUND: 5,
+  PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8,
+  FAILED_PRECONDITION: 9,
+  ABORTED: 10,
+  UNIMPLEMENTED: 12,
+  INTERNAL: 13,
+  UNAVAILABLE: 14,
+  DATA_LOSS: 15,
+  UNAUTHENTICATED: 16
+};
+var DETAILS_KEY = "grpc-status-details-bin";
+var DETAIL_TYPE = "type.googleapis.com/kv.v1.ErrorDetail";
+var TIMED_OUT = "timed out";
+var WIRE = {
+  "wrong-owner": [
+    ErrorCode.WRONG_OWNER,
+    Status2.FAILED_PRECONDITION
+  ],
+  "unavailable": [
+    ErrorCode.UNAVAILABLE,
+    Status2.UNAVAILABLE
+  ],
+  "unreachable": [
+    ErrorCode.UNREACHABLE,
+    Status2.UNAVAILABLE
+  ],
+  "too-large": [
+    ErrorCode.TOO_LARGE,
+    Status2.INVALID_ARGUMENT
+  ],
+  "invalid": [
+    ErrorCode.INVALID,
+    Status2.INVALID_ARGUMENT
+  ],
+  "outcome-unknown": [
+    ErrorCode.OUTCOME_UNKNOWN,
+    Status2.UNKNOWN
+  ],
+  "client-forgotten": [
+    ErrorCode.CLIENT_FORGOTTEN,
+    Status2.ABORTED
+  ],
+  "disk-full": [
+    ErrorCode.DISK_FULL,
+    Status2.RESOURCE_EXHAUSTED
+  ],
+  "overloaded": [
+    ErrorCode.OVERLOADED,
+    Status2.RESOURCE_EXHAUSTED
+  ],
+  "forbidden": [
+    ErrorCode.FORBIDDEN,
+    Status2.PERMISSION_DENIED
+  ],
+  "damaged": [
+    ErrorCode.DAMAGED,
+    Status2.DATA_LOSS
+  ],
+  "refused": [
+    ErrorCode.REFUSED,
+    Status2.FAILED_PRECONDITION
+  ],
+  "internal": [
+    ErrorCode.INTERNAL,
+    Status2.INTERNAL
+  ]
+};
+var CODES = new Map(Object.entries(WIRE).map(([code, [wire]]) => [
+  wire,
+  code
+]));
+function asKvError(error) {
+  return error instanceof KvError ? error : new KvError("internal", messageOf(error), {}, {
+    cause: error
+  });
+}
+function errorFromDetail(detail) {
+  const code = CODES.get(detail.code) ?? "internal";
+  if (code === "unreachable") return new UnreachableError(detail.message);
+  const { slot, ringVersion, clientIdAboveMs } = detail;
+  return new KvError(code, detail.message, {
+    slot,
+    ringVersion,
+    clientIdAboveMs
+  });
+}
+function errorFromStatus({ code, details, packed }, address) {
+  const detail = detailIn(packed);
+  if (detail !== void 0) return errorFromDetail(detail);
+  if (code === Status2.UNIMPLEMENTED) return unknownMethod(address);
+  if (code === Status2.UNAUTHENTICATED || code === Status2.PERMISSION_DENIED) {
+    return new KvError("forbidden", `${address} denies access: ${details}`);
+  }
+  if (code === Status2.RESOURCE_EXHAUSTED && details.includes("larger than")) {
+    return new KvError("too-large", `${address} refuses the message: ${details}`);
+  }
+  return connectionLost(address, code === Status2.DEADLINE_EXCEEDED ? TIMED_OUT : details);
+}
+function connectionLost(address, details) {
+  const absence = absenceIn(details);
+  return new UnreachableError(`${address} does not answer (${absence ?? details})`, {
+    absence
+  });
+}
+function unknownMethod(address) {
+  return new KvError("refused", `${address} does not know this request: it has another role, or another version`);
+}
+function transportClosed() {
+  return new UnreachableError("the transport has been closed");
+}
+function cannotHandle(from, cause) {
+  return new KvError("internal", `cannot handle the reply from ${from}: ${messageOf(cause)}`, {}, {
+    cause
+  });
+}
+var ABSENCES = [
+  [
+    /ECONNREFUSED|Connection refused/,
+    "connection refused"
+  ],
+  [
+    /ENOTFOUND|EAI_AGAIN|Name resolution failed|failed to lookup address/,
+    "unknown host"
+  ],
+  [
+    /wrong version number/,
+    "the server does not use TLS: leave out --tls and KV_TLS"
+  ],
+  [
+    /altnames/,
+    "its certificate is not a server certificate"
+  ],
+  [
+    /certificate/i,
+    "its certificate is not signed by the CA in ca.crt"
+  ],
+  [
+    /Last error: Failed to connect|TLS alert/,
+    "it closes the connection. If it uses TLS, set KV_TLS to your certificate directory"
+  ]
+];
+function absenceIn(details) {
+  return ABSENCES.find(([pattern]) => pattern.test(details))?.[1];
+}
+function detailIn(packed) {
+  if (packed === void 0) return void 0;
+  try {
+    const any = Status.decode(new Uint8Array(packed)).details.find(({ typeUrl }) => typeUrl === DETAIL_TYPE);
+    return any && ErrorDetail.decode(any.value);
+  } catch {
+    return void 0;
+  }
+}
+
+// core/client/operation.ts
+var PASSING = /* @__PURE__ */ new Set([
+  "unavailable",
+  "unreachable",
+  "outcome-unknown",
+  "damaged"
+]);
+var PERMANENT = [
+  "forbidden",
+  "invalid",
+  "too-large"
+];
+function isPermanent(error) {
+  return error instanceof KvError && PERMANENT.some((code) => code === error.code);
+}
+var NAMES = [
+  "",
+  "get",
+  "put",
+  "delete",
+  "add"
+];
+var OVERHEAD_BYTES = 64;
+var Operation2 = class {
+  kind;
+  key;
+  value;
+  condition;
+  ttlMs;
+  timeoutMs;
+  deadlineMs;
+  ids;
+  resolve;
+  reject;
+  /** Counts the operations of a client in the order of their start. */
+  number;
+  state;
+  /** Defined <=> state is "queued" or "sent". */
+  carrier;
+  /** The id of the latest sending on its carrier's stream. */
+  sendingId;
+  /** Sendings that no answer has settled, see above. Those of gets are not counted. */
+  unsettled;
+  /** Error replies of the same carrier in a row. After a change of owner it starts anew: the new one may serve soon. */
+  failures;
+  #refusedBy;
+  /** While waiting: sent again at this time ... */
+  resendAtMs;
+  /** ... or as soon as there is a ring of this version. */
+  ringVersionMin;
+  /** The last thing that went wrong. */
+  lastError;
+  hash;
+  /** 0 for gets. */
+  sequence;
+  constructor(kind, key, value, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject) {
+    this.kind = kind;
+    this.key = key;
+    this.value = value;
+    this.condition = condition;
+    this.ttlMs = ttlMs;
+    this.timeoutMs = timeoutMs;
+    this.deadlineMs = deadlineMs;
+    this.ids = ids;
+    this.resolve = resolve;
+    this.reject = reject;
+    this.number = 0;
+    this.state = "waiting";
+    this.carrier = void 0;
+    this.sendingId = 0;
+    this.unsettled = 0;
+    this.failures = 0;
+    this.#refusedBy = void 0;
+    this.resendAtMs = Infinity;
+    this.ringVersionMin = 0;
+    this.lastError = void 0;
+    this.hash = fnv1a32(key);
+    this.sequence = ids === void 0 ? 0 : ids.take();
+  }
+  get name() {
+    return NAMES[this.kind];
+  }
+  get bytes() {
+    return this.key.length + this.value.length + OVERHEAD_BYTES;
+  }
+  wait(resendAtMs, ringVersionMin) {
+    this.state = "waiting";
+    this.carrier = void 0;
+    this.resendAtMs = resendAtMs;
+    this.ringVersionMin = ringVersionMin;
+  }
+  queueAt(carrier) {
+    this.state = "queued";
+    this.carrier = carrier;
+  }
+  /** The next sending, under `sendingId`. From here on it counts as handed to the transport. */
+  sending(sendingId, nowMs) {
+    assert(this.state === "queued", "an operation is queued before it is sent");
+    const retry = this.unsettled > 0;
+    this.state = "sent";
+    this.sendingId = sendingId;
+    if (this.ids !== void 0) this.unsettled++;
+    const { kind, key, value, condition, sequence, ttlMs } = this;
+    const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
+    return {
+      id: sendingId,
+      kind,
+      key,
+      value,
+      condition,
+      sequence,
+      retry,
+      timeLeftMs,
+      ttlMs
+    };
+  }
+  /** Takes notice of an error reply to one sending, and tells the step that it calls for. */
+  refused(error) {
+    this.failures = this.carrier === this.#refusedBy ? this.failures + 1 : 1;
+    this.#refusedBy = this.carrier;
+    this.lastError = error;
+    const { code } = error;
+    if (this.ids !== void 0 && saysNothingWasDone(code)) this.settle();
+    if (code === "wrong-owner") return "ring";
+    if (PASSING.has(code)) return "backoff";
+    const isIdUseless = code === "client-forgotten" || error.fields.clientIdAboveMs !== void 0;
+    if (isIdUseless && this.ids !== void 0 && this.unsettled === 0) return "new-id";
+    return "fail";
+  }
+  /** The answer to one sending says that it changed nothing. */
+  settle() {
+    assert(this.unsettled > 0, "an answer settles a sending that was unsettled");
+    this.unsettled--;
+  }
+  /** Nothing was done under the present id, and nothing will be: the write goes on under another one. */
+  renewId(ids) {
+    this.ids?.finish(this.sequence);
+    this.ids = ids;
+    this.sequence = ids.take();
+  }
+  /** It has its answer, or is given up. */
+  end() {
+    this.state = "done";
+    this.carrier = void 0;
+    this.ids?.finish(this.sequence);
+  }
+  /** Whether it must be said that the write may have taken effect. */
+  get outcomeUnknown() {
+    return this.unsettled > 0;
+  }
+  /** The error to end with when `cause` leaves nothing more to try. */
+  failure(cause) {
+    if (!this.outcomeUnknown) return cause;
+    const text = `outcome unknown: the ${this.name} may have taken effect, or still may; ${cause.message}`;
+    return new KvError("outcome-unknown", text, cause.fields, {
+      cause
+    });
+  }
+};
+function saysNothingWasDone(code) {
+  return code !== "outcome-unknown" && code !== "internal" && code !== "unreachable";
+}
+var OUTCOMES = [
+  void 0,
+  "created",
+  "updated",
+  "deleted",
+  "not-found",
+  "condition-failed"
+];
+function answerOf(operation, reply) {
+  if (reply.error !== void 0) return errorFromDetail(reply.error);
+  const { version, epoch, ttlMs } = reply;
+  const stay = ttlMs === 0 ? void 0 : {
+    ttlMs
+  };
+  const found = reply.found ? {
+    value: ownBytes(reply.value),
+    version,
+    ...stay
+  } : void 0;
+  if (operation.kind === OperationKind.GET || operation.kind === OperationKind.ADD_NUMBER) return found;
+  const outcome = OUTCOMES[reply.outcome];
+  if (outcome === void 0) return new KvError("internal", `outcome ${reply.outcome} is not known here`);
+  return found === void 0 ? {
+    outcome,
+    version,
+    epoch
+  } : {
+    outcome,
+    version,
+    epoch,
+    present: found
+  };
+}
+function changedNothing(answer) {
+  return answer !== void 0 && "outcome" in answer && (answer.outcome === "not-found" || answer.outcome === "condition-failed");
+}
+function ownBytes(view) {
+  return 2 * view.length >= view.buffer.byteLength ? view : copyOf(view);
+}
+var WriteIds = class {
+  clientId;
+  #next;
+  #lowestUnfinished;
+  /** Finished sequences above the lowest unfinished one. */
+  #finished;
+  /** `clientId`: 16 bytes, a UUID version 7. */
+  constructor(clientId) {
+    this.clientId = clientId;
+    this.#next = 1;
+    this.#lowestUnfinished = 1;
+    this.#finished = new NumberMap();
+  }
+  /** The next sequence, from 1; unfinished until {@link finish}. */
+  take() {
+    return this.#next++;
+  }
+  /** Nobody waits for this write any more; it is never sent again. */
+  finish(sequence) {
+    if (sequence !== this.#lowestUnfinished) {
+      this.#finished.set(sequence, true);
+      return;
+    }
+    this.#lowestUnfinished++;
+    while (this.#finished.take(this.#lowestUnfinished)) this.#lowestUnfinished++;
+  }
+  /** Servers may forget the results of all sequences below. */
+  get lowestUnfinished() {
+    return this.#lowestUnfinished;
+  }
+};
+
+// core/platform/limits.ts
+var MSN_MIN = 13;
+var MSN_MAX = 1021;
+var LEVELS_MAX = 4;
+var KEY_BYTES_MAX = 2 ** 12;
+var VALUE_BYTES_MAX = 2 ** 21;
+var TTL_MS_MAX = 100 * 366 * 24 * 36e5;
+var PROMISE_MS_MIN = 100;
+var UNTAKEN_MAX = 16;
+function isPrime(value) {
+  if (!Number.isSafeInteger(value) || value < 2) return false;
+  for (let divisor = 2; divisor * divisor <= value; divisor++) {
+    if (value % divisor === 0) return false;
+  }
+  return true;
+}
+function primesNear(value) {
+  const primes = Array.from({
+    length: MSN_MAX - MSN_MIN + 1
+  }, (_, i) => MSN_MIN + i).filter(isPrime);
+  const near = [
+    primes.findLast((prime) => prime < value),
+    primes.find((prime) => prime > value)
+  ];
+  return near.filter((prime) => prime !== void 0);
+}
+
+// core/ring/ring.ts
+var SKIPPED_LSNS = 10 ** 9;
+var SKIP_STEP = 10 ** 6;
+var RAISED_VERSION_MAX = 2 ** 52;
+function isBlank({ slots }) {
+  return slots.every(({ owner }) => owner === void 0);
+}
+function keyOf({ id, incarnation }) {
+  return `${id}/${incarnation}`;
+}
+function sameRef(a, b) {
+  return a?.id === b?.id && a?.incarnation === b?.incarnation;
+}
+var NO_LABEL = -1;
+function membersOf({ nodes, standbys }) {
+  return [
+    ...nodes,
+    ...standbys.map((standby) => ({
+      ...standby,
+      label: NO_LABEL
+    }))
+  ];
+}
+function addressOf(ring, ref) {
+  const isIt = (member) => sameRef(member.ref, ref);
+  return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.address;
+}
+function asMember({ ref, address, zone, leaving = false }) {
+  return {
+    ref,
+    address,
+    leaving,
+    ...zone ? {
+      zone
+    } : {}
+  };
+}
+function slotRuns(slots) {
+  const runs = [];
+  for (const slot of slots) {
+    const run = runs.at(-1);
+    if (run !== void 0 && run[1] === slot - 1) run[1] = slot;
+    else runs.push([
+      slot,
+      slot
+    ]);
+  }
+  return runs.map(([first, last]) => first === last ? `${first}` : `${first}..${last}`).join(", ");
+}
+function checkSettings({ msn, hash, levels }) {
+  if (!isPrime(msn) || msn < MSN_MIN || msn > MSN_MAX) {
+    const near = Number.isFinite(msn) ? `; the nearest are ${primesNear(msn).join(" and ")}` : "";
+    throw new KvError("invalid", `msn ${msn} is not a prime from ${MSN_MIN} to ${MSN_MAX}${near}`);
+  }
+  if (hash !== "fnv1a32") throw new KvError("invalid", `hash "${hash}" is not known; only "fnv1a32" is`);
+  if (!Number.isSafeInteger(levels) || levels < 1 || levels > LEVELS_MAX) {
+    throw new KvError("invalid", `levels ${levels} is not an integer from 1 to ${LEVELS_MAX}`);
+  }
+}
+
+// core/client/dispatcher.ts
+var SWEEP_PERIOD_MS = 20;
+var OPERATIONS_MAX = 1e4;
+var BYTES_MAX = 64 * 1024 * 1024;
+var RING_WAIT_MS = 250;
+var Dispatcher = class {
+  ports;
+  source;
+  /** All that are not done, by their numbers. */
+  #operations;
+  /** Sum over them. */
+  #bytes;
+  #started;
+  /** The operations in state "waiting". */
+  #waiting;
+  /** No operation's deadline lies before; so most sweeps need not look at each of them. */
+  #nextDeadlineMs;
+  #sweeper;
+  /** By slot the way to its owner; undefined where the ring names none. Empty before the first ring. */
+  #owners;
+  /** Every process of the ring has one. So do standbys: any of them may become an owner. */
+  #connections;
+  #ids;
+  constructor(ports, source) {
+    this.ports = ports;
+    this.source = source;
+    this.#operations = new NumberMap();
+    this.#bytes = 0;
+    this.#started = 0;
+    this.#waiting = /* @__PURE__ */ new Set();
+    this.#nextDeadlineMs = Infinity;
+    this.#sweeper = void 0;
+    this.#owners = [];
+    this.#connections = /* @__PURE__ */ new Map();
+    this.#ids = this.#newIds();
+  }
+  /** For new writes. */
+  get ids() {
+    return this.#ids;
+  }
+  get isFull() {
+    return this.#operations.size >= OPERATIONS_MAX || this.#bytes >= BYTES_MAX;
+  }
+  start(operation) {
+    operation.number = ++this.#started;
+    this.#operations.set(operation.number, operation);
+    this.#bytes += operation.bytes;
+    if (operation.deadlineMs < this.#nextDeadlineMs) this.#nextDeadlineMs = operation.deadlineMs;
+    this.#sweeper ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
+    this.#route(operation);
+  }
+  /** An operation cannot be done with the present ring, as it seems. */
+  get needsRing() {
+    return this.#waiting.size > 0 || this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== void 0);
+  }
+  /** Operations on their way to a node that is no longer the owner go to the new owner at once. */
+  ringChanged(ring) {
+    const before = this.#connections;
+    this.#connections = new Map(membersOf(ring).map((node) => {
+      const key = keyOf(node.ref);
+      const known2 = before.get(key);
+      return [
+        key,
+        known2?.node.address === node.address ? known2 : new Connection(node, this.ports, this)
+      ];
+    }));
+    this.#owners = ring.slots.map(({ owner }) => owner && this.#connections.get(keyOf(owner)));
+    for (const operation of this.#operations.values()) {
+      const moved = operation.state === "waiting" ? operation.ringVersionMin <= ring.version : operation.carrier !== this.#ownerOf(operation);
+      if (moved) this.#route(operation);
+    }
+    for (const [key, connection] of before) {
+      if (this.#connections.get(key) !== connection) connection.close();
+    }
+  }
+  /** There never was a ring, so nothing has been sent. */
+  noServer(error) {
+    for (const operation of this.#operations.values()) this.#fail(operation, error);
+  }
+  replied(operation, reply, latest) {
+    if (operation.state === "done") return;
+    const answer = answerOf(operation, reply);
+    if (!(answer instanceof KvError)) {
+      if (!latest && changedNothing(answer)) return operation.settle();
+      this.#end(operation);
+      operation.resolve(answer);
+      return;
+    }
+    const next = operation.refused(answer);
+    if (!latest) return;
+    switch (next) {
+      case "fail":
+        return this.#fail(operation, answer);
+      case "ring":
+        return this.#awaitRing(operation, answer.fields.ringVersion);
+      case "new-id":
+        this.#renewId(operation, answer.fields.clientIdAboveMs ?? 0);
+        return operation.failures === 1 ? this.#route(operation) : this.#backOff(operation);
+      case "backoff":
+        return this.#backOff(operation);
+    }
+  }
+  lost(operation, error) {
+    if (error.code === "forbidden") return this.#fail(operation, error);
+    operation.lastError = error;
+    this.#route(operation);
+  }
+  /** The operation is not sent again. An attempt that is in flight may still take effect. */
+  abort(operation, reason) {
+    if (operation.state !== "done") this.#fail(operation, reason);
+  }
+  close() {
+    const closed = closedError();
+    for (const operation of this.#operations.values()) this.#fail(operation, closed);
+    for (const connection of this.#connections.values()) connection.close();
+    this.#connections.clear();
+    this.#owners = [];
+    this.#sweeper?.();
+    this.#sweeper = void 0;
+  }
+  /** Opens the ways to the other copies of the slot. One of them takes over, unless the owner is back soon. */
+  #openHeirs({ hash }) {
+    const slots = this.source.current?.slots ?? [];
+    for (const ref of slots[hash % slots.length]?.isr ?? []) this.#connections.get(keyOf(ref))?.open();
+  }
+  /** Undefined before the first ring, and while the slot has no owner. */
+  #ownerOf({ hash }) {
+    return this.#owners[hash % this.#owners.length];
+  }
+  #route(operation) {
+    const connection = this.#ownerOf(operation);
+    if (connection === void 0) return this.#wait(operation, Infinity, 0);
+    if (connection.lastError !== void 0) this.#openHeirs(operation);
+    if (operation.state === "waiting") this.#waiting.delete(operation);
+    connection.add(operation);
+  }
+  #wait(operation, delayMs, ringVersionMin) {
+    operation.wait(this.ports.clock.monotonicMs() + delayMs, ringVersionMin);
+    this.#waiting.add(operation);
+  }
+  /** A new ring ends the wait too: the reason may be gone with it. */
+  #backOff(operation) {
+    this.#wait(operation, backoffMs(operation.failures, this.ports.random), 0);
+  }
+  /** The node that refused knows of another owner. It has the ring that says so, or will get it in a moment. */
+  #awaitRing(operation, needed = 0) {
+    if (needed <= (this.source.current?.version ?? 0)) return this.#backOff(operation);
+    const refusedBy = operation.carrier?.node.address;
+    this.#wait(operation, RING_WAIT_MS, needed);
+    void this.source.ask();
+    void this.source.ask(refusedBy);
+  }
+  /** Our clock may be behind those of the clients that were forgotten. */
+  #renewId(operation, aboveMs) {
+    if (operation.ids === this.#ids) this.#ids = this.#newIds(aboveMs + 1);
+    operation.renewId(this.#ids);
+  }
+  #newIds(leastMs = 0) {
+    return new WriteIds(uuidV7(this.ports.clock, this.ports.random, leastMs));
+  }
+  #end(operation) {
+    if (operation.state === "waiting") this.#waiting.delete(operation);
+    this.#operations.take(operation.number);
+    this.#bytes -= operation.bytes;
+    operation.end();
+  }
+  #fail(operation, cause) {
+    this.#end(operation);
+    operation.reject(operation.failure(cause));
+  }
+  #sweep() {
+    if (this.#operations.size === 0) {
+      this.#sweeper?.();
+      this.#sweeper = void 0;
+      return;
+    }
+    const nowMs = this.ports.clock.monotonicMs();
+    if (nowMs >= this.#nextDeadlineMs) this.#expire(nowMs);
+    for (const operation of this.#waiting) {
+      if (operation.resendAtMs <= nowMs) this.#route(operation);
+    }
+  }
+  #expire(nowMs) {
+    let next = Infinity;
+    for (const operation of this.#operations.values()) {
+      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#tooLate(operation));
+      else if (operation.deadlineMs < next) next = operation.deadlineMs;
+    }
+    this.#nextDeadlineMs = next;
+  }
+  #tooLate(operation) {
+    const ring = this.source.current;
+    if (ring === void 0) return new KvError("unavailable", this.source.trouble);
+    const undone = operation.ids !== void 0 && !operation.outcomeUnknown ? ". Nothing was written" : "";
+    const slot = operation.hash % ring.settings.msn;
+    const connection = this.#ownerOf(operation);
+    const error = connection?.lastError ?? operation.lastError;
+    const silence = connection === void 0 ? "no data node has joined the cluster yet" : `${connection.node.address} does not answer`;
+    const what = `gave up on slot ${slot} after ${operation.timeoutMs} ms: ${error?.message ?? silence}`;
+    const code = error?.code === "damaged" ? "damaged" : "unavailable";
+    const fields = {
+      slot,
+      ringVersion: ring.version
+    };
+    return new KvError(code, `${what}${this.source.stranger}${undone}`, fields);
+  }
+};
+
+// core/client/lists.ts
+var OWNER_CHECK_MS = 500;
+var UINT32_MAX2 = 2 ** 32 - 1;
+async function* list(context, range, settings, signal) {
+  const scope = new Scope(context.signal, signal);
+  try {
+    for await (const entries of mergedPages({
+      ...context,
+      signal: scope.signal
+    }, range, settings)) {
+      for (const entry of entries) {
+        if (signal?.aborted) scope.signal.throwIfAborted();
+        yield entry;
+      }
+    }
+  } finally {
+    scope.close();
+  }
+}
+async function* mergedPages(context, range, settings) {
+  let deadlineMs = deadlineOf(context);
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
+  let cursors = [
+    {
+      slots: settings.slots ?? [
+        ...ring.slots.keys()
+      ],
+      entries: [],
+      next: range.from
+    }
+  ];
+  let failure;
+  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
+    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
+    const drained = cursors.filter((each) => !filled.includes(each));
+    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
+    const query = {
+      until: range.until,
+      limit: share > UINT32_MAX2 ? 0 : share,
+      keysOnly: settings.keysOnly
+    };
+    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
+    failure ??= pages.find((page) => page.failure !== void 0)?.failure;
+    if (failure !== void 0 && !settings.partial) throw failure;
+    cursors = [
+      ...filled,
+      ...pages.flatMap((page) => page.cursors)
+    ];
+    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
+    const isReady = ({ key }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) => !settings.hides?.(key));
+    cursors = cursors.map((each) => ({
+      ...each,
+      entries: each.entries.filter((entry) => !isReady(entry))
+    }));
+    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
+    left -= ready.length;
+    if (end2 === void 0) break;
+  }
+  if (failure !== void 0) throw failure;
+}
+async function nextPages(context, { slots, next }, query, deadlineMs) {
+  const from = known(next, "where the next page begins");
+  const { parts, failure } = await askOwners(context, kv.list, {
+    ...query,
+    from
+  }, slots, deadlineMs);
+  const cursors = parts.map(({ slots: slots2, reply: { entries, next: next2 } }) => {
+    const listed = entries.map(({ key, value, version, ttlMs }) => ttlMs === 0 ? {
+      key,
+      value,
+      version
+    } : {
+      key,
+      value,
+      version,
+      ttlMs
+    });
+    return {
+      slots: slots2,
+      entries: listed,
+      next: next2.length === 0 ? void 0 : next2
+    };
+  });
+  return {
+    cursors,
+    failure
+  };
+}
+async function count(context, range) {
+  const deadlineMs = deadlineOf(context);
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
+  const query = {
+    ...range,
+    limit: 0,
+    keysOnly: true
+  };
+  const { parts, failure } = await askOwners(context, kv.count, query, [
+    ...ring.slots.keys()
+  ], deadlineMs);
+  if (failure !== void 0) throw failure;
+  return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
+}
+function deadlineOf({ clock, timeoutMs }) {
+  return clock.monotonicMs() + timeoutMs;
+}
+async function askOwners(context, method, query, slots, deadlineMs) {
+  const { clock, random, source, signal } = context;
+  const remainingMs = () => deadlineMs - clock.monotonicMs();
+  const parts = [];
+  const missing = new Set(slots);
+  const reasons = /* @__PURE__ */ new Map();
+  const ask = async (address, slots2) => {
+    try {
+      const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
+      const reply = await callOwner(context, address, method, {
+        ...query,
+        slots: slots2
+      }, timeoutMs);
+      const refused = new Set(reply.refused.map(({ slot }) => slot));
+      const covered = slots2.filter((slot) => !refused.has(slot));
+      for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
+      for (const slot of covered) missing.delete(slot);
+      if (covered.length > 0) parts.push({
+        slots: covered,
+        reply
+      });
+    } catch (cause) {
+      if (isPermanent(cause)) throw cause;
+      const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
+        cause
+      });
+      for (const slot of slots2) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
+    }
+  };
+  for (let failures = 1; !signal.aborted; failures++) {
+    const before = missing.size;
+    await Promise.all([
+      ...byOwner(ringOf(context), missing)
+    ].map((each) => ask(...each)));
+    if (missing.size === 0) return {
+      parts,
+      failure: void 0
+    };
+    if (missing.size < before) failures = 1;
+    void source.ask();
+    if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
+    if (remainingMs() <= 0 && !signal.aborted) return {
+      parts,
+      failure: timeoutError([
+        ...missing
+      ], reasons)
+    };
+  }
+  throw abortedError(signal);
+}
+function timeoutError(missing, reasons) {
+  const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
+  const why = reason?.message ?? "they have no owner yet, see kv status";
+  return new KvError(reason?.code ?? "unavailable", `slots ${slotRuns(missing)} could not be read: ${why}`);
+}
+async function callOwner(context, address, method, request, timeoutMs) {
+  const { clock, signal, source, transport } = context;
+  const abandoned = deferred();
+  const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
+  const check = () => {
+    const owned = byOwner(ringOf(context), request.slots).get(address) ?? [];
+    if (owned.length < request.slots.length) return abandon();
+    void source.ask();
+    cancel = clock.after(OWNER_CHECK_MS, check);
+  };
+  let cancel = clock.after(OWNER_CHECK_MS, check);
+  const unsubscribe = onAbort(signal, abandon);
+  try {
+    return await Promise.race([
+      transport.call(address, method, request, timeoutMs),
+      abandoned.promise
+    ]);
+  } finally {
+    cancel();
+    unsubscribe();
+  }
+}
+function ringOf({ source }) {
+  return known(source.current, "the ring that the call has waited for");
+}
+function byOwner(ring, slots) {
+  const addresses = new Map(membersOf(ring).map(({ ref, address }) => [
+    keyOf(ref),
+    address
+  ]));
+  const found = /* @__PURE__ */ new Map();
+  for (const slot of slots) {
+    const owner = ring.slots[slot]?.owner;
+    const address = owner && addresses.get(keyOf(owner));
+    if (address === void 0) continue;
+    if (!found.has(address)) found.set(address, []);
+    found.get(address).push(slot);
+  }
+  return found;
+}
+async function pause({ clock, signal }, delayMs) {
+  const { promise, resolve } = deferred();
+  const cancels = [
+    clock.after(delayMs, resolve),
+    onAbort(signal, resolve)
+  ];
+  await promise;
+  for (const cancel of cancels) cancel();
+}
+
+// core/client/lock/held.ts
+var RENEWALS_PER_TTL = 3;
+var SAFE_SHARE = 0.9;
+var RETRY_MS_MAX = 1e3;
+var NO_VERSION = Number.MAX_SAFE_INTEGER;
+var HeldLock = class {
+  context;
+  claim;
+  dequeued;
+  token;
+  #lost;
+  lost;
+  /** Aborts at the release or loss, and with it a renewal in flight. */
+  #ended;
+  /** The key's version after the last acknowledged renewal. */
+  #version;
+  #cancelRenewal;
+  #cancelExpiry;
+  #unsubscribe;
+  #releasing;
+  /**
+   * @param startMs when the put that took the lock was issued: the TTL may have begun then
+   * @param dequeued resolves when the holder's ticket has left the queue
+   */
+  constructor(context, claim, version, startMs, dequeued) {
+    this.context = context;
+    this.claim = claim;
+    this.dequeued = dequeued;
+    this.#lost = new AbortController();
+    this.lost = this.#lost.signal;
+    this.#ended = new AbortController();
+    this.#cancelRenewal = () => {
+    };
+    this.#cancelExpiry = () => {
+    };
+    this.#unsubscribe = () => {
+    };
+    this.token = this.#version = version;
+    this.#extend(startMs);
+    this.#unsubscribe = onAbort(context.closing, () => this.#lose("the client was closed"));
+  }
+  release() {
+    this.#end();
+    return this.#releasing ??= giveBack(this.context, this.claim, this.#version).then(() => this.dequeued);
+  }
+  [Symbol.asyncDispose]() {
+    return this.release();
+  }
+  #end() {
+    this.#ended.abort();
+    this.#cancelRenewal();
+    this.#cancelExpiry();
+    this.#unsubscribe();
+  }
+  /** The lease now runs from `startMs`. */
+  #extend(startMs) {
+    const { clock } = this.context;
+    const { ttlMs } = this.claim;
+    const elapsedMs = clock.monotonicMs() - startMs;
+    const expire = () => this.#lose("it could not be renewed within its TTL");
+    this.#cancelExpiry();
+    this.#cancelExpiry = clock.after(Math.max(0, SAFE_SHARE * ttlMs - elapsedMs), expire);
+    this.#renewIn(Math.max(0, ttlMs / RENEWALS_PER_TTL - elapsedMs));
+  }
+  #renewIn(delayMs) {
+    this.#cancelRenewal = this.context.clock.after(delayMs, () => void this.#renew());
+  }
+  async #renew() {
+    const { clock, store } = this.context;
+    const { name, holder, ttlMs } = this.claim;
+    const { signal } = this.#ended;
+    const startMs = clock.monotonicMs();
+    const options = {
+      ifVersion: this.#version,
+      ttlMs,
+      timeoutMs: ttlMs,
+      signal
+    };
+    try {
+      const result = await store.put(name, holder, options);
+      const isRenewed = result.outcome !== "condition-failed";
+      const version = isRenewed ? result.version : await ownVersion(this.context, this.claim, result);
+      if (signal.aborted) return;
+      if (version === void 0) return this.#lose("its key expired, or another client changed it");
+      this.#version = version;
+      if (isRenewed) this.#extend(startMs);
+      else this.#renewIn(0);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (isPermanent(error)) this.#lose(error.message);
+      else this.#renewIn(Math.min(ttlMs / 10, RETRY_MS_MAX));
+    }
+  }
+  #lose(reason) {
+    if (this.#ended.signal.aborted) return;
+    this.#end();
+    this.#lost.abort(new KvError("refused", `the lock ${JSON.stringify(this.claim.name)} is lost: ${reason}`));
+  }
+};
+async function giveBack(context, claim, version) {
+  const { name, timeoutMs } = claim;
+  try {
+    for (let ifVersion = version; ifVersion !== void 0; ) {
+      const result = await context.store.delete(name, {
+        ifVersion,
+        timeoutMs
+      });
+      if (result.outcome !== "condition-failed") return;
+      ifVersion = await ownVersion(context, claim, result);
+    }
+  } catch (error) {
+    if (context.closing.aborted) return;
+    const fields = {
+      lock: name,
+      error: messageOf(error)
+    };
+    context.log("warn", "could not release a lock; it may stay taken until its TTL expires", fields);
+  }
+}
+async function ownVersion({ store }, { name, holder, timeoutMs }, { version, present }) {
+  if (version === 0) return void 0;
+  const current = present ?? await store.get(name, {
+    timeoutMs
+  });
+  return current !== void 0 && readBinary(current.value) === holder ? current.version : void 0;
+}
+
+// core/client/lock/ticket.ts
+var MARKER = "\xFFwaiter\xFF";
+var SUFFIX_BYTES = 20;
+var TICKET_EXTRA_BYTES = MARKER.length + SUFFIX_BYTES;
+var TTL_MS = {
+  min: 1e3,
+  max: 5e3
+};
+function isTicket(key) {
+  const at = key.length - TICKET_EXTRA_BYTES;
+  return at > 0 && key[at] === 255 && readBinary(key, at, at + MARKER.length) === MARKER;
+}
+var Ticket = class {
+  context;
+  claim;
+  /** Infinity until the ticket is in the queue. */
+  number;
+  /** A binary string. */
+  #prefix;
+  #ttlMs;
+  #key;
+  #left;
+  #cancelRenewal;
+  constructor(context, claim) {
+    this.context = context;
+    this.claim = claim;
+    this.number = Infinity;
+    this.#left = new AbortController();
+    this.#cancelRenewal = () => {
+    };
+    this.#prefix = readBinary(bytesFromText(claim.name)) + MARKER;
+    this.#ttlMs = Math.min(Math.max(claim.ttlMs, TTL_MS.min), TTL_MS.max);
+  }
+  /** Joins the queue. `failed` is called if the ticket can never be renewed again. */
+  async enter(signal, failed) {
+    const { random, store } = this.context;
+    const { timeoutMs } = this.claim;
+    const { slot, msn } = await this.#slot(signal);
+    const id = Array.from(random.bytes(7), (byte) => byte.toString(16).padStart(2, "0")).join("");
+    const candidate = (i2) => this.#prefix + id + i2.toString(16).padStart(SUFFIX_BYTES - id.length, "0");
+    let i = 0;
+    while (slotOf(fnv1a32Binary(candidate(i)), msn) !== slot) i++;
+    const key = this.#key = bytesFromBinary(candidate(i));
+    this.number = (await store.put(key, "", {
+      ttlMs: this.#ttlMs,
+      timeoutMs,
+      signal
+    })).version;
+    this.#renewIn(this.#ttlMs / 2, key, failed);
+  }
+  /** The key of the nearest ticket ahead of this one; before `enter`, of the last one in the queue. */
+  async predecessor(signal) {
+    const { slot } = await this.#slot(signal);
+    const options = {
+      timeoutMs: this.claim.timeoutMs,
+      signal
+    };
+    let nearest;
+    for (const entry of await this.context.store.listSlot(bytesFromBinary(this.#prefix), slot, options)) {
+      if (!isTicket(entry.key) || entry.ttlMs === void 0 || numberOf(entry) >= this.number) continue;
+      if (nearest === void 0 || numberOf(entry) > numberOf(nearest)) nearest = entry;
+    }
+    return nearest?.key;
+  }
+  /** Never rejects: a ticket that cannot be deleted expires soon. */
+  async leave() {
+    this.#left.abort();
+    this.#cancelRenewal();
+    if (this.#key === void 0) return;
+    const timeoutMs = Math.min(this.claim.timeoutMs, this.#ttlMs);
+    await this.context.store.delete(this.#key, {
+      timeoutMs
+    }).catch(() => {
+    });
+  }
+  async #slot(signal) {
+    const { settings: { msn } } = await this.context.store.ring({
+      timeoutMs: this.claim.timeoutMs,
+      signal
+    });
+    return {
+      slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -MARKER.length)), msn),
+      msn
+    };
+  }
+  /** The put has no condition: a waiter whose ticket expired during a pause gets its place back. */
+  #renewIn(delayMs, key, failed) {
+    const { clock, store } = this.context;
+    const { signal } = this.#left;
+    const ttlMs = this.#ttlMs;
+    if (signal.aborted) return;
+    this.#cancelRenewal = clock.after(delayMs, () => {
+      store.put(key, String(this.number), {
+        ttlMs,
+        timeoutMs: ttlMs,
+        signal
+      }).then(() => this.#renewIn(ttlMs / 2, key, failed), (error) => isPermanent(error) ? failed(error) : this.#renewIn(ttlMs / 10, key, failed));
+    });
+  }
+};
+function numberOf({ value, version }) {
+  return Number(readBinary(value)) || version;
+}
+
+// core/client/lock.ts
+var DEFAULT_TTL_MS = 1e4;
+var POLL_MS = 250;
+var Locks = class {
+  context;
+  /** By lock name, in the order of the calls. No set is empty. */
+  #waiters;
+  constructor(context) {
+    this.context = context;
+    this.#waiters = /* @__PURE__ */ new Map();
+  }
+  /** See `Client.lock`. */
+  async acquire(name, options) {
+    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, timeoutMs, signal, onBackgroundWork } = options;
+    const claim = {
+      name,
+      holder: this.context.random.uuid(),
+      ttlMs,
+      timeoutMs
+    };
+    const local = this.#waiters.get(name) ?? /* @__PURE__ */ new Set();
+    const waiter = new Waiter(this.context, claim, waitMs, signal);
+    this.#waiters.set(name, local.add(waiter));
+    onBackgroundWork?.(waiter.finished);
+    try {
+      return await waiter.run(local);
+    } finally {
+      local.delete(waiter);
+      if (local.size === 0) this.#waiters.delete(name);
+    }
+  }
+};
+var Waiter = class {
+  context;
+  claim;
+  waitMs;
+  #ticket;
+  /** Ends with the caller's abort, or when the client is closed. */
+  #call;
+  /** Also ends after `waitMs`. An attempt to take the lock is not bound by it, so even `waitMs: 0` gets a free lock. */
+  #waiting;
+  /** Resolves when later calls of this client may enter the queue without overtaking this one. */
+  #placed;
+  #finished;
+  /** Resolves when the waiter has removed its ticket, and any lock that it won too late. */
+  finished;
+  /** The last attempt to take the lock has an unknown outcome. */
+  #mayHold;
+  /** False if the name leaves no room for a ticket within the key limit. The waiter then competes with the first in line. */
+  #canQueue;
+  constructor(context, claim, waitMs, signal) {
+    this.context = context;
+    this.claim = claim;
+    this.waitMs = waitMs;
+    this.#placed = deferred();
+    this.#finished = deferred();
+    this.finished = this.#finished.promise;
+    this.#mayHold = false;
+    this.#ticket = new Ticket(context, claim);
+    this.#call = new Scope(context.closing, signal);
+    this.#waiting = new Scope(this.#call.signal);
+    this.#canQueue = bytesFromText(claim.name).length + TICKET_EXTRA_BYTES <= KEY_BYTES_MAX;
+  }
+  /** @param local this client's waiters for the same lock, this one included */
+  async run(local) {
+    const { claim, context, waitMs } = this;
+    const giveUp = () => {
+      const what = `gave up on the lock ${JSON.stringify(claim.name)} after ${waitMs} ms`;
+      this.#waiting.abort(new KvError("unavailable", `${what}: another client holds it, or is ahead in line`));
+    };
+    const cancelTimer = waitMs > 0 && waitMs < Infinity ? context.clock.after(waitMs, giveUp) : void 0;
+    if (waitMs <= 0) giveUp();
+    try {
+      const first = local.values().next().value ?? this;
+      if (first !== this) await abortable(first.#placed.promise, this.#waiting.signal);
+      return (first === this ? await this.#takeIfNobodyWaits() : void 0) ?? await this.#waitInLine(local);
+    } catch (error) {
+      if (this.#mayHold || !(error instanceof KvError)) throw error;
+      if (error.code !== "outcome-unknown") throw error;
+      throw error.cause instanceof KvError ? error.cause : error;
+    } finally {
+      cancelTimer?.();
+      this.#call.close();
+      this.#placed.resolve();
+      const undone = this.#mayHold ? giveBack(context, claim, NO_VERSION) : void 0;
+      void Promise.all([
+        undone,
+        this.#ticket.leave()
+      ]).then(() => this.#finished.resolve());
+    }
+  }
+  async #takeIfNobodyWaits() {
+    const ahead = await this.#queueing(() => this.#ticket.predecessor(this.#call.signal));
+    return ahead === void 0 ? await this.#take() : void 0;
+  }
+  async #waitInLine(local) {
+    const { signal } = this.#waiting;
+    signal.throwIfAborted();
+    const entered = this.#queueing(() => this.#ticket.enter(signal, (error) => this.#call.abort(error)));
+    this.#placed.resolve();
+    await entered;
+    for (; ; ) {
+      const neighbour = this.#nearestAhead(local);
+      if (neighbour !== void 0) {
+        await abortable(neighbour.finished, signal);
+        continue;
+      }
+      const ahead = await this.#queueing(() => this.#ticket.predecessor(signal));
+      const lock = ahead === void 0 ? await this.#take() : void 0;
+      if (lock !== void 0) return lock;
+      await this.#untilAbsent(ahead ?? this.claim.name);
+    }
+  }
+  #nearestAhead(local) {
+    let nearest;
+    for (const other of local) {
+      const { number } = other.#ticket;
+      if (number >= this.#ticket.number) continue;
+      if (nearest === void 0 || number > nearest.#ticket.number) nearest = other;
+    }
+    return nearest;
+  }
+  /** Runs a step on the queue, unless tickets are too long for this cluster's key limit. */
+  async #queueing(step) {
+    try {
+      return this.#canQueue ? await step() : void 0;
+    } catch (error) {
+      if (!(error instanceof KvError && error.code === "too-large")) throw error;
+      this.#canQueue = false;
+      return void 0;
+    }
+  }
+  async #take() {
+    const { claim, context } = this;
+    const { name, holder, ttlMs, timeoutMs } = claim;
+    const options = {
+      ifAbsent: true,
+      ttlMs,
+      timeoutMs,
+      signal: this.#call.signal
+    };
+    const startMs = context.clock.monotonicMs();
+    try {
+      const { outcome, version } = await context.store.put(name, holder, options);
+      if (outcome === "condition-failed") return void 0;
+      return new HeldLock(context, claim, version, startMs, this.finished);
+    } catch (error) {
+      this.#mayHold = error instanceof KvError && error.code === "outcome-unknown";
+      throw error;
+    }
+  }
+  /** Resolves when the key may have no value. */
+  async #untilAbsent(key) {
+    const { clock, store } = this.context;
+    const { signal } = this.#waiting;
+    let isPresent = false;
+    try {
+      for await (const { type } of store.watch(key, {
+        signal,
+        timeoutMs: this.claim.timeoutMs
+      })) {
+        if (type === "put") isPresent = true;
+        if (type === "delete" || type === "ready" && !isPresent) break;
+      }
+    } catch (error) {
+      if (!(error instanceof KvError && error.code === "overloaded")) throw error;
+      await pause({
+        clock,
+        signal
+      }, POLL_MS);
+    }
+    signal.throwIfAborted();
+  }
+};
+
+// core/ring/document.ts
+function refuse(what) {
+  throw new KvError("invalid", `ring: ${what}`);
+}
+function ringFromMessage(message) {
+  const { settings, forced, users, versionsAbove, ...others } = message;
+  if (settings === void 0) return refuse("settings are missing");
+  checkSettings(settings);
+  const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
+    if (ref === void 0) return refuse(`nodes[${i}] has no id`);
+    return {
+      ...asMember({
+        ref,
+        address,
+        zone,
+        leaving
+      }),
+      label,
+      ...standIn ? {
+        standIn
+      } : {}
+    };
+  });
+  const standbys = message.standbys.map(({ ref, address, leaving, zone }, i) => {
+    if (ref === void 0) return refuse(`standbys[${i}] has no id`);
+    return asMember({
+      ref,
+      address,
+      zone,
+      leaving
+    });
+  });
+  const ring = {
+    ...others,
+    level: others.level || 1,
+    settings,
+    nodes,
+    standbys,
+    assigned: expandRuns(message.assigned, settings.msn, ({ label }) => label),
+    slots: expandRuns(message.slots, settings.msn, entryOf),
+    ...forced.length > 0 ? {
+      forced: forced.map(forcedFromMessage)
+    } : {},
+    ...users.length > 0 ? {
+      users
+    } : {},
+    ...versionsAbove === 0 ? {} : {
+      versionsAbove
+    }
+  };
+  checkRing(ring);
+  return ring;
+}
+function forcedFromMessage({ from, to, ...others }, i) {
+  if (from === void 0 || to === void 0) refuse(`forced[${i}] does not say from whom and to whom`);
+  return {
+    ...others,
+    from,
+    to
+  };
+}
+function entryOf({ owner, epoch, isr, isrSeq, lineage, alone }) {
+  const once = {
+    ...lineage > 0 ? {
+      lineage
+    } : {},
+    ...alone.length > 0 ? {
+      alone
+    } : {}
+  };
+  return {
+    owner,
+    epoch,
+    isr,
+    isrSeq,
+    ...once
+  };
+}
+function expandRuns(runs, msn, make) {
+  const slots = [];
+  for (const run of runs) {
+    const { first, last } = run;
+    if (first !== slots.length || !(last >= first && last < msn)) {
+      refuse(`slots ${first}..${last} do not follow slot ${slots.length - 1} below ${msn}`);
+    }
+    const entry = make(run);
+    while (slots.length <= last) slots.push(entry);
+  }
+  return slots;
+}
+function checkRing(ring) {
+  checkSettings(ring.settings);
+  checkCount(ring.version, 1, "version");
+  checkCount(ring.level, 1, "level");
+  checkCount(ring.versionsAbove ?? 0, 0, "versionsAbove");
+  for (const name of [
+    "clusterId",
+    "writer",
+    "nonce"
+  ]) {
+    if (ring[name] === "") refuse(`${name} is empty`);
+  }
+  checkNodes(ring.nodes, ring.settings.msn);
+  checkStandbys(ring);
+  checkCount(ring.copies, 1, "copies");
+  checkCount(ring.promiseMs, PROMISE_MS_MIN, "promiseMs");
+  checkAssigned(ring);
+  if (ring.slots.length !== ring.settings.msn) {
+    refuse(`it has ${ring.slots.length} slots, but msn is ${ring.settings.msn}`);
+  }
+  let previous;
+  for (const [slot, entry] of ring.slots.entries()) {
+    if (entry !== previous) checkEntry(entry, slot);
+    previous = entry;
+  }
+}
+function checkNodes(nodes, msn) {
+  const ids = /* @__PURE__ */ new Set();
+  let previousLabel = -1;
+  for (const [i, { ref, address, label }] of nodes.entries()) {
+    checkRef(ref, `nodes[${i}]`);
+    if (ids.has(ref.id)) refuse(`node ${ref.id} has two labels`);
+    ids.add(ref.id);
+    if (address === "") refuse(`nodes[${i}].address is empty`);
+    checkCount(label, 0, `nodes[${i}].label`);
+    if (label >= msn) refuse(`nodes[${i}].label ${label} is not below msn ${msn}`);
+    if (label <= previousLabel) {
+      refuse(`nodes[${i}].label ${label} is not above the one before, ${previousLabel}`);
+    }
+    previousLabel = label;
+  }
+}
+function checkStandbys({ nodes, standbys }) {
+  let previous = "";
+  for (const [i, { ref, address }] of standbys.entries()) {
+    checkRef(ref, `standbys[${i}]`);
+    if (address === "") refuse(`standbys[${i}].address is empty`);
+    if (ref.id <= previous) refuse(`standbys[${i}].id ${ref.id} is not above the one before, ${previous}`);
+    if (nodes.some((node) => node.ref.id === ref.id)) refuse(`standby ${ref.id} has a label too`);
+    previous = ref.id;
+  }
+}
+function checkAssigned({ assigned, settings: { msn } }) {
+  if (assigned.length === 0) return;
+  if (assigned.length !== msn) refuse(`it assigns ${assigned.length} slots, but msn is ${msn}`);
+  for (const [slot, label] of assigned.entries()) {
+    checkCount(label, 0, `assigned[${slot}]`);
+    if (label >= msn) refuse(`assigned[${slot}] ${label} is not below msn ${msn}`);
+  }
+}
+function checkEntry({ owner, epoch, isr, isrSeq, lineage = 0, alone = [] }, slot) {
+  checkCount(epoch, owner === void 0 ? 0 : 1, `slots[${slot}].epoch`);
+  checkCount(isrSeq, 0, `slots[${slot}].isrSeq`);
+  checkCount(lineage, 0, `slots[${slot}].lineage`);
+  if (lineage > epoch) refuse(`slots[${slot}] has lineage ${lineage}, above its epoch ${epoch}`);
+  for (const start of alone) {
+    if (start.lastEpoch < start.epoch && start.epoch <= epoch) continue;
+    refuse(`slots[${slot}].alone has epochs ${start.lastEpoch} and ${start.epoch}, its epoch is ${epoch}`);
+  }
+  for (const [i, ref] of isr.entries()) {
+    checkRef(ref, `slots[${slot}].isr[${i}]`);
+    if (isr.findIndex((other) => other.id === ref.id) !== i) {
+      refuse(`slots[${slot}].isr has node ${ref.id} twice`);
+    }
+  }
+  if (owner === void 0) {
+    if (epoch !== 0 || isr.length > 0) {
+      refuse(`slots[${slot}] has no owner, but epoch ${epoch} and ${isr.length} in isr`);
+    }
+    return;
+  }
+  checkRef(owner, `slots[${slot}].owner`);
+  const member = isr.find((ref) => ref.id === owner.id);
+  if (member?.incarnation !== owner.incarnation) {
+    refuse(`slots[${slot}].isr does not contain the owner ${owner.id} incarnation ${owner.incarnation}`);
+  }
+}
+function checkRef({ id, incarnation }, path) {
+  if (id === "") refuse(`${path}.id is empty`);
+  checkCount(incarnation, 1, `${path}.incarnation`);
+}
+function checkCount(value, least, path) {
+  if (!Number.isSafeInteger(value) || value < least) {
+    refuse(`${path} ${value} is not an integer from ${least} on`);
+  }
+}
+var COUNT = 10 ** 11;
+var INCARNATION = Number.MAX_SAFE_INTEGER;
+
+// core/client/ring_source.ts
+var PING_PERIOD_MS = 300;
+var CALL_TIMEOUT_MS = 1e3;
+var SILENT_MS = 25e3;
+var SILENT_MS_IN_NEED = 1e3;
+var CHECKS_PER_LOOK = 4;
+var Followed = class {
+  address;
+  stream;
+  /** When it last sent or answered something. */
+  heardMs;
+  /** Undefined: it has not been asked yet, because a command that ends soon need not know. */
+  isMaster;
+  checks;
+  checking;
+  constructor(address) {
+    this.address = address;
+    this.stream = void 0;
+    this.heardMs = -Infinity;
+    this.isMaster = void 0;
+    this.checks = 0;
+    this.checking = false;
+  }
+};
+var RingSource = class {
+  options;
+  #current;
+  #followed;
+  /** Servers in a row that failed before they proved to be of use. */
+  #failures;
+  /** Counts the latest of these failures in a row for which nothing listened at the address. */
+  #absent;
+  #lastError;
+  /** For messages: the cluster was replaced by another one, as it seems. */
+  stranger;
+  #pause;
+  #asking;
+  #closed;
+  #checks;
+  #listener;
+  /** Since when the listener needs a newer ring; Infinity: it does not. */
+  #neededMs;
+  /** Callers that wait for the first ring. */
+  #waiters;
+  constructor(options) {
+    this.options = options;
+    this.#current = void 0;
+    this.#followed = void 0;
+    this.#failures = 0;
+    this.#absent = 0;
+    this.#lastError = void 0;
+    this.stranger = "";
+    this.#pause = void 0;
+    this.#asking = /* @__PURE__ */ new Map();
+    this.#closed = false;
+    this.#checks = void 0;
+    this.#listener = void 0;
+    this.#neededMs = Infinity;
+    this.#waiters = /* @__PURE__ */ new Set();
+    if (options.masters.length > 0) return;
+    throw new KvError("invalid", "no address was given: name at least one server, as in 127.0.0.1:9666");
+  }
+  start(listener) {
+    this.#listener = listener;
+    const { clock, pingPeriodMs = PING_PERIOD_MS } = this.options;
+    this.#checks = clock.every(pingPeriodMs, () => void this.#check());
+    this.#follow(this.options.masters[0]);
+  }
+  /** Its version never falls. */
+  get current() {
+    return this.#current;
+  }
+  /** Defined while no server of the client's cluster answers, and a server of another cluster does. */
+  get replacement() {
+    if (this.stranger === "" || this.#failures <= this.#servers().length) return void 0;
+    return new KvError("unavailable", `no server of the cluster answers${this.stranger}`);
+  }
+  /** For messages: why there is no ring. */
+  get trouble() {
+    const names = this.options.masters.join(", ");
+    const error = this.#lastError;
+    if (error !== void 0 && !(error instanceof UnreachableError)) return messageOf(error);
+    const reason = this.#absent > 0 && error instanceof UnreachableError ? ` (${error.absence})` : "";
+    return `no server answers at ${names}${reason}. Start a cluster with kv up, or give another address`;
+  }
+  /** The newest ring, or the first to come. Rejects with `unavailable` when the time limit passes. */
+  async wait(timeoutMs) {
+    if (this.#current !== void 0) return this.#current;
+    if (this.#closed) throw closedError();
+    let end2 = () => {
+    };
+    try {
+      return await new Promise((resolve, reject) => {
+        const waiter = {
+          resolve,
+          reject
+        };
+        this.#waiters.add(waiter);
+        const giveUp = () => reject(new KvError("unavailable", this.trouble));
+        const cancel = this.options.clock.after(timeoutMs, giveUp);
+        end2 = () => {
+          cancel();
+          this.#waiters.delete(waiter);
+        };
+      });
+    } finally {
+      end2();
+    }
+  }
+  /** The newest ring, or else the first that any given address tells; undefined if none does. One that hangs delays nobody. */
+  async find(timeoutMs) {
+    if (this.#current !== void 0) return this.#current;
+    const asked = Promise.all(this.options.masters.map((address) => this.ask(address, timeoutMs)));
+    const first = this.wait(timeoutMs).catch(() => void 0);
+    return await Promise.race([
+      first,
+      asked.then(() => this.#current)
+    ]);
+  }
+  /** Fetches the ring from `address`, or from the server that is followed. Never rejects; the listener is told. */
+  async ask(address = this.#followed?.address, timeoutMs = CALL_TIMEOUT_MS) {
+    if (address === void 0 || this.#closed) return;
+    const asking = this.#asking.get(address) ?? this.#fetch(address, timeoutMs);
+    this.#asking.set(address, asking);
+    await asking;
+  }
+  async #fetch(address, timeoutMs) {
+    try {
+      this.#offer(await this.options.transport.call(address, routing.getRing, {}, timeoutMs), address);
+    } catch (error) {
+      this.options.log("debug", "no ring", {
+        from: address,
+        error: messageOf(error)
+      });
+    } finally {
+      this.#asking.delete(address);
+    }
+  }
+  close() {
+    this.#closed = true;
+    this.#checks?.();
+    this.#leave();
+    this.#rejectAll(closedError());
+  }
+  #offer(message, from) {
+    if (this.#closed || message.version === 0) return;
+    const before = this.#current;
+    const mayChange = before === void 0 || isBlank(before) && this.options.masters.includes(from);
+    if (before?.clusterId !== message.clusterId && !mayChange) this.#refuse(message, from);
+    if (message.version <= (before?.version ?? 0)) return;
+    const ring = this.#current = ringFromMessage(message);
+    for (const waiter of this.#waiters) waiter.resolve(ring);
+    this.#listener?.ringChanged(ring);
+  }
+  #refuse({ clusterId }, from) {
+    const what = `${from} belongs to another cluster, ${clusterId}. To use that, connect again`;
+    if (this.stranger === "") this.options.log("warn", what);
+    this.stranger = `. ${what}`;
+    throw new KvError("refused", what);
+  }
+  #rejectAll(error) {
+    for (const waiter of this.#waiters) waiter.reject(error);
+  }
+  #follow(address) {
+    this.#leave();
+    const followed = new Followed(address);
+    this.#followed = followed;
+    const ifFollowed = (act) => {
+      if (this.#followed === followed) act();
+    };
+    const stream = this.options.transport.stream(address, routing.watchRing, {
+      message: (message) => ifFollowed(() => this.#receive(followed, message)),
+      closed: (error) => ifFollowed(() => this.#failed(error ?? new Error(`${address} sends no more rings`)))
+    });
+    if (this.#followed !== followed) return stream.cancel();
+    followed.stream = stream;
+    stream.send({
+      aboveVersion: this.#current?.version ?? 0
+    });
+  }
+  #receive(followed, message) {
+    followed.heardMs = this.options.clock.monotonicMs();
+    try {
+      this.#offer(message, followed.address);
+      this.#failures = 0;
+      this.stranger = "";
+    } catch (error) {
+      this.#failed(error);
+    }
+  }
+  /** Pings the server if it is silent. While it is no master, looks for one now and then. */
+  async #check() {
+    const followed = this.#followed;
+    if (followed === void 0 || followed.checking) return;
+    followed.checking = true;
+    try {
+      if (followed.isMaster === void 0 || this.#isTooSilent(followed)) await this.#ping(followed);
+      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_IN_NEED) void this.#askAnother();
+      const looks = !followed.isMaster && ++followed.checks % CHECKS_PER_LOOK === 0;
+      if (looks && this.#followed === followed) await this.#lookForMaster(followed);
+    } catch (error) {
+      if (this.#followed === followed) this.#failed(error);
+    } finally {
+      followed.checking = false;
+    }
+  }
+  #isTooSilent({ heardMs }) {
+    const nowMs = this.options.clock.monotonicMs();
+    this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
+    return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_IN_NEED;
+  }
+  /** A server that lives may be cut off from the others, and know no newer ring itself. */
+  async #askAnother() {
+    const { transport, random } = this.options;
+    const servers = this.#servers();
+    const address = servers[random.below(servers.length)];
+    const reply = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS).catch(() => void 0);
+    if ((reply?.ringVersion ?? 0) > (this.#current?.version ?? 0)) await this.ask(address);
+  }
+  async #ping(followed) {
+    const { clock, transport } = this.options;
+    const { address } = followed;
+    const { role, ringVersion } = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS);
+    followed.heardMs = clock.monotonicMs();
+    followed.isMaster = role === "master";
+    if (ringVersion === 0 || ringVersion === this.#current?.version || this.#followed !== followed) return;
+    this.#offer(await transport.call(address, routing.getRing, {}, CALL_TIMEOUT_MS), address);
+  }
+  /** Goes back to the first given address where a master answers. */
+  async #lookForMaster(followed) {
+    for (const address of this.options.masters) {
+      if (address === followed.address) continue;
+      const reply = await this.options.transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS).catch(() => void 0);
+      if (this.#followed !== followed) return;
+      if (reply?.role !== "master") continue;
+      this.options.log("debug", "a master answers again", {
+        address
+      });
+      return this.#follow(address);
+    }
+  }
+  /** Changes over to the next server; after each of them has failed, with a pause. */
+  #failed(error) {
+    const failed = known(this.#followed, "the server that has failed").address;
+    this.#leave();
+    this.#lastError = error;
+    this.#failures++;
+    this.#absent = error instanceof UnreachableError && error.absence !== void 0 ? this.#absent + 1 : 0;
+    const servers = this.#servers();
+    const next = servers[(servers.indexOf(failed) + 1) % servers.length];
+    if (this.#failures <= 1 && next !== failed) {
+      this.options.log("debug", "changing over", {
+        from: failed,
+        to: next,
+        error: messageOf(error)
+      });
+    }
+    const rounds = Math.floor(this.#failures / servers.length);
+    const pauseMs = this.#failures % servers.length === 0 ? backoffMs(rounds, this.options.random) : 0;
+    this.#pause = this.options.clock.after(pauseMs, () => this.#follow(next));
+    if (this.#current !== void 0) return;
+    if (error instanceof KvError && error.code === "forbidden") this.#giveUp(error);
+    else if (this.#absent >= servers.length) this.#giveUp(new KvError("unavailable", this.trouble));
+  }
+  #giveUp(error) {
+    this.#rejectAll(error);
+    this.#listener?.noServer(error);
+  }
+  #servers() {
+    const members = this.#current === void 0 ? [] : membersOf(this.#current);
+    return [
+      .../* @__PURE__ */ new Set([
+        ...this.options.masters,
+        ...members.map(({ address }) => address)
+      ])
+    ];
+  }
+  #leave() {
+    const stream = this.#followed?.stream;
+    this.#followed = void 0;
+    this.#pause?.();
+    this.#pause = void 0;
+    stream?.cancel();
+  }
+};
+
+// core/client/servers.ts
+var Servers = class {
+  options;
+  source;
+  timeoutMs;
+  constructor(options, source, timeoutMs) {
+    this.options = options;
+    this.source = source;
+    this.timeoutMs = timeoutMs;
+  }
+  /**
+   * Masters come first, in the order in which they were given, then those that they know of. Data nodes follow in the
+   * order of their labels, then standbys.
+   */
+  async status() {
+    const ring = await this.source.find(this.timeoutMs);
+    const members = ring === void 0 ? [] : membersWithSync(ring);
+    const given = this.options.masters.filter((address) => members.every((member) => member.address !== address));
+    const [masters, nodes] = await Promise.all([
+      this.#ask(given.map(unlisted)),
+      this.#ask(members)
+    ]);
+    const told = new Set([
+      ...masters,
+      ...nodes
+    ].flatMap(({ reply }) => reply?.masters ?? []));
+    const others = [
+      ...told
+    ].filter((address) => !given.includes(address)).map(unlisted);
+    return {
+      ring,
+      servers: [
+        ...masters,
+        ...await this.#ask(others),
+        ...nodes
+      ]
+    };
+  }
+  async drain(node) {
+    await this.#change(await this.#addressOf(node), admin.drain, {
+      node
+    });
+  }
+  async rebalance(undo) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.rebalance, {
+      undo
+    }));
+  }
+  async copies(node, slots) {
+    const address = await this.#addressOf(node);
+    const request = {
+      node,
+      slots: [
+        ...slots
+      ]
+    };
+    return (await this.#call(address, admin.copies, request)).copies;
+  }
+  async forceOwner(request) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.forceOwner, request));
+  }
+  async changeUser(request) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.changeUser, request));
+  }
+  async raiseVersions(above) {
+    const master = await this.#activeMaster();
+    return ringFromMessage(await this.#change(master, admin.raiseVersions, {
+      above
+    }));
+  }
+  async acceptRing(from) {
+    const master = await this.#master(({ halted }) => halted !== "") ?? raise("refused", "no master has stopped because of its ring: there is nothing to accept");
+    return ringFromMessage(await this.#change(master, admin.acceptRing, {
+      from
+    }));
+  }
+  #call(to, method, request) {
+    return this.options.transport.call(to, method, request, this.timeoutMs);
+  }
+  #ask(servers) {
+    return Promise.all(servers.map(async (server) => {
+      try {
+        const reply = await this.#call(server.address, routing.status, {});
+        return {
+          ...server,
+          reply
+        };
+      } catch (cause) {
+        const error = cause instanceof KvError ? cause : new UnreachableError(messageOf(cause), {
+          cause
+        });
+        return {
+          ...server,
+          error
+        };
+      }
+    }));
+  }
+  /**
+   * Asks for a change. A server that does not answer may have made it all the same. So may a master that lost its
+   * coordinator over it, which answers "unavailable".
+   */
+  async #change(address, method, request) {
+    try {
+      return await this.#call(address, method, request);
+    } catch (error) {
+      if (!(error instanceof KvError) || error.code !== "unreachable" && error.code !== "unavailable") {
+        throw error;
+      }
+      throw new KvError("outcome-unknown", `it is not known whether the change was made: ${error.message}. Look at kv status, and ask again if it was not`, error.fields, {
+        cause: error
+      });
+    }
+  }
+  async #activeMaster() {
+    return await this.#master(({ active }) => active) ?? raise("unavailable", "no active master answers. Start one with kv master, or name the others with --addr");
+  }
+  /** The first one of this kind: the master that wrote the ring, or one of the given addresses. */
+  async #master(is) {
+    const { writer } = await this.source.wait(this.timeoutMs);
+    for (const address of /* @__PURE__ */ new Set([
+      writer,
+      ...this.options.masters
+    ])) {
+      const reply = await this.#call(address, routing.status, {}).catch(() => void 0);
+      if (reply?.role === "master" && is(reply)) return address;
+    }
+    return void 0;
+  }
+  async #addressOf(ref) {
+    return addressOf(await this.source.wait(this.timeoutMs), ref) ?? raise("invalid", "the node has left the cluster or was started again meanwhile: see kv status");
+  }
+};
+function raise(code, message) {
+  throw new KvError(code, message);
+}
+function unlisted(address) {
+  return {
+    address,
+    node: void 0
+  };
+}
+function membersWithSync(ring) {
+  return [
+    ...ring.nodes.map((node) => ({
+      address: node.address,
+      node,
+      sync: syncSummary(ring, node.ref)
+    })),
+    ...ring.standbys.map(({ address, ref }) => ({
+      ...{
+        address,
+        node: void 0,
+        standby: true,
+        sync: syncSummary(ring, ref)
+      }
+    }))
+  ];
+}
+function syncSummary({ slots }, self) {
+  const copies = slots.filter(({ owner }) => sameRef(owner, self)).map(({ isr }) => isr.length);
+  const member = slots.filter(({ isr }) => isr.some((ref) => sameRef(ref, self))).length;
+  return {
+    owned: copies.length,
+    copiesLeast: copies.length === 0 ? 0 : Math.min(...copies),
+    copiesMost: Math.max(0, ...copies),
+    followed: member - copies.length
+  };
+}
+
+// core/client/snapshot.ts
+var LOOK_PERIOD_MS = 100;
+var EMPTY = new Uint8Array(0);
+var ALL_KEYS = {
+  ...rangeOf(EMPTY),
+  anyOrder: true
+};
+var Snapshot = class {
+  context;
+  slot;
+  #found;
+  #heardMs;
+  constructor(context, slot) {
+    this.context = context;
+    this.slot = slot;
+    this.#found = /* @__PURE__ */ new Map();
+    this.#heardMs = context.clock.monotonicMs();
+  }
+  /** See `Client.snapshot`. */
+  async read() {
+    const { random, source, signal, timeoutMs } = this.context;
+    await abortable(source.wait(timeoutMs), signal);
+    for (let round = 1; ; round++) {
+      const address = this.#owner;
+      const failure = address === void 0 ? new Error("it has no owner") : await this.#watch(address);
+      if (failure === void 0) break;
+      if (isPermanent(failure)) throw failure;
+      signal.throwIfAborted();
+      if (this.#isSilent) {
+        const what = `slot ${this.slot} cannot be read now (${messageOf(failure)}): see kv status`;
+        throw new KvError("unavailable", what, {
+          slot: this.slot
+        });
+      }
+      await Promise.all([
+        source.ask(),
+        pause(this.context, backoffMs(round, random))
+      ]);
+    }
+    return [
+      ...this.#found.keys()
+    ].sort().map((name) => {
+      const { key, value, version, ttlMs } = this.#found.get(name);
+      return ttlMs === 0 ? {
+        key,
+        value,
+        version
+      } : {
+        key,
+        value,
+        version,
+        ttlMs
+      };
+    });
+  }
+  get #owner() {
+    const ring = this.context.source.current;
+    const owner = ring?.slots[this.slot]?.owner;
+    return ring && owner && addressOf(ring, owner);
+  }
+  get #isSilent() {
+    return this.context.clock.monotonicMs() - this.#heardMs >= this.context.timeoutMs;
+  }
+  /** Resolves with the reason why not all was told; undefined: all was. */
+  async #watch(address) {
+    const { clock, signal, transport } = this.context;
+    const { promise: ended, resolve: end2 } = deferred();
+    let isOver = false;
+    const message = ({ number, news }) => {
+      for (const each of news) {
+        if (isOver) return;
+        isOver = each.refused !== void 0 || this.#take(each);
+        if (isOver) end2(each.refused && errorFromDetail(each.refused));
+      }
+      if (number % (UNTAKEN_MAX / 2) === 0) stream.send({
+        ...ALL_KEYS,
+        places: [],
+        taken: number
+      });
+    };
+    const closed = (error) => end2(error ?? new Error(`${address} has ended the stream`));
+    const stream = transport.stream(address, kv.watch, {
+      message,
+      closed
+    });
+    stream.send({
+      ...ALL_KEYS,
+      places: [
+        {
+          slot: this.slot,
+          lsn: 0,
+          below: EMPTY,
+          asking: 1
+        }
+      ],
+      taken: 0
+    });
+    const stopLooking = clock.every(LOOK_PERIOD_MS, () => {
+      if (this.#owner !== address) end2(new Error("it has another owner now"));
+      else if (signal.aborted || this.#isSilent) end2(new Error(`${address} does not answer`));
+    });
+    const failure = await ended;
+    isOver = true;
+    stopLooking();
+    stream.cancel();
+    return failure;
+  }
+  /** Returns whether all was told now. */
+  #take({ changes, stretch }) {
+    this.#heardMs = this.context.clock.monotonicMs();
+    for (const change of changes) {
+      if (change.deleted) this.#found.delete(readBinary(change.key));
+      else this.#found.set(readBinary(change.key), change);
+    }
+    if (stretch === void 0) return false;
+    if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
+    for (const entry of stretch.entries) this.#found.set(readBinary(entry.key), entry);
+    return stretch.until.length === 0;
+  }
+};
+
+// core/client/watch.ts
+var CHECK_PERIOD_MS = 100;
+var OUTAGES = [
+  "unavailable",
+  "unreachable",
+  "wrong-owner"
+];
+var LASTING_MS = 5e3;
+var STREAK_GAP_MS = 4e3;
+var END_TIMEOUT_MS = 1e3;
+var Streak = class {
+  #firstMs = -Infinity;
+  #lastMs = -Infinity;
+  /** Records a failure, and returns whether the trouble has become lasting. */
+  failedAt(nowMs) {
+    if (nowMs - this.#lastMs > STREAK_GAP_MS) this.#firstMs = nowMs;
+    this.#lastMs = nowMs;
+    return nowMs - this.#firstMs >= LASTING_MS;
+  }
+};
+var EMPTY2 = new Uint8Array(0);
+var NO_OWNER = new KvError("unavailable", "a slot has no owner: see kv status");
+var Watch = class {
+  context;
+  target;
+  signal;
+  #slots;
+  #feeds;
+  /** The caller has not yet got those from `#delivered` on. */
+  #changes;
+  #delivered;
+  /** Pending calls of {@link next}. There are none while changes are undelivered. */
+  #waiting;
+  /** Thrown once, after the changes that came before it. Defined => state is "ended". */
+  #failure;
+  #isReady;
+  /** The ring at the last check, and whether a slot has been without a feed since. */
+  #ring;
+  #needsFeed;
+  #outage;
+  #errors;
+  /** An address may lead to another cluster for a moment, as during a DNS change. */
+  #replaced;
+  #state;
+  #cleanups;
+  /** @param signal ends the watch as {@link return} does */
+  constructor(context, target, signal) {
+    this.context = context;
+    this.target = target;
+    this.signal = signal;
+    this.#slots = /* @__PURE__ */ new Map();
+    this.#feeds = /* @__PURE__ */ new Map();
+    this.#changes = [];
+    this.#delivered = 0;
+    this.#waiting = [];
+    this.#isReady = false;
+    this.#needsFeed = false;
+    this.#outage = new Streak();
+    this.#errors = new Streak();
+    this.#replaced = new Streak();
+    this.#state = "idle";
+    this.#cleanups = [];
+  }
+  [Symbol.asyncIterator]() {
+    return this;
+  }
+  next() {
+    if (this.#state === "idle") this.#start();
+    if (this.signal?.aborted) return this.return();
+    const value = this.#changes[this.#delivered];
+    if (value !== void 0) {
+      this.#delivered++;
+      return Promise.resolve({
+        value,
+        done: false
+      });
+    }
+    const failure = this.#failure;
+    this.#failure = void 0;
+    if (failure !== void 0) return Promise.reject(failure);
+    if (this.#state === "ended") return Promise.resolve({
+      value: void 0,
+      done: true
+    });
+    this.#acknowledge();
+    return new Promise((resolve, reject) => this.#waiting.push({
+      resolve,
+      reject
+    }));
+  }
+  /** Ends the watch, and with it the pending calls of {@link next}. */
+  return() {
+    this.#end();
+    this.#changes = [];
+    this.#failure = void 0;
+    for (const { resolve } of this.#waiting.splice(0)) resolve({
+      value: void 0,
+      done: true
+    });
+    return Promise.resolve({
+      value: void 0,
+      done: true
+    });
+  }
+  #start() {
+    const { clock, signal, source, timeoutMs } = this.context;
+    if (this.signal?.aborted) return;
+    if (signal.aborted) return this.#fail(signal.reason);
+    this.#state = "running";
+    const closed = () => this.#waiting.length > 0 ? this.#fail(signal.reason) : void this.return();
+    this.#cleanups.push(onAbort(signal, closed), onAbort(this.signal, () => void this.return()));
+    source.wait(timeoutMs).then((ring) => {
+      if (this.#state === "ended") return;
+      this.#slots = new Map(Array.from(this.target.slotsOf(ring), (slot) => {
+        const place = {
+          slot,
+          lsn: 0,
+          below: EMPTY2,
+          asking: 0
+        };
+        return [
+          slot,
+          {
+            place,
+            feed: void 0,
+            versions: /* @__PURE__ */ new Map(),
+            highest: ""
+          }
+        ];
+      }));
+      this.#cleanups.push(clock.every(CHECK_PERIOD_MS, () => this.#check()));
+      this.#check();
+    }, (error) => this.#fail(error));
+  }
+  #fail(error) {
+    if (this.#state === "ended") return;
+    this.#end();
+    this.#deliver();
+    if (this.#waiting.length === 0) this.#failure = error;
+    for (const { reject } of this.#waiting.splice(0)) reject(error);
+  }
+  #end() {
+    this.#state = "ended";
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    const feeds = [
+      ...this.#feeds.values()
+    ];
+    this.#feeds.clear();
+    for (const feed of feeds) this.#close(feed);
+  }
+  /** Ends the stream in order if it can. A server disconnects a client that cancels many streams. */
+  #close(feed) {
+    const { clock, signal } = this.context;
+    if (signal.aborted) return feed.stream.cancel();
+    const cancel = () => {
+      feed.onClosed();
+      feed.stream.cancel();
+    };
+    const cleanups = [
+      clock.after(END_TIMEOUT_MS, cancel),
+      onAbort(signal, cancel)
+    ];
+    feed.onClosed = () => cleanups.forEach((cleanup) => cleanup());
+    feed.stream.end();
+  }
+  /** The caller has taken all changes, so the nodes may send more. */
+  #acknowledge() {
+    this.#changes = [];
+    this.#delivered = 0;
+    for (const feed of this.#feeds.values()) {
+      if (feed.received - feed.acknowledged < UNTAKEN_MAX / 2) continue;
+      feed.acknowledged = feed.received;
+      this.#send(feed, []);
+    }
+  }
+  #send({ stream, acknowledged }, places) {
+    stream.send({
+      ...this.target.range,
+      anyOrder: false,
+      places,
+      taken: acknowledged
+    });
+  }
+  /** Resolves pending calls of {@link next}. */
+  #deliver() {
+    while (this.#waiting.length > 0 && this.#delivered < this.#changes.length) {
+      this.#waiting.shift().resolve({
+        value: this.#changes[this.#delivered++],
+        done: false
+      });
+    }
+    if (this.#waiting.length > 0) this.#acknowledge();
+  }
+  /** Subscribes each slot at its current owner. */
+  #check() {
+    const { clock, source: { current: ring, replacement } } = this.context;
+    if (replacement !== void 0) {
+      if (this.#replaced.failedAt(clock.monotonicMs())) this.#fail(replacement);
+      return;
+    }
+    if (ring === void 0 || ring === this.#ring && !this.#needsFeed) return;
+    this.#ring = ring;
+    this.#needsFeed = false;
+    const asked = /* @__PURE__ */ new Map();
+    for (const [slot, watched] of this.#slots) {
+      const owner = ring.slots[slot]?.owner;
+      const address = owner && addressOf(ring, owner);
+      if (address === void 0) this.#interrupted(NO_OWNER);
+      if (address === void 0 || watched.feed?.address === address) continue;
+      watched.place = {
+        ...watched.place,
+        asking: watched.place.asking + 1
+      };
+      asked.set(address, [
+        ...asked.get(address) ?? [],
+        watched.place
+      ]);
+    }
+    for (const [address, places] of asked) {
+      if (this.#state === "ended") return;
+      const feed = this.#feeds.get(address) ?? this.#open(address);
+      for (const { slot } of places) this.#slots.get(slot).feed = feed;
+      this.#send(feed, places);
+    }
+  }
+  /** Some slot has no feed. The next check retries, unless that cannot help. */
+  #interrupted(error) {
+    const nowMs = this.context.clock.monotonicMs();
+    this.#needsFeed = true;
+    if (error.code === "overloaded" || isPermanent(error)) return this.#fail(error);
+    if (!OUTAGES.includes(error.code) && this.#errors.failedAt(nowMs)) return this.#fail(error);
+    if (this.#outage.failedAt(nowMs)) this.context.stalled(error);
+  }
+  #open(address) {
+    const stream = this.context.transport.stream(address, kv.watch, {
+      message: (reply) => this.#receive(feed, reply),
+      closed: (error) => this.#lost(feed, error ?? new Error("it ended the stream"))
+    });
+    const feed = {
+      address,
+      stream,
+      received: 0,
+      acknowledged: 0,
+      onClosed: () => {
+      }
+    };
+    this.#feeds.set(address, feed);
+    return feed;
+  }
+  #lost(feed, cause) {
+    feed.onClosed();
+    if (this.#state === "ended") return;
+    if (this.#feeds.get(feed.address) === feed) this.#feeds.delete(feed.address);
+    const orphans = [
+      ...this.#slots.values()
+    ].filter((watched) => watched.feed === feed);
+    if (orphans.length === 0) return;
+    for (const watched of orphans) watched.feed = void 0;
+    void this.context.source.ask();
+    const what = `${feed.address} does not answer (${messageOf(cause)})`;
+    this.#interrupted(cause instanceof KvError ? cause : new UnreachableError(what, {
+      cause
+    }));
+  }
+  #receive(feed, { number, news }) {
+    feed.received = number;
+    for (const ofSlot of news) {
+      const { place } = ofSlot;
+      if (place === void 0 || this.#state === "ended") continue;
+      const watched = this.#slots.get(place.slot);
+      if (watched?.place.asking === place.asking) this.#take(watched, place, ofSlot);
+    }
+    if (this.#state === "ended") return;
+    this.#isReady ||= this.#reportReady();
+    this.#deliver();
+  }
+  #take(watched, place, { refused, changes, stretch }) {
+    if (refused !== void 0) {
+      watched.feed = void 0;
+      void this.context.source.ask();
+      return this.#interrupted(errorFromDetail(refused));
+    }
+    const before = watched.place;
+    watched.place = {
+      ...place,
+      below: copyOf(place.below)
+    };
+    const continues = stretch === void 0 || readBinary(stretch.from) === readBinary(before.below);
+    if (before.lsn > 0 && !continues) this.#gap();
+    for (const { key, value, version, deleted, expired, ttlMs } of changes) {
+      if (deleted) this.#deleted(watched, readBinary(key), copyOf(key), version, expired);
+      else this.#put(watched, key, value, version, ttlMs);
+    }
+    if (stretch !== void 0) this.#takeStretch(watched, stretch, place.lsn);
+  }
+  /** A gap names no slot, so one undelivered gap stands for all that follow it directly. */
+  #gap() {
+    if (this.#delivered < this.#changes.length && this.#changes.at(-1)?.type === "gap") return;
+    this.#changes.push({
+      type: "gap"
+    });
+  }
+  /** Takes all entries of a part of the range. A key that was reported before and is missing here has been deleted. */
+  #takeStretch(watched, { from, until, entries }, lsn) {
+    const [first, end2] = [
+      readBinary(from),
+      readBinary(until)
+    ];
+    if (first <= watched.highest) {
+      const named = new Set(entries.map(({ key }) => readBinary(key)));
+      for (const name of watched.versions.keys()) {
+        if (name < first || end2 !== "" && name >= end2 || named.has(name)) continue;
+        this.#deleted(watched, name, bytesFromBinary(name), lsn, false);
+      }
+    }
+    for (const { key, value, version, ttlMs } of entries) this.#put(watched, key, value, version, ttlMs);
+  }
+  #put(watched, key, value, version, ttlMs) {
+    const name = readBinary(key);
+    if (watched.versions.get(name) === version || this.target.hides(key)) return;
+    watched.versions.set(name, version);
+    if (name > watched.highest) watched.highest = name;
+    const ttl = ttlMs === 0 ? {} : {
+      ttlMs
+    };
+    this.#changes.push({
+      type: "put",
+      key: copyOf(key),
+      value: copyOf(value),
+      version,
+      ...ttl
+    });
+  }
+  #deleted({ versions }, name, key, version, expired) {
+    if (versions.delete(name)) this.#changes.push({
+      type: "delete",
+      key,
+      version,
+      expired
+    });
+  }
+  /** Reports `ready` if all current entries have been reported, and returns whether it did. */
+  #reportReady() {
+    for (const { place: { lsn, below } } of this.#slots.values()) {
+      if (lsn === 0 || below.length > 0) return false;
+    }
+    this.#changes.push({
+      type: "ready"
+    });
+    return true;
+  }
+};
+
+// core/client/client.ts
+var TIMEOUT_MS = 5e3;
+var TIMEOUT_MS_MAX = 2 ** 31 - 1;
+var MESSAGE_OVERHEAD_BYTES = 1024;
+var WATCH_WARNING_PERIOD_MS = 6e4;
+var NO_VALUE = new Uint8Array(0);
+var ZERO = new Uint8Array(1);
+var OVERLOADED = new KvError("overloaded", "too many requests in flight (limit: 10,000 or 64 MiB per client). Wait for replies before you send more. Nothing was done");
+function createClient(options) {
+  return new KvClient(options);
+}
+var KvClient = class {
+  options;
+  #source;
+  #dispatcher;
+  #locks;
+  admin;
+  #timeoutMs;
+  #closing;
+  #watchWarningMs;
+  constructor(options) {
+    this.options = options;
+    this.#closing = new AbortController();
+    this.#watchWarningMs = -Infinity;
+    const { clock, random, log } = options;
+    this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
+    this.#source = new RingSource(options);
+    this.#dispatcher = new Dispatcher(options, this.#source);
+    this.#locks = new Locks({
+      clock,
+      random,
+      log,
+      store: this.#lockStore(),
+      closing: this.#closing.signal
+    });
+    this.admin = new Servers(options, this.#source, this.#timeoutMs);
+    this.#source.start(this.#dispatcher);
+  }
+  get(key, options) {
+    if (options?.ring !== void 0) return this.#getByOldRing(key, options.ring);
+    return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE, options));
+  }
+  put(key, value, options) {
+    return this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options));
+  }
+  delete(key, options) {
+    return this.#unlessFull(() => this.#run(OperationKind.DELETE, key, NO_VALUE, options));
+  }
+  async add(key, by = 1, options) {
+    if (!Number.isSafeInteger(by)) {
+      throw new KvError("invalid", `${by} cannot be added: it is not an integer between -(2^53 - 1) and 2^53 - 1`);
+    }
+    const run = () => this.#run(OperationKind.ADD_NUMBER, key, String(by), options);
+    const { value, version } = await this.#unlessFull(run);
+    return {
+      sum: Number(readBinary(value)),
+      version
+    };
+  }
+  getMany(keys, options) {
+    const get = (key) => this.#run(OperationKind.GET, key, NO_VALUE, options);
+    return this.#unlessFull(() => allSettled(keys.map(get)));
+  }
+  putMany(entries, options) {
+    const put = ([key, value]) => this.#run(OperationKind.PUT, key, value, options);
+    return this.#unlessFull(() => putAll(entries.map(put)));
+  }
+  list(prefix, options = {}) {
+    const { after, limit = Infinity, keysOnly = false, partial = false } = options;
+    if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
+    const range = rangeOfPrefix(prefix);
+    const next = after === void 0 ? range.from : Buffer.concat([
+      boundOf(after, "after"),
+      ZERO
+    ]);
+    const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
+    const settings = {
+      limit: Math.floor(limit),
+      keysOnly,
+      partial,
+      hides: isTicket
+    };
+    return list(this.#context(options), {
+      ...range,
+      from
+    }, settings, options.signal);
+  }
+  count(prefix, options) {
+    return this.#scoped(options, (context) => count(context, rangeOfPrefix(prefix)));
+  }
+  deleteAll(prefix, options) {
+    const deleteThem = ({ clock, signal, timeoutMs }) => {
+      const entries = this.list(prefix, {
+        signal,
+        timeoutMs,
+        keysOnly: true
+      });
+      const deleteKey = (key, signal2) => this.#run(OperationKind.DELETE, key, NO_VALUE, {
+        signal: signal2,
+        timeoutMs
+      });
+      return deleteAll(entries, deleteKey, clock, signal);
+    };
+    return this.#unlessFull(() => this.#scoped(options, deleteThem));
+  }
+  async snapshot(slot, options) {
+    const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
+    return entries.filter(({ key }) => !isTicket(key));
+  }
+  watch(what, options) {
+    const context = {
+      ...this.#context(options),
+      stalled: (error) => this.#warnOfStall(error)
+    };
+    if (typeof what === "object" && "prefix" in what) {
+      const slotsOf2 = ({ slots }) => slots.keys();
+      return new Watch(context, {
+        range: rangeOfPrefix(what.prefix),
+        slotsOf: slotsOf2,
+        hides: isTicket
+      }, options?.signal);
+    }
+    const key = boundOf(what, "the key");
+    checkSizes(key, NO_VALUE);
+    const range = {
+      from: key,
+      until: Buffer.concat([
+        key,
+        ZERO
+      ])
+    };
+    const slotsOf = ({ settings }) => [
+      slotOf(fnv1a32(key), settings.msn)
+    ];
+    return new Watch(context, {
+      range,
+      slotsOf,
+      hides: () => false
+    }, options?.signal);
+  }
+  async lock(name, options = {}) {
+    checkSizes(bytesOf(name), NO_VALUE);
+    checkedTtlMs(options.ttlMs);
+    if (Number.isNaN(options.waitMs)) {
+      throw new KvError("invalid", "waitMs NaN is not a number of milliseconds");
+    }
+    return await this.#locks.acquire(name, {
+      ...options,
+      timeoutMs: this.#timeoutOf(options)
+    });
+  }
+  ring(options) {
+    const ring = this.#source.wait(this.#timeoutOf(options));
+    return options?.signal === void 0 ? ring : abortable(ring, options.signal);
+  }
+  status() {
+    return this.admin.status();
+  }
+  close() {
+    if (this.#closing.signal.aborted) return;
+    this.#closing.abort(closedError());
+    this.#source.close();
+    this.#dispatcher.close();
+    this.options.closed?.();
+  }
+  /** A lock's operations bypass the in-flight limit: a busy client must still renew and release. */
+  #lockStore() {
+    return {
+      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE, options),
+      put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options),
+      delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE, options),
+      watch: (what, options) => this.watch(what, options),
+      ring: (options) => this.ring(options),
+      listSlot: async (prefix, slot, options) => {
+        const settings = {
+          limit: Infinity,
+          keysOnly: false,
+          partial: false,
+          slots: [
+            slot
+          ]
+        };
+        const entries = [];
+        const all = list(this.#context(options), rangeOfPrefix(prefix), settings, options.signal);
+        for await (const entry of all) entries.push(entry);
+        return entries;
+      }
+    };
+  }
+  #context(options, signal = this.#closing.signal) {
+    const { clock, random, transport } = this.options;
+    return {
+      clock,
+      random,
+      transport,
+      source: this.#source,
+      signal,
+      timeoutMs: this.#timeoutOf(options)
+    };
+  }
+  /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
+  async #scoped(options, work) {
+    const scope = new Scope(this.#closing.signal, options?.signal);
+    try {
+      return await work(this.#context(options, scope.signal));
+    } finally {
+      scope.close();
+    }
+  }
+  #warnOfStall(error) {
+    const nowMs = this.options.clock.monotonicMs();
+    if (nowMs - this.#watchWarningMs < WATCH_WARNING_PERIOD_MS) return;
+    this.#watchWarningMs = nowMs;
+    this.options.log("warn", "a watch is interrupted, and keeps trying to resume", {
+      error: error.message
+    });
+  }
+  /** A call is admitted or refused as a whole, however many keys it has. */
+  #unlessFull(call) {
+    return this.#dispatcher.isFull ? Promise.reject(OVERLOADED) : call();
+  }
+  /** Reads as a client would that has not seen a newer ring. */
+  async #getByOldRing(name, ring) {
+    const key = bytesOf(name);
+    const { owner } = ring.slots[slotOf(fnv1a32(key), ring.settings.msn)];
+    const address = owner && addressOf(ring, owner);
+    if (address === void 0) throw new KvError("unavailable", "the ring names no owner of the key");
+    const request = {
+      key,
+      passedOn: true
+    };
+    const reply = await this.options.transport.call(address, kv.get, request, this.#timeoutMs);
+    const { found, value, version, ttlMs } = reply;
+    if (!found) return void 0;
+    return ttlMs === 0 ? {
+      value,
+      version
+    } : {
+      value,
+      version,
+      ttlMs
+    };
+  }
+  /** `T` is the result of this kind of operation. */
+  #run(kind, key, value, options) {
+    const signal = options?.signal;
+    let operation;
+    const result = new Promise((resolve, reject) => {
+      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if (signal?.aborted) throw abortedError(signal);
+      const keyBytes = bytesOf(key);
+      const bytes = value === NO_VALUE ? NO_VALUE : bytesOf(value);
+      checkSizes(keyBytes, bytes);
+      const timeoutMs = this.#timeoutOf(options);
+      const condition = options && conditionOf(options);
+      const ttlMs = checkedTtlMs(options?.ttlMs);
+      const deadlineMs = this.options.clock.monotonicMs() + timeoutMs;
+      const ids = kind === OperationKind.GET ? void 0 : this.#dispatcher.ids;
+      operation = new Operation2(kind, keyBytes, bytes, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject);
+      this.#dispatcher.start(operation);
+    });
+    if (signal === void 0) return result;
+    return result.finally(onAbort(signal, () => operation && this.#dispatcher.abort(operation, abortedError(signal))));
+  }
+  #timeoutOf(options) {
+    return options?.timeoutMs === void 0 ? this.#timeoutMs : checkedTimeoutMs(options.timeoutMs);
+  }
+};
+function checkSizes(key, value) {
+  if (key.length === 0) throw new KvError("invalid", "the key is empty: a key has at least 1 byte");
+  const bytes = key.length + value.length;
+  const bytesMax = MESSAGE_BYTES_MAX - MESSAGE_OVERHEAD_BYTES;
+  if (bytes <= bytesMax) return;
+  const what = `the key with its value has ${bytes} bytes: at most ${bytesMax} are allowed`;
+  throw new KvError("too-large", what);
+}
+function bytesOf(data) {
+  if (typeof data === "string") return bytesFromText(data);
+  if (ArrayBuffer.isView(data) && data.BYTES_PER_ELEMENT === 1) return copyOf(data);
+  throw new KvError("invalid", "a key or value must be a string or a Uint8Array");
+}
+function boundOf(key, what) {
+  const bytes = bytesOf(key);
+  if (bytes.length <= KEY_BYTES_MAX) return bytes;
+  throw new KvError("too-large", `${what} has ${bytes.length} bytes: a key has at most ${KEY_BYTES_MAX}`);
+}
+function rangeOfPrefix(prefix) {
+  return rangeOf(boundOf(prefix, "the prefix"));
+}
+function checkedTimeoutMs(timeoutMs) {
+  if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
+  throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
+}
+function checkedTtlMs(ttlMs) {
+  if (ttlMs === void 0) return 0;
+  if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
+  throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
+}
+function conditionOf({ ifAbsent, ifVersion }) {
+  if (ifVersion === void 0) return ifAbsent ? {
+    kind: {
+      $case: "absent",
+      absent: true
+    }
+  } : void 0;
+  if (ifAbsent) throw new KvError("invalid", "ifAbsent and ifVersion cannot be combined: give one of them");
+  if (!Number.isSafeInteger(ifVersion) || ifVersion < 1) {
+    throw new KvError("invalid", `ifVersion ${ifVersion} is not a version: versions are integers from 1 (for a key without a value, use ifAbsent)`);
+  }
+  return {
+    kind: {
+      $case: "version",
+      version: ifVersion
+    }
+  };
+}
+async function allSettled(promises) {
+  await Promise.allSettled(promises);
+  return Promise.all(promises);
+}
+
+// core/platform/address.ts
+var FORMS = 'write HOST:PORT, HOST, ":PORT" for 127.0.0.1, or "[IPv6]:PORT"';
+var DEFAULT_HOST = "127.0.0.1";
+var DEFAULT_PORT = 9666;
+var ADDRESS_CHARACTERS_MAX = 300;
+var PLAIN_SCHEMES = [
+  "http",
+  "grpc",
+  "tcp",
+  "dns",
+  "kv",
+  "zk",
+  "zookeeper"
+];
+var TLS_SCHEMES = [
+  "https",
+  "grpcs",
+  "tls"
+];
+function parseAddress(text, options = {}) {
+  if (text.length > ADDRESS_CHARACTERS_MAX) throw invalid(text, "is too long");
+  const bare = withoutScheme(text.trim(), options);
+  if (bare === "") throw invalid(text, "is empty");
+  if (/^\d+$/.test(bare)) return joinAddress({
+    host: DEFAULT_HOST,
+    port: parsePort(text, bare)
+  });
+  const hostOnly = bare === "::1" ? "[::1]" : bare;
+  const hasPort = hostOnly.includes(":") && !hostOnly.endsWith("]");
+  return joinAddress(split(hasPort ? bare : `${hostOnly}:${options.defaultPort ?? DEFAULT_PORT}`, text));
+}
+function withoutScheme(text, { isEncrypted }) {
+  const [prefix = "", scheme = "tcp"] = /^([a-z][a-z0-9+]*):\/\/\/?/.exec(text.toLowerCase()) ?? [];
+  const bare = text.slice(prefix.length).replace(/\/$/, "");
+  if (bare.includes("@")) {
+    throw new KvError("invalid", "an address cannot contain a user or password: log in with KV_TLS and KV_TOKEN");
+  }
+  const path = text.slice(prefix.length).search(/[/?#]/);
+  if (/[/?#]/.test(bare)) throw invalid(`${text.slice(0, prefix.length + path + 1)}...`, "has a path");
+  if (TLS_SCHEMES.includes(scheme) && !isEncrypted) {
+    const way = "name a directory of certificates (--tls or KV_TLS), or drop the scheme";
+    throw new KvError("invalid", `address "${excerpt(text)}" asks for TLS, but TLS is off: ${way}`);
+  }
+  if (TLS_SCHEMES.includes(scheme) || PLAIN_SCHEMES.includes(scheme)) return bare;
+  throw invalid(text, `has the scheme ${scheme}://, which is not kv's`);
+}
+function addressEntries(text) {
+  return text.split(/[\s,;]+/).filter((entry) => entry !== "");
+}
+function parseAddresses(text, options = {}) {
+  const entries = addressEntries(text);
+  if (entries.length === 0) throw invalid(text, "is empty");
+  return [
+    ...new Set(entries.map((entry) => parseAddress(entry, options)))
+  ];
+}
+function clusterAddresses(named, isEncrypted = false) {
+  return parseAddresses(named ?? environment("KV_ADDR") ?? `:${DEFAULT_PORT}`, {
+    isEncrypted
+  });
+}
+function splitAddress(address) {
+  return split(address, address);
+}
+function split(address, typed) {
+  const colon = address.lastIndexOf(":");
+  if (colon < 0) throw invalid(typed, "has no port");
+  return {
+    host: parseHost(typed, address.slice(0, colon)),
+    port: parsePort(typed, address.slice(colon + 1))
+  };
+}
+function joinAddress({ host, port }) {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+function parseHost(text, host) {
+  if (host === "") return DEFAULT_HOST;
+  if (host.startsWith("[") && host.endsWith("]")) {
+    const inner = host.slice(1, -1);
+    if (!/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(inner)) {
+      throw invalid(text, "has no IPv6 address in its brackets");
+    }
+    return inner.toLowerCase();
+  }
+  if (host.includes(":")) throw invalid(text, "has more than one colon (an IPv6 address needs brackets)");
+  if (/^[\d.]+$/.test(host)) {
+    const parts = host.split(".");
+    const good = parts.length === 4 && parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255);
+    if (!good) throw invalid(text, "has an invalid IPv4 address");
+  } else if (!/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?\.?$/.test(host)) {
+    throw invalid(text, "has an invalid host name");
+  }
+  return host;
+}
+function parsePort(text, port) {
+  if (port === "") return 0;
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65535) {
+    throw invalid(text, "has an invalid port (ports go from 0 to 65535)");
+  }
+  return Number(port);
+}
+function invalid(text, what) {
+  return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
+}
+
+// core/client/open.ts
+function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), ...others }, transportWith) {
+  const token = given === void 0 ? void 0 : parseToken(given);
+  if (token !== void 0 && certificates === void 0) {
+    throw new KvError("invalid", "a token needs encryption: name the folder of ca.crt in KV_TLS, or leave KV_TOKEN out");
+  }
+  const transport = transportWith({
+    clock,
+    log,
+    certificates,
+    token
+  });
+  return createClient({
+    ...others,
+    masters: clusterAddresses(addresses, certificates !== void 0),
+    clock,
+    random: systemRandom,
+    transport,
+    log,
+    closed: () => transport.close()
+  });
+}
+function parseToken(text) {
+  const token = typeof text === "string" ? text.trim() : void 0;
+  if (token !== void 0 && /^[\x21-\x7e]{0,1024}$/.test(token)) return token || void 0;
+  const problem = "the token (KV_TOKEN) must be one word of at most 1024 ASCII characters";
+  throw new KvError("invalid", `${problem}: use the value that kv user add --token printed`);
+}
+
+// core/platform/certificates.ts
+var import_node_crypto2 = require("node:crypto");
+var import_node_fs2 = require("node:fs");
+
+// core/platform/certificates/chain.ts
+var import_node_crypto = require("node:crypto");
+
+// core/platform/certificates/x509.ts
+var import_node_buffer = require("node:buffer");
+var OID = {
+  subjectKeyId: "551d0e",
+  keyUsage: "551d0f",
+  subjectAltName: "551d11",
+  basicConstraints: "551d13",
+  nameConstraints: "551d1e",
+  crlDistributionPoints: "551d1f",
+  authorityKeyId: "551d23",
+  extendedKeyUsage: "551d25",
+  serverAuth: "2b06010505070301",
+  clientAuth: "2b06010505070302",
+  rsaPss: "2a864886f70d01010a"
+};
+var Tag = {
+  boolean: 1,
+  integer: 2,
+  bitString: 3,
+  octetString: 4,
+  oid: 6,
+  utf8String: 12,
+  utcTime: 23,
+  generalizedTime: 24,
+  sequence: 48,
+  set: 49,
+  keyId: 128,
+  dnsName: 130,
+  ipAddress: 135,
+  version: 160,
+  extensions: 163
+};
+var MalformedCertificate = class extends Error {
+  name = "MalformedCertificate";
+};
+function parseCertificate(bytes) {
+  const whole = elementAt(import_node_buffer.Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), 0);
+  const [body, algorithm, signature] = children(whole);
+  contentOf(signature, Tag.bitString);
+  const fields = children(body);
+  const [, , issuer, validity, subject, , ...optional] = fields.slice(fields[0]?.tag === Tag.version ? 1 : 0);
+  const [notBefore, notAfter] = children(validity);
+  const extensions = extensionsIn(optional.find(({ tag }) => tag === Tag.extensions));
+  const extension = (oid) => {
+    const value = extensions.get(oid)?.value;
+    return value && elementAt(value, 0);
+  };
+  const list2 = (oid) => extensions.has(oid) ? children(extension(oid)) : void 0;
+  const [constraint] = list2(OID.basicConstraints) ?? [];
+  const altNames = list2(OID.subjectAltName) ?? [];
+  return {
+    der: whole.encoded,
+    issuer: expect(issuer, Tag.sequence).encoded,
+    subject: expect(subject, Tag.sequence).encoded,
+    notBeforeMs: timeOf(notBefore),
+    notAfterMs: timeOf(notAfter),
+    signatureAlgorithm: oidOf(children(algorithm)[0]),
+    dnsNames: altNames.flatMap(dnsNameOf),
+    ipAddresses: altNames.flatMap(ipAddressOf),
+    isCa: isTrue(constraint),
+    usages: list2(OID.extendedKeyUsage)?.map(oidOf),
+    criticalExtensions: [
+      ...extensions
+    ].flatMap(([oid, { isCritical }]) => isCritical ? [
+      oid
+    ] : []),
+    subjectKeyId: extension(OID.subjectKeyId)?.content,
+    authorityKeyId: list2(OID.authorityKeyId)?.find(({ tag }) => tag === Tag.keyId)?.content
+  };
+}
+function extensionsIn(field) {
+  const extensions = /* @__PURE__ */ new Map();
+  for (const extension of field === void 0 ? [] : children(elementAt(field.content, 0))) {
+    const parts = children(extension);
+    const oid = oidOf(parts[0]);
+    if (extensions.has(oid)) throw new MalformedCertificate("an extension occurs twice");
+    extensions.set(oid, {
+      isCritical: isTrue(parts[1]),
+      value: contentOf(parts.at(-1), Tag.octetString)
+    });
+  }
+  return extensions;
+}
+function dnsNameOf({ tag, content }) {
+  const name = tag === Tag.dnsName ? content.toString("latin1") : "";
+  return /^[\w.*-]+$/.test(name) ? [
+    name.toLowerCase()
+  ] : [];
+}
+function ipAddressOf({ tag, content }) {
+  if (tag !== Tag.ipAddress) return [];
+  if (content.length === 4) return [
+    content.join(".")
+  ];
+  return content.length === 16 ? [
+    content.toString("hex").match(/..../g).join(":")
+  ] : [];
+}
+function isTrue(element) {
+  return element?.tag === Tag.boolean && element.content.some((byte) => byte !== 0);
+}
+function oidOf(element) {
+  return contentOf(element, Tag.oid).toString("hex");
+}
+function timeOf(element) {
+  const isShort = element?.tag === Tag.utcTime;
+  const text = contentOf(element, isShort ? Tag.utcTime : Tag.generalizedTime).toString("latin1");
+  const century = !isShort ? "" : text < "50" ? "20" : "19";
+  const parts = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(century + text)?.slice(1);
+  const ms = parts ? Date.parse(`${parts.slice(0, 3).join("-")}T${parts.slice(3).join(":")}Z`) : NaN;
+  if (Number.isNaN(ms)) throw new MalformedCertificate("a date is invalid");
+  return ms;
+}
+function elementAt(bytes, offset) {
+  const tag = bytes[offset], first = bytes[offset + 1];
+  if (tag === void 0 || first === void 0) throw new MalformedCertificate("it is truncated");
+  if ((tag & 31) === 31 || first === 128 || first > 131) {
+    throw new MalformedCertificate("it is not DER");
+  }
+  const lengthBytes = first < 128 ? 0 : first & 127;
+  const start = offset + 2 + lengthBytes;
+  if (start > bytes.length) throw new MalformedCertificate("it is truncated");
+  const end2 = start + (lengthBytes === 0 ? first : bytes.readUIntBE(offset + 2, lengthBytes));
+  if (end2 > bytes.length) throw new MalformedCertificate("it is truncated");
+  return {
+    tag,
+    content: bytes.subarray(start, end2),
+    encoded: bytes.subarray(offset, end2)
+  };
+}
+function children(sequence) {
+  const content = contentOf(sequence, Tag.sequence);
+  const found = [];
+  for (let offset = 0; offset < content.length; offset += found.at(-1).encoded.length) {
+    found.push(elementAt(content, offset));
+  }
+  return found;
+}
+function contentOf(element, tag) {
+  return expect(element, tag).content;
+}
+function expect(element, tag) {
+  if (element?.tag !== tag) throw new MalformedCertificate("a field is missing or has the wrong type");
+  return element;
+}
+
+// core/platform/certificates/chain.ts
+var LENGTH_MAX = 10;
+var STEPS_MAX = 200;
+function chainOf(leaf, intermediates, trusted) {
+  const candidates = [
+    ...trusted,
+    ...intermediates.filter(({ isCa }) => isCa)
+  ];
+  let best;
+  let steps = 0;
+  const extend = (chain) => {
+    const last = chain.at(-1);
+    const isTrusted = trusted.some(({ der }) => der.equals(last.der));
+    const issuers = chain.length >= LENGTH_MAX || ++steps > STEPS_MAX || isTrusted && isRoot(last) ? [] : (isTrusted ? trusted : candidates).filter((each) => !chain.includes(each) && isIssuedBy(last, each));
+    for (const issuer of issuers) extend([
+      ...chain,
+      issuer
+    ]);
+    if (!isTrusted || issuers.length > 0) return;
+    if (best === void 0 || firstToExpire(chain).notAfterMs > firstToExpire(best).notAfterMs) best = chain;
+  };
+  extend([
+    leaf
+  ]);
+  return best;
+}
+function firstToExpire(chain) {
+  return chain.reduce((first, each) => each.notAfterMs < first.notAfterMs ? each : first);
+}
+var WEAK_SIGNATURES = [
+  "2a864886f70d010104",
+  "2a864886f70d010105",
+  "2a8648ce3d0401"
+];
+var CURVES = [
+  "prime256v1",
+  "secp384r1",
+  "secp521r1"
+];
+var RSA_BITS_MIN = 2048;
+var UNDERSTOOD_EXTENSIONS = [
+  OID.keyUsage,
+  OID.subjectAltName,
+  OID.basicConstraints,
+  OID.nameConstraints,
+  OID.crlDistributionPoints,
+  OID.extendedKeyUsage
+];
+function unsupportedIn(chain, trusted) {
+  for (const certificate of chain) {
+    const isTrusted = trusted.some(({ der }) => der.equals(certificate.der));
+    const problem = keyProblem(certificate) ?? (isTrusted ? void 0 : contentProblem(certificate, certificate === chain[0]));
+    if (problem !== void 0) return {
+      certificate,
+      problem
+    };
+    if (isTrusted) break;
+  }
+  return void 0;
+}
+function keyProblem({ der }) {
+  try {
+    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto.X509Certificate(der).publicKey;
+    if (type === "ed25519" || type === "ec" && CURVES.includes(details?.namedCurve ?? "")) return void 0;
+    if (type === "rsa" && (details?.modulusLength ?? 0) >= RSA_BITS_MIN) return void 0;
+  } catch {
+  }
+  return `has an unsupported key: use RSA with at least ${RSA_BITS_MIN} bits, P-256, P-384, P-521 or Ed25519`;
+}
+function contentProblem(certificate, isLeaf) {
+  if (isLeaf && certificate.isCa) return "is marked as a CA: issue it with basicConstraints=CA:FALSE";
+  if (WEAK_SIGNATURES.includes(certificate.signatureAlgorithm)) {
+    return "is signed with SHA-1 or MD5: use SHA-256";
+  }
+  const isUnderstood = certificate.criticalExtensions.every((oid) => UNDERSTOOD_EXTENSIONS.includes(oid));
+  return isUnderstood ? void 0 : "has a critical extension that kv does not support";
+}
+function isRoot({ issuer, subject }) {
+  return issuer.equals(subject);
+}
+function isIssuedBy(certificate, ca) {
+  if (!certificate.issuer.equals(ca.subject)) return false;
+  const { authorityKeyId } = certificate, { subjectKeyId } = ca;
+  return isSignedBy(certificate, ca) ?? (authorityKeyId === void 0 || subjectKeyId === void 0 || authorityKeyId.equals(subjectKeyId));
+}
+function isSignedBy(certificate, ca) {
+  try {
+    if (new import_node_crypto.X509Certificate(certificate.der).verify(new import_node_crypto.X509Certificate(ca.der).publicKey)) return true;
+    return certificate.signatureAlgorithm === OID.rsaPss ? void 0 : false;
+  } catch {
+    return void 0;
+  }
+}
+
+// core/platform/certificates/pem.ts
+var import_node_buffer2 = require("node:buffer");
+
+// core/platform/text_input.ts
+var import_node_fs = require("node:fs");
+var FILE_BYTES_MAX = 2 ** 20;
+var LINE_BYTES_MAX = 6 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
+var LF = 10;
+var CR = 13;
+var LINE_END = /\r\n?|\n/;
+var CHUNK_BYTES = 2 ** 16;
+var SIGNATURE_BYTES = 4;
+var Line = class {
+  source;
+  number;
+  decoded;
+  constructor(source, number, decoded) {
+    this.source = source;
+    this.number = number;
+    this.decoded = decoded;
+  }
+  /** For messages: `keys.jsonl, line 7`. */
+  get place() {
+    return `${this.source}, line ${this.number}`;
+  }
+  /**
+   * The text, without a leading byte order mark: concatenated files have one in the middle.
+   *
+   * @throws KvError `invalid` if the line is not UTF-8. The caller may go on with the next line.
+   */
+  text() {
+    const { decoded } = this;
+    if (decoded !== void 0) return decoded.startsWith("\uFEFF") ? decoded.slice(1) : decoded;
+    const cause = "it may be Latin-1, Windows-1252 or binary data. Save it as UTF-8";
+    throw new KvError("invalid", `${this.place} is not UTF-8: ${cause}`);
+  }
+};
+function isMissingFile(error) {
+  return error instanceof KvError && systemCode(error.cause) === "ENOENT";
+}
+function* fileLines(path, bytesMax = LINE_BYTES_MAX) {
+  const reader = new LineReader(path, bytesMax);
+  for (const chunk of fileChunks(path)) for (const lines of reader.push(chunk)) yield* lines;
+  for (const lines of reader.end()) yield* lines;
+}
+var FILE_PROBLEMS = {
+  ENOENT: "there is no such file",
+  ENOTDIR: "a part of the path is not a directory",
+  EISDIR: "it is a directory",
+  EACCES: "permission denied"
+};
+function systemCode(error) {
+  return error instanceof Error && "code" in error ? String(error.code) : "";
+}
+function* fileChunks(path) {
+  let file;
+  try {
+    file = (0, import_node_fs.openSync)(path, "r");
+    const buffer = new Uint8Array(CHUNK_BYTES);
+    for (let count2; (count2 = (0, import_node_fs.readSync)(file, buffer, 0, buffer.length, null)) > 0; ) {
+      yield buffer.subarray(0, count2);
+    }
+  } catch (cause) {
+    const problem = FILE_PROBLEMS[systemCode(cause)] ?? messageOf(cause);
+    throw new KvError("invalid", `${path}: cannot be read: ${problem}`, {}, {
+      cause
+    });
+  } finally {
+    if (file !== void 0) (0, import_node_fs.closeSync)(file);
+  }
+}
+function encodingOf(start, source) {
+  const hex = Array.from(start.subarray(0, SIGNATURE_BYTES), (byte) => byte.toString(16).padStart(2, "0"));
+  const startsWith = (pattern) => pattern.test(hex.join(""));
+  const refuse2 = (what) => new KvError("invalid", `${source} is ${what}`);
+  if (startsWith(/^(fffe0000|0000feff|(?!00)..000000|000000(?!00))/)) {
+    throw refuse2("UTF-32: save it as UTF-8");
+  }
+  if (startsWith(/^1f8b/)) throw refuse2("compressed with gzip (as a backup is), not plain text");
+  if (startsWith(/^504b0304/)) throw refuse2("a ZIP archive, not plain text");
+  if (startsWith(/^(fffe|((?!00)..00){2})/)) return "utf-16le";
+  return startsWith(/^(feff|(00(?!00)..){2})/) ? "utf-16be" : "utf-8";
+}
+var LineReader = class {
+  source;
+  bytesMax;
+  /** Undefined until enough of the input has arrived. */
+  #encoding;
+  #utf16;
+  /** The first `#length` bytes are the unfinished line, in UTF-8; or the signature, while the encoding is unknown. */
+  #buffer;
+  #length;
+  /** The last line ended with CR, so an LF that comes next belongs to it. */
+  #isAfterCr;
+  #delivered;
+  constructor(source, bytesMax) {
+    this.source = source;
+    this.bytesMax = bytesMax;
+    this.#buffer = new Uint8Array(256);
+    this.#length = 0;
+    this.#isAfterCr = false;
+    this.#delivered = 0;
+  }
+  *push(chunk) {
+    if (this.#encoding === void 0) {
+      this.#append(chunk);
+      if (this.#length >= SIGNATURE_BYTES || chunk.includes(LF)) yield* this.#begin();
+    } else {
+      yield* this.#split(this.#utf16 === void 0 ? chunk : this.#transcode(chunk, true));
+    }
+  }
+  *end() {
+    if (this.#encoding === void 0) yield* this.#begin();
+    if (this.#utf16 !== void 0) yield* this.#split(this.#transcode(new Uint8Array(), false));
+    if (this.#length > 0) yield this.#take();
+  }
+  *#begin() {
+    const start = this.#buffer.slice(0, this.#length);
+    this.#length = 0;
+    this.#encoding = encodingOf(start, this.source);
+    if (this.#encoding !== "utf-8") this.#utf16 = new TextDecoder(this.#encoding, {
+      fatal: true
+    });
+    yield* this.push(start);
+  }
+  #transcode(chunk, stream) {
+    try {
+      return new TextEncoder().encode(this.#utf16.decode(chunk, {
+        stream
+      }));
+    } catch {
+      const where = `in line ${this.#delivered + 1} or later`;
+      throw new KvError("invalid", `${this.source} is UTF-16, but cut off or corrupt ${where}`);
+    }
+  }
+  /** Works in pieces of at most `bytesMax`, so only the first line of a piece can be too long. */
+  *#split(bytes) {
+    const step = Math.min(CHUNK_BYTES, this.bytesMax);
+    for (let from = 0; from < bytes.length; from += step) {
+      const skipped = this.#isAfterCr && bytes[from] === LF ? 1 : 0;
+      const piece = bytes.subarray(from + skipped, from + step);
+      this.#isAfterCr = piece.at(-1) === CR;
+      const ends = [
+        piece.indexOf(LF),
+        piece.indexOf(CR)
+      ].filter((at) => at >= 0);
+      if (this.#length + Math.min(piece.length, ...ends) > this.bytesMax) {
+        const { place } = new Line(this.source, this.#delivered + 1, "");
+        throw new KvError("too-large", `${place} has more than ${this.bytesMax} bytes, the limit for a line`);
+      }
+      if (ends.length === 0) {
+        this.#append(piece);
+        continue;
+      }
+      const last = Math.max(piece.lastIndexOf(LF), piece.lastIndexOf(CR));
+      this.#append(piece.subarray(0, piece[last] === LF && piece[last - 1] === CR ? last - 1 : last));
+      const lines = this.#take();
+      this.#append(piece.subarray(last + 1));
+      yield lines;
+    }
+  }
+  #append(bytes) {
+    const length = this.#length + bytes.length;
+    if (length > this.#buffer.length) {
+      const larger = new Uint8Array(Math.max(length, 2 * this.#buffer.length));
+      larger.set(this.#buffer.subarray(0, this.#length));
+      this.#buffer = larger;
+    }
+    this.#buffer.set(bytes, this.#length);
+    this.#length = length;
+  }
+  /** Empties the buffer, which holds whole lines without the end of the last one. */
+  #take() {
+    const bytes = this.#buffer.subarray(0, this.#length);
+    this.#length = 0;
+    const texts = utf8(bytes)?.split(LINE_END) ?? decodeEach(bytes);
+    return texts.map((text) => new Line(this.source, ++this.#delivered, text));
+  }
+};
+function decodeEach(bytes) {
+  const texts = [];
+  let from = 0;
+  for (let at = 0; at <= bytes.length; at++) {
+    if (at < bytes.length && bytes[at] !== LF && bytes[at] !== CR) continue;
+    texts.push(utf8(bytes.subarray(from, at)));
+    if (bytes[at] === CR && bytes[at + 1] === LF) at++;
+    from = at + 1;
+  }
+  return texts;
+}
+
+// core/platform/certificates/pem.ts
+function readCertificates(path) {
+  const blocks = blocksOf(path, "x509", "certificate", /^(X509 |TRUSTED )?CERTIFICATE$/);
+  return blocks.map(({ base64, place }) => {
+    try {
+      return parseCertificate(import_node_buffer2.Buffer.from(base64, "base64"));
+    } catch (error) {
+      throw new KvError("invalid", `${place}: the certificate is corrupt: ${messageOf(error)}`);
+    }
+  });
+}
+function readPrivateKey(path) {
+  const { label, base64, isEncrypted } = blocksOf(path, "pkey", "private key", /PRIVATE KEY$/)[0];
+  if (isEncrypted || label.startsWith("ENCRYPTED")) {
+    const way = `Remove it with: openssl pkey -in ${path} -out NEW`;
+    throw new KvError("invalid", `${path} is encrypted with a passphrase, which kv does not support. ${way}`);
+  }
+  return toPem(label, import_node_buffer2.Buffer.from(base64, "base64"));
+}
+function certificatesToPem(certificates) {
+  return certificates.map(({ der }) => toPem("CERTIFICATE", der)).join("");
+}
+function toPem(label, der) {
+  return `-----BEGIN ${label}-----
+${der.toString("base64").replace(/.{1,64}/g, "$&\n")}-----END ${label}-----
+`;
+}
+function blocksOf(path, tool, what, wanted) {
+  const { blocks, isBinary: isBinary2 } = scan(path);
+  const found = blocks.filter(({ label }) => wanted.test(label));
+  if (found.length > 0) return found;
+  const problem = blocks.length > 0 ? `has no ${what}, only a block of type ${blocks[0].label}` : isBinary2 ? `is binary (DER or PKCS#12), not PEM. Convert DER with: openssl ${tool} -inform der -in ${path} -out NEW` : `has no ${what} in PEM: there is no "-----BEGIN" line`;
+  throw new KvError("invalid", `${path} ${problem}`);
+}
+var BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
+function scan(path) {
+  const blocks = [];
+  let open;
+  let [length, isBinary2] = [
+    0,
+    false
+  ];
+  for (const line of fileLines(path, FILE_BYTES_MAX)) {
+    const text = textOf2(line);
+    isBinary2 ||= text.includes(UNREADABLE);
+    length += text.length + 1;
+    if (length > FILE_BYTES_MAX) {
+      throw new KvError("too-large", `${path} has more than ${FILE_BYTES_MAX} bytes, the limit for a PEM file`);
+    }
+    for (const part of text.split(BOUNDARY)) {
+      if (open === void 0) {
+        if (!part.startsWith("-----BEGIN ") || !BOUNDARY.test(part)) continue;
+        open = {
+          label: part.slice("-----BEGIN ".length, -5),
+          base64: "",
+          place: line.place,
+          isEncrypted: false
+        };
+      } else if (part === `-----END ${open.label}-----`) {
+        blocks.push(open);
+        open = void 0;
+      } else if (/^\s*(Proc-Type|DEK-Info):/.test(part)) {
+        open.isEncrypted = true;
+      } else if (/^[\sA-Za-z0-9+/=]*$/.test(part)) {
+        open.base64 += part.replaceAll(/\s/g, "");
+      } else {
+        throw new KvError("invalid", `${line.place}: the PEM block is corrupt: this line is not base64`);
+      }
+    }
+  }
+  if (open !== void 0) {
+    throw new KvError("invalid", `${open.place}: the PEM block is truncated: it has no END line`);
+  }
+  return {
+    blocks,
+    isBinary: isBinary2
+  };
+}
+var UNREADABLE = "\uFFFD";
+function textOf2(line) {
+  try {
+    return line.text();
+  } catch {
+    return UNREADABLE.repeat(80);
+  }
+}
+
+// core/platform/listeners.ts
+var Listeners = class {
+  #all = /* @__PURE__ */ new Set();
+  /** Can be handed out by itself, so that others can listen and not tell. */
+  add = (listener) => {
+    this.#all.add(listener);
+    return () => this.#all.delete(listener);
+  };
+  tell(...what) {
+    for (const listener of [
+      ...this.#all
+    ]) listener(...what);
+  }
+};
+
+// core/platform/certificates.ts
+var SERVER_NAME = "node.kv";
+var USER_SUFFIX = ".user.kv";
+function identityOf(certificate) {
+  const names = namesOf(certificate).dnsNames;
+  const user = names.find((name) => name.endsWith(USER_SUFFIX))?.slice(0, -USER_SUFFIX.length);
+  return {
+    isMember: names.includes(SERVER_NAME),
+    user
+  };
+}
+function namesOf(certificate) {
+  const none = {
+    dnsNames: [],
+    ipAddresses: []
+  };
+  try {
+    return certificate?.raw === void 0 ? none : parseCertificate(certificate.raw);
+  } catch {
+    return none;
+  }
+}
+function checkServerIdentity(_host, certificate) {
+  if (identityOf(certificate).isMember) return void 0;
+  const error = new Error(`${SERVER_NAME} is not among the altnames of the server's certificate`);
+  return Object.assign(error, {
+    code: "ERR_TLS_CERT_ALTNAME_INVALID"
+  });
+}
+var CERTIFICATE_FILES = {
+  ca: "ca.crt",
+  cert: "tls.crt",
+  key: "tls.key"
+};
+var POLL_PERIOD_MS = 5e3;
+var WARN_PERIOD_MS = 864e5;
+var WARN_SHARE = 0.1;
+var CLOCK_SKEW_MS = 6e4;
+var Certificates = class {
+  directory;
+  world;
+  #current;
+  #isServer;
+  #isSubjectPinned;
+  /** Why the files on disk are not in use. Each reason is logged once. */
+  #rejection;
+  #warnedMs;
+  #changed;
+  #stop;
+  /** @throws KvError `invalid` */
+  constructor(directory, world) {
+    this.directory = directory;
+    this.world = world;
+    this.#isServer = false;
+    this.#isSubjectPinned = false;
+    this.#warnedMs = -Infinity;
+    this.#changed = new Listeners();
+    this.#current = this.#verify(this.#read());
+    this.#warnOfExpiry();
+    this.#stop = world.clock.every(POLL_PERIOD_MS, () => this.reload());
+  }
+  /** The files for new connections. */
+  get pems() {
+    return this.#current.pems;
+  }
+  /** The wall-clock time at which the first certificate of the chain expires. */
+  get expiresAtMs() {
+    return this.#current.limiting.notAfterMs;
+  }
+  /** The subject of the own certificate on one line, such as "CN=node.kv". Empty if there is none. */
+  get subject() {
+    return subjectOf(this.#current);
+  }
+  /**
+   * Requires that the present files, and all later ones, work for a server.
+   *
+   * @throws KvError `invalid`
+   */
+  checkServer() {
+    this.#verifyServer(this.#current, CLOCK_SKEW_MS);
+    this.#isServer = true;
+  }
+  /**
+   * Requires a subject, and the same one in all later files. ZooKeeper identifies a client by its subject alone.
+   *
+   * @throws KvError `invalid`
+   */
+  pinSubject() {
+    if (this.subject === "") {
+      const why = "ZooKeeper identifies clients by subject, so any user without one could change the cluster";
+      const way = `Give all servers one subject that no user has, such as CN=${SERVER_NAME}`;
+      throw invalid2(`${this.#path("cert")} has an empty subject. ${why}. ${way}`);
+    }
+    this.#isSubjectPinned = true;
+  }
+  onChange(listener) {
+    return this.#changed.add(listener);
+  }
+  close() {
+    this.#stop();
+  }
+  /** Switches to the files on disk if they have changed and can work. Otherwise it logs why not. */
+  reload() {
+    this.#warnOfExpiry();
+    try {
+      const found = this.#read(), { ca, cert, key } = this.pems;
+      if (found.pems.ca !== ca || found.pems.cert !== cert || found.pems.key !== key) this.#replace(found);
+      this.#rejection = void 0;
+    } catch (error) {
+      const reason = messageOf(error);
+      if (reason === this.#rejection) return;
+      this.#rejection = reason;
+      this.world.log("warn", "new certificates are not used; the previous ones stay in use", {
+        reason
+      });
+    }
+  }
+  #replace(found) {
+    const next = this.#verify(found);
+    if (this.#isServer) this.#verifyServer(next, 0);
+    if (this.#current.chain !== void 0 && next.own.length > 0) this.#chainOf(next);
+    if (this.#isSubjectPinned && subjectOf(next) !== this.subject) {
+      const what = `${this.#path("cert")} has the subject "${subjectOf(next)}"`;
+      throw invalid2(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
+    }
+    this.#current = next;
+    this.world.log("info", "new certificates are used", {
+      folder: this.directory
+    });
+    this.#changed.tell();
+  }
+  #warnOfExpiry() {
+    const nowMs = this.world.clock.wallMs();
+    const { limiting } = this.#current, { notBeforeMs, notAfterMs } = limiting;
+    if (notAfterMs - nowMs > WARN_SHARE * (notAfterMs - notBeforeMs)) return;
+    if (nowMs - this.#warnedMs < WARN_PERIOD_MS) return;
+    this.#warnedMs = nowMs;
+    this.world.log("warn", "a certificate expires soon, and new connections will fail then: replace it", {
+      file: this.#pathOf(limiting, this.#current),
+      ends: dateOf(notAfterMs)
+    });
+  }
+  #read() {
+    try {
+      const trusted = readCertificates(this.#path("ca"));
+      const isAnonymous = !(0, import_node_fs2.existsSync)(this.#path("cert")) && !(0, import_node_fs2.existsSync)(this.#path("key"));
+      const own = isAnonymous ? [] : readCertificates(this.#path("cert"));
+      const key = isAnonymous ? "" : readPrivateKey(this.#path("key"));
+      return {
+        pems: {
+          ca: certificatesToPem(trusted),
+          cert: certificatesToPem(own),
+          key
+        },
+        trusted,
+        own
+      };
+    } catch (error) {
+      if (!isMissingFile(error)) throw error;
+      const way = "The tls setting names a directory with the files that kv cert makes";
+      throw new KvError("invalid", `${messageOf(error)}. ${way}`, {}, {
+        cause: error
+      });
+    }
+  }
+  /** The checks for every process. */
+  #verify(files) {
+    const { pems, trusted, own: [leaf, ...intermediates] } = files;
+    if (leaf !== void 0) {
+      const certificate = this.#decoded("cert", () => new import_node_crypto2.X509Certificate(leaf.der));
+      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto2.createPrivateKey)(pems.key)))) {
+        const { cert, key } = CERTIFICATE_FILES;
+        throw invalid2(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
+      }
+      if (!allows(leaf, "clientAuth")) throw this.#lacksUsage("clientAuth");
+    }
+    const chain = leaf && chainOf(leaf, intermediates, trusted);
+    const lastCa = trusted.reduce((last, each) => each.notAfterMs > last.notAfterMs ? each : last);
+    const limiting = firstToExpire(chain ?? (leaf === void 0 ? [
+      lastCa
+    ] : [
+      leaf,
+      lastCa
+    ]));
+    if (limiting.notAfterMs <= this.world.clock.wallMs()) {
+      const what = limiting === leaf ? "the certificate" : "the CA certificate";
+      throw invalid2(`${what} in ${this.#pathOf(limiting, files)} expired on ${dateOf(limiting.notAfterMs)}`);
+    }
+    return {
+      ...files,
+      chain,
+      limiting
+    };
+  }
+  /** Servers connect to each other, so each must pass as both ends of a connection. */
+  #verifyServer(files, skewMs) {
+    const [leaf] = files.own;
+    if (!leaf?.dnsNames.includes(SERVER_NAME)) {
+      const why = leaf === void 0 ? "it is missing" : `it lacks the DNS name ${SERVER_NAME}`;
+      throw invalid2(`${this.#path("cert")} is not a server certificate (${why}): make one with kv cert node`);
+    }
+    if (!allows(leaf, "serverAuth")) throw this.#lacksUsage("serverAuth");
+    const chain = this.#chainOf(files);
+    const unsupported = unsupportedIn(chain, files.trusted);
+    if (unsupported !== void 0) {
+      throw invalid2(`a certificate in ${this.#pathOf(unsupported.certificate, files)} ${unsupported.problem}`);
+    }
+    const early = chain.find(({ notBeforeMs }) => notBeforeMs > this.world.clock.wallMs() + skewMs);
+    if (early === void 0) return;
+    const what = `a certificate in ${this.#pathOf(early, files)} is not valid before ${dateOf(early.notBeforeMs)}`;
+    throw invalid2(`${what}: wait, or check this machine's clock`);
+  }
+  #chainOf({ chain }) {
+    if (chain !== void 0) return chain;
+    const { ca, cert } = CERTIFICATE_FILES;
+    const way = `Add its CA to ${ca}, and any intermediate CAs to the end of ${cert}`;
+    throw invalid2(`${this.#path("cert")} is not signed by a CA in ${ca}. ${way}`);
+  }
+  #lacksUsage(usage) {
+    const need = "A server needs serverAuth and clientAuth, a user needs clientAuth";
+    return invalid2(`${this.#path("cert")} lacks the extended key usage ${usage}. ${need}`);
+  }
+  #decoded(file, decode) {
+    try {
+      return decode();
+    } catch (error) {
+      throw invalid2(`${this.#path(file)} is corrupt, or its type is not supported: ${messageOf(error)}`);
+    }
+  }
+  #path(file) {
+    return `${this.directory}/${CERTIFICATE_FILES[file]}`;
+  }
+  #pathOf(certificate, { own }) {
+    return this.#path(own.includes(certificate) ? "cert" : "ca");
+  }
+};
+function allows({ usages }, usage) {
+  return usages?.includes(OID[usage]) ?? true;
+}
+function subjectOf({ own: [leaf] }) {
+  return (leaf && new import_node_crypto2.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
+}
+function dateOf(wallMs) {
+  return new Date(wallMs).toISOString();
+}
+function invalid2(message) {
+  return new KvError("invalid", message);
+}
+function certificatesIn(tls2, world) {
+  return tls2 === void 0 || tls2 === "off" ? void 0 : new Certificates(tls2, world);
+}
+
+// core/rpc/channel.ts
+var import_grpc_js2 = require("@grpc/grpc-js");
+var import_node_net = __toESM(require("node:net"));
+var import_node_tls = __toESM(require("node:tls"));
+
+// core/rpc/credentials.ts
+var import_grpc_js = require("@grpc/grpc-js");
+var import_node_process = __toESM(require("node:process"));
+
+// core/rpc/defer_close.ts
+function deferClose(session) {
+  const close = session.close.bind(session);
+  const destroy = session.destroy.bind(session);
+  session.close = (...args) => void setImmediate(close, ...args);
+  session.destroy = (...args) => void setImmediate(destroy, ...args);
+  return session;
+}
+
+// core/rpc/credentials.ts
+var HTTP2_HANDSHAKE_TIMEOUT_MS = 2e3;
+function guarded(credentials2) {
+  return new GuardedCredentials(credentials2);
+}
+var GuardedCredentials = class extends import_grpc_js.ChannelCredentials {
+  inner;
+  constructor(inner) {
+    super(), this.inner = inner;
+  }
+  _isSecure() {
+    return this.inner._isSecure();
+  }
+  _equals(other) {
+    return other === this;
+  }
+  _createSecureConnector(...args) {
+    const connector = this.inner._createSecureConnector(...args);
+    return {
+      connect: (socket) => connectGuarded(connector, socket),
+      waitForReady: () => connector.waitForReady(),
+      getCallCredentials: () => connector.getCallCredentials(),
+      destroy: () => connector.destroy()
+    };
+  }
+};
+async function connectGuarded(connector, socket) {
+  let cancel = () => {
+  };
+  const result = await new Promise((resolve, reject) => {
+    const problem = `connected, but no TLS handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms`;
+    cancel = systemClock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => reject(new Error(problem)));
+    connector.connect(socket).then(resolve, reject);
+  }).finally(() => cancel());
+  import_node_process.default.nextTick(() => guardSession(result.socket));
+  return result;
+}
+function guardSession(socket) {
+  const session = sessionOf(socket);
+  if (session === void 0) return;
+  const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
+    session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
+  });
+  deferClose(session).once("remoteSettings", cancel).once("close", cancel);
+}
+function sessionOf(socket) {
+  return Object.getOwnPropertySymbols(socket).map((symbol) => Reflect.get(socket, symbol)).find((value) => typeof value?.goaway === "function");
+}
+
+// core/rpc/frames.ts
+var DIRECT_PATHS = /* @__PURE__ */ new Set([
+  "/kv.v1.KV/Operate",
+  "/kv.v1.Cluster/Replicate"
+]);
+var Frame = {
+  Open: 241,
+  Message: 242,
+  Beat: 243,
+  End: 244
+};
+var HEADER_BYTES = 5;
+var CONTROL_BYTES_MAX = 16 << 10;
+var SILENCE_MS2 = 500;
+function openBody(path, token = "") {
+  return new TextEncoder().encode(`${path} ${token} \r
+\r
+`);
+}
+function isValidHeader(kind, length, isAccepted) {
+  const isInOrder = kind !== (isAccepted ? Frame.Open : Frame.Message);
+  const fits = length <= (kind === Frame.Message ? MESSAGE_BYTES_MAX : CONTROL_BYTES_MAX);
+  return kind >= Frame.Open && kind <= Frame.End && isInOrder && fits;
+}
+
+// core/rpc/wire.ts
+var CHUNK_OVERHEAD_BYTES = 256;
+var GRPC_QUEUE_BYTES = 64 << 10;
+function grpcSender(call, drained) {
+  let [queuedBytes, isFull] = [
+    0,
+    false
+  ];
+  return (message) => {
+    const bytes = message.length + CHUNK_OVERHEAD_BYTES;
+    queuedBytes += bytes;
+    call.write(asBuffer(message), () => {
+      queuedBytes -= bytes;
+      if (!isFull || queuedBytes > 0) return;
+      isFull = false;
+      drained();
+    });
+    return !(isFull ||= queuedBytes >= GRPC_QUEUE_BYTES);
+  };
+}
+var HeldRequests = class {
+  #target;
+  #messages = [];
+  #bytes = 0;
+  #hasEnded = false;
+  send(message) {
+    if (this.#target !== void 0) return this.#target.send(message);
+    this.#messages.push(message);
+    this.#bytes += message.length + CHUNK_OVERHEAD_BYTES;
+    return this.#bytes < WINDOW_BYTES;
+  }
+  end() {
+    this.#hasEnded = true;
+    this.#target?.end();
+  }
+  /** Sends the held requests, and all later ones, to `target`. Calls `drained` unless `target` will. */
+  release(target, drained) {
+    this.#target = target;
+    let hasRoom = true;
+    for (const message of this.#messages.splice(0)) hasRoom = target.send(message);
+    if (this.#hasEnded) target.end();
+    else if (hasRoom && this.#bytes >= WINDOW_BYTES) drained();
+  }
+};
+
+// core/rpc/framed_socket.ts
+var TURN_MS = 0.25;
+var LONG_TURN_MS = 2;
+var QUICK_TURNS_MAX = 2;
+var EMPTY3 = new Uint8Array(0);
+var TICK_MS = 1e3;
+var FramedSocket = class {
+  socket;
+  clock;
+  /** The beginning of a frame. #bytes < #wantedBytes */
+  #chunks;
+  #bytes;
+  #wantedBytes;
+  #isFull;
+  /** Consecutive turns that ended with frames still waiting. */
+  #turns;
+  /** The stream has ended, and further input is dropped. */
+  isDiscarding;
+  isAccepted;
+  isPaused;
+  /** Ticks since bytes last arrived. */
+  silentTicks;
+  /** Bytes were sent since bytes last arrived. */
+  hasSentLast;
+  listener;
+  stopTicking;
+  /** @param reportPartial receives the memory that an incomplete frame takes */
+  constructor(socket, clock, reportPartial = () => {
+  }) {
+    this.socket = socket;
+    this.clock = clock;
+    this.#chunks = [];
+    this.#bytes = 0;
+    this.#wantedBytes = HEADER_BYTES;
+    this.#isFull = false;
+    this.#turns = 0;
+    this.isDiscarding = false;
+    this.isAccepted = false;
+    this.isPaused = false;
+    this.silentTicks = 0;
+    this.hasSentLast = false;
+    this.stopTicking = clock.every(TICK_MS, () => this.tick());
+    socket.once("close", this.stopTicking);
+    socket.on("data", (chunk) => {
+      if (!this.isDiscarding) this.#read(asBytes(chunk));
+      reportPartial(this.#bytes + this.#chunks.length * CHUNK_OVERHEAD_BYTES);
+    });
+    socket.on("drain", () => {
+      if (!this.#isFull) return;
+      this.#isFull = false;
+      this.listener?.drained();
+    });
+  }
+  send(message) {
+    this.write(Frame.Message, message);
+    return !(this.#isFull ||= this.socket.writableLength >= WINDOW_BYTES);
+  }
+  write(kind, body = EMPTY3) {
+    if (!this.socket.writable) return;
+    const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length);
+    frame[0] = kind;
+    frame.writeUInt32BE(body.length, 1);
+    frame.set(body, HEADER_BYTES);
+    this.hasSentLast = true;
+    this.socket.write(frame);
+  }
+  #read(chunk) {
+    if (this.isAccepted) this.silentTicks = 0;
+    this.hasSentLast = false;
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.length;
+    if (this.#bytes < this.#wantedBytes) return;
+    const bytes = this.#chunks.length === 1 ? chunk : asBytes(Buffer.concat(this.#chunks));
+    let at = 0;
+    for (const startMs = this.clock.monotonicMs(); !this.isDiscarding; ) {
+      const length = this.#lengthAt(bytes, at);
+      if (length === void 0) return this.malformed();
+      this.#wantedBytes = HEADER_BYTES + length;
+      if (at + this.#wantedBytes > bytes.length) break;
+      this.receive(bytes[at], bytes.subarray(at + HEADER_BYTES, at += this.#wantedBytes));
+      const turnMs = 3 * at < bytes.length ? LONG_TURN_MS : TURN_MS;
+      if (this.isPaused || this.clock.monotonicMs() - startMs > turnMs) {
+        return this.#yield(bytes.subarray(at));
+      }
+    }
+    this.#bytes = bytes.length - at;
+    if (this.#bytes === 0) this.#turns = 0;
+    this.#chunks = this.#bytes === 0 ? [] : [
+      at === 0 ? bytes : bytes.slice(at)
+    ];
+  }
+  /** The length of the body; 0 while the header is incomplete; undefined if the header is invalid. */
+  #lengthAt(bytes, at) {
+    if (at + HEADER_BYTES > bytes.length) return 0;
+    const kind = bytes[at];
+    const length = (bytes[at + 1] << 24 | bytes[at + 2] << 16 | bytes[at + 3] << 8 | bytes[at + 4]) >>> 0;
+    return isValidHeader(kind, length, this.isAccepted) ? length : void 0;
+  }
+  #yield(rest) {
+    [this.#chunks, this.#bytes, this.#wantedBytes] = [
+      [],
+      0,
+      HEADER_BYTES
+    ];
+    this.socket.pause();
+    if (rest.length > 0) this.socket.unshift(rest);
+    const resume = () => {
+      if (this.socket.readableLength === 0) this.#turns = 0;
+      if (!this.isPaused) this.socket.resume();
+    };
+    if (++this.#turns <= QUICK_TURNS_MAX) setImmediate(resume);
+    else this.clock.after(0, resume);
+  }
+};
+
+// core/rpc/direct_client.ts
+var IDLE_TICKS = 15;
+var REPLY_TICKS = 4;
+var DirectClient = class extends FramedSocket {
+  target;
+  listener;
+  /** The peer has sent a valid Open or End frame, so it speaks this protocol. */
+  isUnderstood;
+  #ticksWithoutReply;
+  #ticksSinceWrite;
+  constructor(socket, clock, target, listener) {
+    super(socket, clock), this.target = target, this.listener = listener, this.isUnderstood = false, this.#ticksWithoutReply = 0, this.#ticksSinceWrite = 0;
+    socket.on("error", (error) => this.#lost(messageOf(error) || `${error.code}`));
+    socket.once("close", () => this.#lost("it closed the connection"));
+    this.write(Frame.Open, openBody(target.path, target.token));
+  }
+  end() {
+    this.write(Frame.End);
+  }
+  cancel(error) {
+    if (this.isDiscarding) return;
+    this.isDiscarding = true;
+    this.stopTicking();
+    this.socket.destroy();
+    queueMicrotask(() => this.listener.closed(error));
+  }
+  write(kind, body) {
+    this.#ticksSinceWrite = 0;
+    super.write(kind, body);
+  }
+  receive(kind, body) {
+    if (kind === Frame.Message) return this.listener.message(body);
+    if (kind === Frame.End) return this.#ended(body);
+    if (kind !== Frame.Open) return;
+    this.isAccepted = this.isUnderstood = true;
+    this.listener.accepted();
+  }
+  tick() {
+    this.#ticksWithoutReply = this.hasSentLast && this.silentTicks > 0 ? this.#ticksWithoutReply + 1 : 1;
+    this.silentTicks++;
+    if (this.#ticksWithoutReply === REPLY_TICKS) this.#lost("no reply to a heartbeat");
+    else if (++this.#ticksSinceWrite === IDLE_TICKS) this.write(Frame.Beat);
+  }
+  malformed() {
+    this.#lost("it sent a malformed frame");
+  }
+  #ended(detail) {
+    try {
+      this.cancel(detail.length === 0 ? void 0 : errorFromDetail(ErrorDetail.decode(detail)));
+      this.isUnderstood = true;
+    } catch {
+      this.malformed();
+    }
+  }
+  #lost(details) {
+    this.cancel(connectionLost(this.target.address, details));
+  }
+};
+var DirectOrGrpc = class {
+  clock;
+  target;
+  fallback;
+  #requests;
+  #direct;
+  #grpc;
+  /** Connected, and neither accepted nor closed. */
+  #mayFallBack;
+  #cancelTimer;
+  constructor(socket, clock, target, fallback, listener) {
+    this.clock = clock;
+    this.target = target;
+    this.fallback = fallback;
+    this.#requests = new HeldRequests();
+    this.#mayFallBack = false;
+    this.#cancelTimer = () => {
+    };
+    this.#direct = new DirectClient(socket, clock, target, {
+      ...listener,
+      accepted: () => {
+        this.#settle();
+        listener.accepted();
+        this.#requests.release(this.#direct, listener.drained);
+      },
+      closed: (error) => {
+        const fallsBack = this.#mayFallBack && !this.#direct.isUnderstood;
+        this.#settle();
+        if (!fallsBack) return listener.closed(error);
+        this.#grpc = fallback.open();
+        this.#requests.release(this.#grpc, listener.drained);
+      }
+    });
+    socket.once("encrypted" in socket ? "secureConnect" : "connect", () => {
+      if (socket.destroyed) return;
+      this.#mayFallBack = true;
+      this.#cancelTimer = clock.after(SILENCE_MS2, () => void this.#probe());
+    });
+  }
+  send(message) {
+    return this.#requests.send(message);
+  }
+  end() {
+    this.#requests.end();
+  }
+  cancel(error) {
+    this.#settle();
+    (this.#grpc ?? this.#direct).cancel(error);
+  }
+  async #probe() {
+    if (!await this.fallback.probe() || !this.#mayFallBack) return;
+    const giveUp = () => this.#direct.cancel(connectionLost(this.target.address, "it is silent"));
+    this.#cancelTimer = this.clock.after(SILENCE_MS2 / 2, giveUp);
+  }
+  #settle() {
+    this.#mayFallBack = false;
+    this.#cancelTimer();
+  }
+};
+
+// core/rpc/options.ts
+var SLOW_KEEPALIVE = {
+  periodMs: 3e4,
+  timeoutMs: 2e4
+};
+function channelOptions({ periodMs, timeoutMs }) {
+  return {
+    "grpc.keepalive_time_ms": periodMs,
+    "grpc.keepalive_timeout_ms": timeoutMs,
+    "grpc.keepalive_permit_without_calls": 1,
+    "grpc.max_send_message_length": MESSAGE_BYTES_MAX,
+    "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
+    "grpc-node.flow_control_window": WINDOW_BYTES,
+    "grpc.enable_channelz": 0
+  };
+}
+
+// core/rpc/channel.ts
+var CLIENT_OPTIONS = {
+  "grpc.initial_reconnect_backoff_ms": 100,
+  "grpc.max_reconnect_backoff_ms": 500,
+  // A restarted server may have a new IP address. By default grpc-js resolves a name once in 30 s.
+  "grpc.dns_min_time_between_resolutions_ms": 500,
+  // No TXT record in DNS may change how calls are retried or balanced.
+  "grpc.service_config_disable_resolution": 1,
+  "grpc.use_local_subchannel_pool": 1,
+  "grpc.enable_retries": 0,
+  "grpc.enable_http_proxy": 0,
+  "grpc.client_idle_timeout_ms": 6e4,
+  "grpc.ssl_target_name_override": SERVER_NAME
+};
+var same = (bytes) => bytes;
+var Channel = class {
+  address;
+  #client;
+  #calls;
+  #metadata;
+  #options;
+  clock;
+  /** When the oldest request since the last reply was sent; undefined if there is none. */
+  #waitingSinceMs;
+  /** The channel closes when its last call ends. */
+  #closing;
+  constructor(address, options) {
+    this.address = address;
+    this.#calls = /* @__PURE__ */ new Set();
+    this.#metadata = new import_grpc_js2.Metadata();
+    this.#closing = false;
+    const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
+    this.#options = options;
+    this.clock = clock;
+    if (token !== void 0) this.#metadata.set("authorization", `Bearer ${token}`);
+    const settings = {
+      ...channelOptions(keepalive),
+      ...CLIENT_OPTIONS
+    };
+    this.#client = new import_grpc_js2.Client(grpcTarget(address), guarded(credentialsOf(certificates)), settings);
+  }
+  /** No reply has come for so long that a new connection may bring one sooner. */
+  get isStuck() {
+    return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
+  }
+  call(path, request, timeoutMs) {
+    const options = {
+      deadline: this.clock.wallMs() + timeoutMs
+    };
+    this.#waitingSinceMs ??= this.clock.monotonicMs();
+    return new Promise((resolve, reject) => {
+      const call = this.#client.makeUnaryRequest(path, same, same, request, this.#metadata, options, (error, reply) => {
+        this.#ended(call);
+        if (error?.code !== Status2.DEADLINE_EXCEEDED) this.#waitingSinceMs = void 0;
+        if (error) reject(errorOf(error, this.address));
+        else resolve(known(reply, "the reply to a call that succeeded"));
+      });
+      this.#calls.add(call);
+    });
+  }
+  /** Calls `fellBack` if the method has direct streams, but this stream goes by gRPC. */
+  stream(path, outer, fellBack) {
+    const closed = (error) => {
+      this.#ended(wire);
+      outer.closed(error);
+    };
+    const listener = {
+      ...outer,
+      closed
+    };
+    const { address, clock } = this;
+    const { certificates, token, directStreams = true } = this.#options;
+    const open = () => {
+      if (DIRECT_PATHS.has(path)) queueMicrotask(fellBack);
+      return this.#grpcStream(path, listener);
+    };
+    const fallback = {
+      open,
+      probe: () => this.#probe()
+    };
+    const wire = DIRECT_PATHS.has(path) && directStreams ? new DirectOrGrpc(connectTo(address, certificates), clock, {
+      address,
+      path,
+      token
+    }, fallback, listener) : open();
+    this.#calls.add(wire);
+    return wire;
+  }
+  closeWhenIdle() {
+    this.#closing = true;
+    if (this.#calls.size === 0) this.#client.close();
+  }
+  close() {
+    for (const call of this.#calls) call.cancel(transportClosed());
+    this.closeWhenIdle();
+  }
+  #probe() {
+    return this.call(routing.ping.path, Buffer.alloc(0), OPEN_TIMEOUT_MS).then(() => true, (error) => !(error instanceof UnreachableError));
+  }
+  /** On the wire, a method that takes one request is a stream of one request. */
+  #grpcStream(path, listener) {
+    const call = this.#client.makeBidiStreamRequest(path, same, same, this.#metadata);
+    this.#waitingSinceMs ??= this.clock.monotonicMs();
+    call.on("metadata", () => {
+      this.#waitingSinceMs = void 0;
+      listener.accepted();
+    });
+    call.on("data", (bytes) => listener.message(asBytes(bytes)));
+    call.on("error", () => {
+    });
+    call.on("status", (status) => {
+      if (status.code !== Status2.OK) listener.closed(errorOf(status, this.address));
+      else if (call.readableEnded) listener.closed(void 0);
+      else call.once("end", () => listener.closed(void 0));
+    });
+    return {
+      send: grpcSender(call, listener.drained),
+      end: () => call.end(),
+      cancel: () => call.cancel()
+    };
+  }
+  #ended(call) {
+    this.#calls.delete(call);
+    if (this.#closing && this.#calls.size === 0) this.#client.close();
+  }
+};
+function errorOf({ code, details, metadata }, address) {
+  const [packed] = metadata.get(DETAILS_KEY);
+  return errorFromStatus({
+    code,
+    details,
+    packed: Buffer.isBuffer(packed) ? packed : void 0
+  }, address);
+}
+function connectTo(address, certificates) {
+  const to = {
+    ...splitAddress(address),
+    autoSelectFamily: true
+  };
+  if (certificates === void 0) return import_node_net.default.connect(to).setNoDelay();
+  const { ca, cert, key } = certificates.pems;
+  const identity = cert === "" ? {} : {
+    cert,
+    key
+  };
+  return import_node_tls.default.connect({
+    ...to,
+    ...identity,
+    ca,
+    servername: SERVER_NAME,
+    checkServerIdentity,
+    ALPNProtocols: [
+      "h2"
+    ],
+    minVersion: "TLSv1.3"
+  }).setNoDelay();
+}
+function credentialsOf(certificates) {
+  if (certificates === void 0) return import_grpc_js2.credentials.createInsecure();
+  const { ca, cert, key } = certificates.pems;
+  return cert === "" ? import_grpc_js2.credentials.createSsl(Buffer.from(ca), null, null, {
+    checkServerIdentity
+  }) : import_grpc_js2.credentials.createSsl(Buffer.from(ca), Buffer.from(key), Buffer.from(cert), {
+    checkServerIdentity
+  });
+}
+function grpcTarget(address) {
+  const family = (0, import_node_net.isIP)(splitAddress(address).host);
+  return family === 0 ? `dns:${address}` : `ipv${family}:${address}`;
+}
+
+// core/rpc/client.ts
+function clientTransport(options) {
+  const client = new RpcClient(options);
+  return {
+    call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
+    stream: (to, method, replies) => client.stream(to, method, replies),
+    listen: () => Promise.reject(new KvError("internal", "the transport of a client cannot listen")),
+    close() {
+      client.close();
+      options.certificates?.close();
+    }
+  };
+}
+var RpcClient = class {
+  options;
+  #channels;
+  #closed;
+  constructor(options) {
+    this.options = options;
+    this.#channels = /* @__PURE__ */ new Map();
+    this.#closed = false;
+    options.certificates?.onChange(() => {
+      for (const channel of this.#channels.values()) channel.closeWhenIdle();
+      this.#channels.clear();
+    });
+  }
+  async call(to, method, request, timeoutMs) {
+    const channel = this.#channelTo(to);
+    const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
+    const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
+      this.#dropIfStuck(channel);
+      throw error;
+    });
+    try {
+      return method.decodeReply(asBytes(reply));
+    } catch (error) {
+      throw cannotHandle(to, error);
+    }
+  }
+  stream(to, method, replies) {
+    try {
+      const channel = this.#channelTo(to);
+      return new ClientStream(channel, method, replies, () => this.#dropIfStuck(channel));
+    } catch (error) {
+      queueMicrotask(() => replies.closed(asKvError(error)));
+      return {
+        send: () => false,
+        end: () => {
+        },
+        cancel: () => {
+        }
+      };
+    }
+  }
+  close() {
+    this.#closed = true;
+    for (const channel of this.#channels.values()) channel.close();
+    this.#channels.clear();
+  }
+  #channelTo(address) {
+    if (this.#closed) throw transportClosed();
+    let channel = this.#channels.get(address);
+    if (channel === void 0) this.#channels.set(address, channel = new Channel(address, this.options));
+    return channel;
+  }
+  /**
+   * Called after a request has failed. If the network drops packets, TCP retransmits for minutes with growing backoff.
+   * A new connection notices sooner that the network works again.
+   */
+  #dropIfStuck(channel) {
+    if (!channel.isStuck || this.#channels.get(channel.address) !== channel) return;
+    this.#channels.delete(channel.address);
+    channel.closeWhenIdle();
+  }
+};
+var ClientStream = class {
+  channel;
+  method;
+  #wire;
+  #cancelOpenTimer;
+  /** Why this end cancelled the stream. */
+  #reason;
+  #open;
+  #ended;
+  constructor(channel, method, replies, timedOut) {
+    this.channel = channel;
+    this.method = method;
+    this.#open = true;
+    this.#ended = false;
+    this.#wire = channel.stream(method.path, {
+      accepted: () => this.#cancelOpenTimer(),
+      message: (bytes) => this.#guard(() => replies.message(method.decodeReply(bytes))),
+      drained: () => this.#guard(() => replies.drained?.()),
+      closed: (error) => {
+        this.#open = false;
+        this.#cancelOpenTimer();
+        replies.closed(this.#reason ?? error);
+      }
+    }, () => this.#guard(() => replies.fellBack?.()));
+    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, () => {
+      this.cancel(new UnreachableError(`${channel.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
+      timedOut();
+    });
+  }
+  send(message) {
+    if (!this.#open || this.#ended) return false;
+    const { encodeRequest, requestStream } = this.method;
+    const more = this.#wire.send(encodeMessage(encodeRequest, message));
+    if (!requestStream) this.end();
+    return more;
+  }
+  end() {
+    if (!this.#open || this.#ended) return;
+    this.#ended = true;
+    this.#wire.end();
+  }
+  cancel(error) {
+    if (!this.#open || this.#reason !== void 0) return;
+    const reason = error?.message ?? `the stream to ${this.channel.address} was cancelled`;
+    this.#reason = error instanceof KvError ? error : new UnreachableError(reason);
+    this.#wire.cancel(this.#reason);
+  }
+  #guard(step) {
+    if (!this.#open || this.#reason !== void 0) return;
+    try {
+      step();
+    } catch (error) {
+      this.cancel(cannotHandle(this.channel.address, error));
+    }
+  }
+};
+
+// core/client/connect.ts
+function connect(addresses, options = {}) {
+  const { tls: tls2 = environment("KV_TLS"), logLevel = "warn", ...others } = options;
+  const log = stderrLog(logLevel, "kv");
+  const certificates = certificatesIn(tls2, {
+    clock: systemClock,
+    log
+  });
+  return openClient(addresses, {
+    ...others,
+    log,
+    certificates
+  }, clientTransport);
+}
+
+// core/client/package/errors.ts
+var KvError2 = class extends Error {
+  code;
+  outcome;
+  name;
+  constructor(code, outcome, message, options) {
+    super(message, options), this.code = code, this.outcome = outcome, this.name = "KvError";
+  }
+};
+function invalid3(message, options) {
+  return new KvError2("invalid", "not done", message, options);
+}
+function publicError(error, signal) {
+  if (!(error instanceof KvError)) return error;
+  const outcome = error.code === "outcome-unknown" ? "unknown" : "not done";
+  const { code } = error instanceof PartialFailure ? error.failure : error;
+  const result = signal?.aborted ? new KvError2("aborted", outcome, error.message, {
+    cause: signal.reason
+  }) : new KvError2(code, outcome, error.message, {
+    cause: error
+  });
+  return error instanceof PartialFailure ? Object.assign(result, {
+    deleted: error.count
+  }) : result;
+}
+function tagOf(value) {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+function describe(value) {
+  if (value === null || value === void 0 || typeof value === "boolean") return String(value);
+  if (typeof value === "number") return Number.isFinite(value) ? `the number ${value}` : String(value);
+  if (typeof value !== "object") return `a ${typeof value}`;
+  const tag = tagOf(value);
+  return `${/^[AEIO]/.test(tag) ? "an" : "a"} ${tag === "Object" || tag === "Array" ? tag.toLowerCase() : tag}`;
+}
+
+// core/client/package/keys.ts
+var ESCAPE_BASE = 56320;
+var ESCAPE = /([\udc80-\udcff])/u;
+var encoder2 = new TextEncoder();
+var decoder2 = new TextDecoder("utf-8", {
+  ignoreBOM: true
+});
+function bytesOfName(name) {
+  if (name.isWellFormed()) return encoder2.encode(name);
+  const bytesOf2 = (part, i) => i % 2 === 1 ? [
+    part.charCodeAt(0) - ESCAPE_BASE
+  ] : [
+    ...encoder2.encode(part)
+  ];
+  return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
+}
+function nameOf(key) {
+  const text = decoder2.decode(key);
+  if (!text.includes("\uFFFD")) return text;
+  let name = "";
+  for (let at = 0; at < key.length; ) {
+    const first = key[at];
+    const sequence = key.subarray(at, at + (first < 192 ? 1 : first < 224 ? 2 : first < 240 ? 3 : 4));
+    const decoded = decoder2.decode(sequence);
+    const isValid = !decoded.includes("\uFFFD") || first === 239 && sequence[1] === 191 && sequence[2] === 189;
+    name += isValid ? decoded : String.fromCharCode(ESCAPE_BASE + first);
+    at += isValid ? sequence.length : 1;
+  }
+  return name;
+}
+function checkedKey(key, what) {
+  if (typeof key === "string") {
+    if (key.isWellFormed()) return key;
+    const bytes = bytesOfName(key);
+    if (nameOf(bytes) === key) return bytes;
+    throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
+  }
+  if (ArrayBuffer.isView(key) && tagOf(key) === "Uint8Array") return new Uint8Array(viewOf(key, what));
+  throw invalid3(`${what} must be a string or a Uint8Array, not ${describe(key)}`);
+}
+function checkedText(text, what) {
+  if (typeof text !== "string") throw invalid3(`${what} must be a string, not ${describe(text)}`);
+  if (!text.isWellFormed()) throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
+  return text;
+}
+function viewOf(source, what) {
+  try {
+    return ArrayBuffer.isView(source) ? new Uint8Array(source.buffer, source.byteOffset, source.byteLength) : new Uint8Array(source, 0, source.byteLength);
+  } catch (cause) {
+    throw invalid3(`${what} is a detached buffer: its bytes were transferred elsewhere`, {
+      cause
+    });
+  }
+}
+var Namespace = class {
+  prefix;
+  #bytes;
+  constructor(prefix) {
+    this.prefix = prefix;
+    this.#bytes = encoder2.encode(prefix);
+  }
+  /** The key as the cluster knows it. `key` comes from {@link checkedKey}. */
+  full(key) {
+    if (typeof key === "string") return this.prefix + key;
+    const full = new Uint8Array(this.#bytes.length + key.length);
+    full.set(this.#bytes);
+    full.set(key, this.#bytes.length);
+    return full;
+  }
+  /** The caller's name for a key of the cluster. */
+  nameOf(full) {
+    return nameOf(full.subarray(this.#bytes.length));
+  }
+};
+
+// core/client/package/entry.ts
+var decoder3 = new TextDecoder("utf-8", {
+  ignoreBOM: true
+});
+var INSPECT = Symbol.for("nodejs.util.inspect.custom");
+var Entry = class {
+  key;
+  bytes;
+  version;
+  constructor(key, { value, version, ttlMs }) {
+    this.key = key;
+    this.bytes = new Uint8Array(value);
+    this.version = version;
+    if (ttlMs !== void 0) this.ttlMs = ttlMs;
+  }
+  get keyBytes() {
+    return bytesOfName(this.key);
+  }
+  text() {
+    return decoder3.decode(this.bytes);
+  }
+  json() {
+    return JSON.parse(this.text().replace(/^\ufeff/, ""));
+  }
+  toString() {
+    return this.text();
+  }
+  /** `console.log` shows a value that is UTF-8 as text. Node, Deno and Bun all call this method. */
+  [INSPECT]() {
+    const { key, bytes, version, ttlMs } = this;
+    const text = this.text();
+    const value = text.includes("\uFFFD") ? {
+      bytes
+    } : {
+      text
+    };
+    return {
+      key,
+      ...value,
+      version,
+      ...ttlMs === void 0 ? {} : {
+        ttlMs
+      }
+    };
+  }
+};
+function changeOf(change, namespace) {
+  if (change.type === "ready" || change.type === "gap") return {
+    type: change.type
+  };
+  const key = namespace.nameOf(change.key);
+  if (change.type === "put") return {
+    type: "put",
+    entry: new Entry(key, change)
+  };
+  const { type, version, expired } = change;
+  const keyBytes = {
+    get: () => bytesOfName(key)
+  };
+  return Object.defineProperty({
+    type,
+    key,
+    version,
+    expired
+  }, "keyBytes", keyBytes);
+}
+
+// core/client/package/options.ts
+var NUMBER = [
+  "a number",
+  (value) => typeof value === "number" && !Number.isNaN(value)
+];
+var BOOLEAN = [
+  "true or false",
+  (value) => typeof value === "boolean"
+];
+var STRING = [
+  "a string",
+  (value) => typeof value === "string"
+];
+var LOG_LEVELS = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+var TYPES = {
+  timeoutMs: NUMBER,
+  signal: [
+    "an AbortSignal",
+    isSignal
+  ],
+  ttlMs: NUMBER,
+  ifVersion: NUMBER,
+  ifAbsent: BOOLEAN,
+  waitMs: NUMBER,
+  after: [
+    "a key",
+    () => true
+  ],
+  limit: NUMBER,
+  keysOnly: BOOLEAN,
+  partial: BOOLEAN,
+  prefix: STRING,
+  tls: STRING,
+  token: STRING,
+  logLevel: [
+    `one of ${LOG_LEVELS.join(", ")}`,
+    (value) => LOG_LEVELS.includes(value)
+  ],
+  pingPeriodMs: [
+    "a number above 0",
+    (value) => typeof value === "number" && value > 0 && value < Infinity
+  ]
+};
+var CALL = [
+  "timeoutMs",
+  "signal"
+];
+var ACCEPTED = {
+  connect: [
+    "timeoutMs",
+    "prefix",
+    "tls",
+    "token",
+    "logLevel",
+    "pingPeriodMs"
+  ],
+  get: CALL,
+  getMany: CALL,
+  put: [
+    "ttlMs",
+    "ifAbsent",
+    "ifVersion",
+    ...CALL
+  ],
+  delete: [
+    "ifVersion",
+    "ifAbsent",
+    ...CALL
+  ],
+  add: [
+    "ttlMs",
+    ...CALL
+  ],
+  list: [
+    "after",
+    "limit",
+    "keysOnly",
+    "partial",
+    ...CALL
+  ],
+  count: CALL,
+  deleteAll: CALL,
+  watch: [
+    "signal"
+  ],
+  lock: [
+    "ttlMs",
+    "waitMs",
+    ...CALL
+  ]
+};
+var READS = [
+  "get",
+  "getMany",
+  "list",
+  "count",
+  "watch"
+];
+var LIKE_TTL = /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|lifetime|lifespan)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
+var LIKE_CONDITION = /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|replace|upsert|when|where)$/;
+var warned = /* @__PURE__ */ new Set();
+var WARNINGS_MAX = 100;
+var NAME_LENGTH_MAX = 60;
+function checkedOptions(method, given, log) {
+  if (given === void 0) return {};
+  if (tagOf(given) !== "Object" || isSignal(given)) {
+    throw invalid3(`the options of ${method} must be an object, not ${describe(given)}`);
+  }
+  const source = given;
+  const accepted = ACCEPTED[method];
+  for (const name in source) {
+    if (!accepted.includes(name) && source[name] !== void 0) reportUnknown(method, name, log);
+  }
+  const options = {};
+  for (const name of ACCEPTED[method]) {
+    const value = source[name];
+    if (value === void 0 || value === null && name === "signal") continue;
+    const [description, matches] = TYPES[name];
+    if (!matches(value)) throw invalid3(`the option ${name} must be ${description}, not ${describe(value)}`);
+    options[name] = value;
+  }
+  return options;
+}
+function reportUnknown(method, name, log) {
+  const short = name.slice(0, NAME_LENGTH_MAX);
+  const words = short.replace(/([a-z])([A-Z])/g, "$1 $2").replace(/[\W_]+/g, " ").trim().toLowerCase();
+  const what = `${method} has no option ${JSON.stringify(short)}`;
+  const known2 = `Its options are ${ACCEPTED[method].join(", ")}`;
+  const isHarmless = READS.includes(method) && Object.hasOwn(TYPES, name);
+  const kind = LIKE_TTL.test(words) ? "a TTL" : LIKE_CONDITION.test(words) ? "a condition" : void 0;
+  if (kind !== void 0 && !isHarmless) throw invalid3(`${what}, and will not ignore ${kind}. ${known2}`);
+  if (warned.has(what) || warned.size >= WARNINGS_MAX) return;
+  warned.add(what);
+  log("warn", `${what}, and ignores it. ${known2}`);
+}
+function isSignal(value) {
+  const { aborted, addEventListener, removeEventListener } = Object(value);
+  return typeof aborted === "boolean" && typeof addEventListener === "function" && typeof removeEventListener === "function";
+}
+
+// core/client/package/values.ts
+var BOXES = /* @__PURE__ */ new Set([
+  "Number",
+  "String",
+  "Boolean"
+]);
+var PROPERTY_NAME_MAX = 40;
+var HINTS = {
+  Promise: "Await it first",
+  Map: "Convert it with Object.fromEntries",
+  Set: "Convert it to an array",
+  Blob: "Pass await blob.arrayBuffer()"
+};
+function encodeValue(value) {
+  if (typeof value === "string") return checkedText(value, "the value");
+  try {
+    if (isBinary(value)) return viewOf(value, "the value");
+    const json = JSON.stringify(value, refuseLoss());
+    if (json === void 0) {
+      throw invalid3("the value cannot be stored: it is undefined, or its toJSON returns that");
+    }
+    return json;
+  } catch (cause) {
+    if (cause instanceof KvError2) throw cause;
+    throw invalid3(`the value cannot be stored as JSON: ${messageOf(cause).split("\n")[0]}`, {
+      cause
+    });
+  }
+}
+function isBinary(value) {
+  return ArrayBuffer.isView(value) || /^(Shared)?ArrayBuffer$/.test(tagOf(value));
+}
+function refuseLoss() {
+  let visited = 0;
+  return function(name, value) {
+    const isRoot2 = visited++ === 0;
+    const isInvalidDate = value === null && tagOf(this[name]) === "Date";
+    const loss = isInvalidDate ? "an invalid Date" : lossOf(value, Array.isArray(this));
+    if (loss === void 0) return value;
+    const where = isRoot2 ? "it" : Array.isArray(this) ? `element ${name} of an array in it` : `its property ${JSON.stringify(name.slice(0, PROPERTY_NAME_MAX))}`;
+    const hint = HINTS[tagOf(value)] ?? (isBinary(value) ? "Store bytes as a value of their own, or in base64" : "Convert it first");
+    throw invalid3(`the value cannot be stored: ${where} is ${loss}, which JSON does not preserve. ${hint}`);
+  };
+}
+function lossOf(value, isElement) {
+  if (value === null || typeof value === "string" || typeof value === "boolean") return void 0;
+  if (typeof value === "number") return Number.isFinite(value) ? void 0 : describe(value);
+  if (value === void 0) return isElement ? "undefined" : void 0;
+  if (typeof value !== "object") return describe(value);
+  const tag = tagOf(value);
+  if (BOXES.has(tag)) return lossOf(value.valueOf(), isElement);
+  if (tag !== "Object" && tag !== "Array") return describe(value);
+  const isEnumerable = (key) => Object.prototype.propertyIsEnumerable.call(value, key);
+  if (Object.getOwnPropertySymbols(value).some(isEnumerable)) return "an object with a symbol as a key";
+  if (Array.isArray(value)) {
+    return Object.keys(value).length > value.length ? "an array with named properties" : void 0;
+  }
+  const prototype = Object.getPrototypeOf(value);
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null;
+  return isPlain || Object.keys(value).length > 0 ? void 0 : "an instance without public fields or toJSON";
+}
+
+// core/client/package/kv.ts
+var IDLE_MS = 1e3;
+var CLOSE_GRACE_MS = 1e3;
+var ConnectedKv = class {
+  #client;
+  /** Calls in flight, lists, watches and locks. Above 0, `#client` is defined unless `close` has dropped it. */
+  #uses = 0;
+  #cancelIdle = () => {
+  };
+  #closing = new AbortController();
+  #closed;
+  /** Lock waiters that may have a ticket on the servers. */
+  #lockWork = /* @__PURE__ */ new Set();
+  // These are private fields so that `console.log(kv)` shows none of them.
+  #open;
+  #namespace;
+  #ports;
+  constructor(open, prefix, ports) {
+    this.#open = open;
+    this.#namespace = new Namespace(prefix);
+    this.#ports = ports;
+  }
+  async get(key, given) {
+    const [{ name, full }, options] = [
+      this.#key(key),
+      this.#options("get", given)
+    ];
+    const found = await this.#call(options, (client) => client.get(full, options));
+    return found && new Entry(name, found);
+  }
+  async getMany(keys, given) {
+    if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe(keys)}`);
+    const [all, options] = [
+      Array.from(keys, (key) => this.#key(key)),
+      this.#options("getMany", given)
+    ];
+    const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
+    return found.map((each, i) => each && new Entry(all[i].name, each));
+  }
+  async put(key, value, given) {
+    const [{ name, full }, options] = [
+      this.#key(key),
+      withCondition(this.#options("put", given))
+    ];
+    if (typeof full !== "string" && isTicket(full)) {
+      throw invalid3("this key is reserved for the queue of a lock");
+    }
+    const encoded = encodeValue(value);
+    return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
+  }
+  async delete(key, given) {
+    const [{ name, full }, options] = [
+      this.#key(key),
+      withCondition(this.#options("delete", given))
+    ];
+    return await this.#write(name, full, options, (client) => client.delete(full, options));
+  }
+  async add(key, by = 1, given) {
+    const [{ full }, options] = [
+      this.#key(key),
+      this.#options("add", given)
+    ];
+    if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe(by)}`);
+    return (await this.#call(options, (client) => client.add(full, by, options))).sum;
+  }
+  list(prefix, given) {
+    const checked = deferErrors(() => {
+      const { after, ...options } = this.#options("list", given);
+      const start = after === void 0 ? {} : {
+        after: this.#full(after, "the option after")
+      };
+      return {
+        full: this.#full(prefix, "the prefix"),
+        options: {
+          ...options,
+          ...start
+        }
+      };
+    });
+    return this.#list(checked);
+  }
+  async *#list(checked) {
+    const { full, options } = checked();
+    const { client, end: end2 } = this.#use(options.signal);
+    const unsubscribe = onAbort(options.signal, end2);
+    try {
+      for await (const entry of client.list(full, options)) {
+        yield new Entry(this.#namespace.nameOf(entry.key), entry);
+      }
+    } catch (error) {
+      throw publicError(error, options.signal);
+    } finally {
+      unsubscribe();
+      end2();
+    }
+  }
+  async count(prefix, given) {
+    const [full, options] = [
+      this.#full(prefix, "the prefix"),
+      this.#options("count", given)
+    ];
+    return await this.#call(options, (client) => client.count(full, options));
+  }
+  async deleteAll(prefix, given) {
+    const [full, options] = [
+      this.#full(prefix, "the prefix"),
+      this.#options("deleteAll", given)
+    ];
+    return await this.#call(options, (client) => client.deleteAll(full, options));
+  }
+  watch(what, given) {
+    const checked = deferErrors(() => {
+      const isPrefix = tagOf(what) === "Object" && "prefix" in what;
+      const target = isPrefix ? {
+        prefix: this.#full(what.prefix, "the prefix")
+      } : this.#key(what).full;
+      return {
+        target,
+        signal: this.#options("watch", given).signal
+      };
+    });
+    const stop = new AbortController();
+    const changes = this.#watch(checked, stop);
+    const finish = changes.return.bind(changes);
+    changes.return = (value) => {
+      stop.abort();
+      return finish(value);
+    };
+    return changes;
+  }
+  async *#watch(checked, stop) {
+    const { target, signal } = checked();
+    const { client, end: end2 } = this.#use();
+    onAbort(stop.signal, end2);
+    const unsubscribe = onAbort(signal, () => stop.abort());
+    try {
+      for await (const change of client.watch(target, {
+        signal: stop.signal
+      })) {
+        yield changeOf(change, this.#namespace);
+      }
+    } catch (error) {
+      throw publicError(error);
+    } finally {
+      unsubscribe();
+      end2();
+    }
+  }
+  async lock(name, given) {
+    const full = this.#namespace.prefix + checkedText(name, "the name of a lock");
+    const options = this.#options("lock", given);
+    const { client, end: end2 } = this.#use(options.signal);
+    const scope = new Scope(this.#closing.signal, options.signal);
+    try {
+      const onBackgroundWork = (work) => this.#keepOpenFor(work);
+      const lock = await client.lock(full, {
+        ...options,
+        signal: scope.signal,
+        onBackgroundWork
+      });
+      onAbort(lock.lost, end2);
+      const release = async () => {
+        await this.#keepOpenFor(lock.release());
+        end2();
+      };
+      return {
+        token: lock.token,
+        lost: lock.lost,
+        release,
+        [Symbol.asyncDispose]: release
+      };
+    } catch (error) {
+      end2();
+      throw publicError(error, options.signal);
+    } finally {
+      scope.close();
+    }
+  }
+  close() {
+    return this.#closed ??= this.#close();
+  }
+  [Symbol.asyncDispose]() {
+    return this.close();
+  }
+  async #close() {
+    this.#closing.abort(closedError());
+    if (this.#lockWork.size > 0) {
+      const grace = deferred();
+      const cancel = this.#ports.clock.after(CLOSE_GRACE_MS, grace.resolve);
+      await Promise.race([
+        Promise.all(this.#lockWork),
+        grace.promise
+      ]);
+      cancel();
+    }
+    this.#drop();
+  }
+  #options(method, given) {
+    return checkedOptions(method, given, this.#ports.log);
+  }
+  #full(key, what) {
+    return this.#namespace.full(checkedKey(key, what));
+  }
+  /** The key as the caller names it, and as the cluster does. */
+  #key(key) {
+    const checked = checkedKey(key, "the key");
+    return {
+      name: typeof checked === "string" ? checked : nameOf(checked),
+      full: this.#namespace.full(checked)
+    };
+  }
+  async #call({ signal }, work) {
+    const { client, end: end2 } = this.#use(signal);
+    try {
+      return await work(client);
+    } catch (error) {
+      throw publicError(error, signal);
+    } finally {
+      end2();
+    }
+  }
+  #write(name, full, options, write) {
+    return this.#call(options, async (client) => {
+      const startMs = this.#ports.clock.monotonicMs();
+      const { outcome, version, present } = await write(client);
+      if (outcome !== "condition-failed") return {
+        ok: true,
+        version
+      };
+      const elapsedMs = this.#ports.clock.monotonicMs() - startMs;
+      const rest = options.timeoutMs === void 0 ? {} : {
+        timeoutMs: Math.max(1, options.timeoutMs - elapsedMs)
+      };
+      const signal = options.signal === void 0 ? {} : {
+        signal: options.signal
+      };
+      const current = present ?? (version > 0 ? await client.get(full, {
+        ...rest,
+        ...signal
+      }) : void 0);
+      return current === void 0 ? {
+        ok: false
+      } : {
+        ok: false,
+        current: new Entry(name, current)
+      };
+    });
+  }
+  #use(signal) {
+    if (this.#closing.signal.aborted) throw new KvError2("closed", "not done", "this client was closed");
+    if (signal?.aborted) throw publicError(abortedError(signal), signal);
+    try {
+      return {
+        client: this.#client ??= this.#open(),
+        end: this.#retain()
+      };
+    } catch (error) {
+      throw publicError(error);
+    }
+  }
+  #retain() {
+    if (this.#uses++ === 0) this.#cancelIdle();
+    let isEnded = false;
+    return () => {
+      if (isEnded) return;
+      isEnded = true;
+      if (--this.#uses > 0 || this.#client === void 0 || this.#closing.signal.aborted) return;
+      this.#cancelIdle = this.#ports.clock.after(IDLE_MS, () => this.#drop());
+    };
+  }
+  /** `work` never rejects. */
+  async #keepOpenFor(work) {
+    const end2 = this.#retain();
+    this.#lockWork.add(work);
+    await work;
+    this.#lockWork.delete(work);
+    end2();
+  }
+  #drop() {
+    this.#cancelIdle();
+    this.#client?.close();
+    this.#client = void 0;
+  }
+};
+function withCondition(options) {
+  if (options.ifVersion !== 0) return options;
+  const { ifVersion: _, ...others } = options;
+  return {
+    ...others,
+    ifAbsent: true
+  };
+}
+function deferErrors(check) {
+  try {
+    const result = check();
+    return () => result;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
+  }
+}
+
+// core/client/package.ts
+function connect2(addresses, options) {
+  const { prefix = "", ...others } = checkedOptions("connect", options, stderrLog("warn", "kv"));
+  const named = addressList(addresses);
+  const ports = {
+    clock: systemClock,
+    log: stderrLog(others.logLevel ?? "warn", "kv")
+  };
+  return new ConnectedKv(() => connect(named, others), checkedText(prefix, "the option prefix"), ports);
+}
+function addressList(addresses) {
+  if (addresses === void 0 || addresses === null) return void 0;
+  const all = Array.isArray(addresses) ? addresses : [
+    addresses
+  ];
+  for (const each of all) {
+    if (typeof each === "string") continue;
+    const hint = typeof each === "object" ? ". Options are the second argument" : "";
+    throw invalid3(`an address must be a string such as "10.0.0.1:9666", not ${describe(each)}${hint}`);
+  }
+  return all.join(",");
+}
+0 && (module.exports = { KvError, connect });

@@ -1,0 +1,185 @@
+// Generated from core/client/package.ts by "scripts/build gen". Do not edit.
+/// <reference lib="esnext.disposable" />
+/// <reference lib="esnext.disposable" />
+
+/**
+ * The kv client for Node, Deno and Bun. README.md, in this package, is the full reference.
+ *
+ * @example
+ * ```ts
+ * import { connect } from "kv-client";
+ *
+ * const kv = connect(); // the servers in KV_ADDR, or 127.0.0.1:9666
+ * await kv.put("user:7", { name: "Ada" }, { ttlMs: 60_000 });
+ * const user = await kv.get("user:7");
+ * console.log(user?.json()); // { name: "Ada" }
+ * ```
+ */
+
+/**
+ * Creates a client. It connects at the first call.
+ *
+ * @param addresses some servers of the cluster, such as "10.0.0.1:9666". Default: KV_ADDR, or 127.0.0.1:9666
+ */
+export function connect(addresses?: string | readonly string[], options?: ConnectOptions): Kv;
+
+export interface ConnectOptions {
+  /** The default timeout of a call, retries included. Default: 5000. */
+  readonly timeoutMs?: number;
+  /** Prepended to every key and removed from results, so that applications can share a cluster. */
+  readonly prefix?: string;
+  /** The directory with your certificate, as `kv cert user` writes it. Default: the environment variable KV_TLS. */
+  readonly tls?: string;
+  /** Authenticates in place of a certificate; `tls` then needs only ca.crt. Default: the environment variable KV_TOKEN. */
+  readonly token?: string;
+  /** The least severe messages that the client writes to standard error. Default: "warn". */
+  readonly logLevel?: "debug" | "info" | "warn" | "error";
+}
+
+/** 1 to 4096 bytes. A string stands for its UTF-8. */
+export type Key = string | Uint8Array;
+
+/**
+ * A string is stored as UTF-8; an `ArrayBuffer` or a view of one as its bytes; anything else as JSON. A value that JSON
+ * would change, at any depth, is refused: for example a `Map`, a `Promise` or `NaN`.
+ */
+export type Value = string | Uint8Array | ArrayBuffer | ArrayBufferView | number | boolean | null | object;
+
+export interface Call {
+  /** The timeout, retries included. For `list`, `deleteAll` and `lock` it applies to each step. Default: the client's. */
+  readonly timeoutMs?: number;
+  /** Ends the call and its retries. The call rejects with the code "aborted". */
+  readonly signal?: AbortSignal;
+}
+
+export interface Write extends Call {
+  /** Write only if the key has this version. 0 is the same as `ifAbsent`. */
+  readonly ifVersion?: number;
+  /** Write only if the key has no value. */
+  readonly ifAbsent?: boolean;
+}
+
+export interface Put extends Write {
+  /** The key expires after this duration: at most 100 years. A put without it removes an earlier TTL. */
+  readonly ttlMs?: number;
+}
+
+export interface List extends Call {
+  /** Start after this key. */
+  readonly after?: Key;
+  /** The maximum number of entries. */
+  readonly limit?: number;
+  /** Leave the values empty. */
+  readonly keysOnly?: boolean;
+}
+
+/** A key with its value. */
+export interface Entry {
+  /** Every method accepts it as a key. In a binary key, each byte that is not UTF-8 appears as U+DC00 + byte. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The value. It has a buffer of its own, which you may change or transfer. */
+  readonly bytes: Uint8Array;
+  /** Increases with every write of the key, also across a delete. */
+  readonly version: number;
+  /** The remaining TTL when the entry was read. Absent if the key does not expire. */
+  readonly ttlMs?: number;
+  /** The value, decoded as UTF-8. Bytes that are not UTF-8 become U+FFFD. */
+  text(): string;
+  /** The value, parsed as JSON. Throws a `SyntaxError` if it is not JSON. */
+  json<T = unknown>(): T;
+  /** The same as `text()`. */
+  toString(): string;
+}
+
+/** With `ok: false` the condition did not hold, and nothing was written. `current` is the key's entry, if it has one. */
+export type Written =
+  | { readonly ok: true; readonly version: number }
+  | { readonly ok: false; readonly current?: Entry };
+
+/**
+ * An event of a watch. "ready": all existing entries have been reported, and changes follow. "gap": changes may be
+ * missing; for each key that changed meanwhile, its latest state follows.
+ */
+export type Change =
+  | { readonly type: "ready" }
+  | { readonly type: "gap" }
+  | { readonly type: "put"; readonly entry: Entry }
+  | {
+    readonly type: "delete";
+    /** As in {@link Entry}. */
+    readonly key: string;
+    readonly keyBytes: Uint8Array;
+    readonly version: number;
+    /** The key's TTL ran out. */
+    readonly expired: boolean;
+  };
+
+/** A lock that is held until `release`, or the end of an `await using`. */
+export interface Lock extends AsyncDisposable {
+  /**
+   * Fencing token: increases with every acquisition. The protected resource should refuse a token below the highest that it
+   * has seen, because a paused holder does not know that it has lost the lock.
+   */
+  readonly token: number;
+  /** Aborts when the lock is lost or could not be renewed in time, and when the client is closed. */
+  readonly lost: AbortSignal;
+  /** Never rejects. If the cluster cannot be reached, it logs a warning, and the lock expires with its TTL. */
+  release(): Promise<void>;
+}
+
+/** Each operation on a key is linearizable. A write is applied at most once, however often the client retries it. */
+export interface Kv extends AsyncDisposable {
+  /** Resolves with undefined if the key has no value. */
+  get(key: Key, options?: Call): Promise<Entry | undefined>;
+  /** Resolves in the order of the keys. Each read is linearizable; together they are not a snapshot. */
+  getMany(keys: readonly Key[], options?: Call): Promise<(Entry | undefined)[]>;
+  put(key: Key, value: Value, options?: Put): Promise<Written>;
+  /** Deleting a key that has no value is `ok`. */
+  delete(key: Key, options?: Write): Promise<Written>;
+
+  /**
+   * Atomically adds an integer (default: 1), and resolves with the sum. A key without a value counts as 0. `ttlMs` runs from
+   * the first add.
+   */
+  add(key: Key, by?: number, options?: Call & Pick<Put, "ttlMs">): Promise<number>;
+
+  /** The entries whose keys start with the prefix, in byte order. They are read page by page: a list is not a snapshot. */
+  list(prefix: Key, options?: List): AsyncIterable<Entry>;
+  /** The number of keys that start with the prefix. */
+  count(prefix: Key, options?: Call): Promise<number>;
+  /** Deletes key by key, not atomically, and resolves with the number deleted. See {@link KvError.deleted}. */
+  deleteAll(prefix: Key, options?: Call): Promise<number>;
+
+  /**
+   * Reports the current entries of a key or prefix, then every change, in order for each key. It resumes after failovers and
+   * restarts, and throws if it cannot go on. `signal` ends it without an error.
+   */
+  watch(what: Key | { readonly prefix: Key }, options?: Pick<Call, "signal">): AsyncIterable<Change>;
+
+  /**
+   * Waits for the lock, and renews it until the release. Waiters get it in the order of arrival. If the holder stops renewing,
+   * the lock expires after `ttlMs` (default: 10,000). After `waitMs` (default: no limit; 0: try once) the call rejects with
+   * the code "unavailable".
+   */
+  lock(name: string, options?: Call & Pick<Put, "ttlMs"> & { readonly waitMs?: number }): Promise<Lock>;
+
+  /**
+   * Rejects all calls in flight. Held locks are no longer renewed, and expire. Without `close`, the process can exit one
+   * second after its last call.
+   */
+  close(): Promise<void>;
+}
+
+/** The error with which every call rejects. */
+export class KvError extends Error {
+  /**
+   * "not done": the call had no effect and will have none, so you can retry it. "unknown": a write may have taken effect, or
+   * still may. Read before you write again.
+   */
+  readonly outcome: "not done" | "unknown";
+  /** Such as "unavailable", "outcome-unknown", "invalid", "too-large", "forbidden", "overloaded" or "aborted". */
+  readonly code: string;
+  /** Set when `deleteAll` fails halfway: the number of keys that it is known to have deleted. */
+  readonly deleted?: number;
+}
