@@ -1,3 +1,5 @@
+/** The master process: its election, its services, and its loop over the coordinator. */
+
 import { RingAccess } from "../cluster/access.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import {
@@ -29,17 +31,20 @@ import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 import type { RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
-const LOOK_PERIOD_MS = 1000;
-/** A master makes room for others only so often. If they reach no more nodes, one has to stay and give those up. */
+const POLL_PERIOD_MS = 1000;
+/**
+ * A master resigns at most this often. If the other masters reach no more nodes, one must stay and give those nodes
+ * up.
+ */
 const RESIGN_PERIOD_MS = 600_000;
 
 /**
- * A master from start to stop. It waits for the lock `master`; while it holds it, it is the active one, the only writer of
- * the ring. In both states it tells clients the newest ring that it has seen, also without coordinator.
+ * A master. It waits for the lock `master`, and while it holds the lock it is the active master: the only writer of
+ * the ring. Active or not, it serves the newest ring that it has seen, even while the coordinator is down.
  */
 export class Master implements SessionUser {
   readonly #stopped = Promise.withResolvers<Error | undefined>();
-  /** Resolves when the master has ended, with the reason if it was not asked to. */
+  /** Resolves when the master has stopped, with the error if it stopped by itself. */
   readonly stopped = this.#stopped.promise;
 
   readonly #paths: Paths;
@@ -48,14 +53,14 @@ export class Master implements SessionUser {
   readonly #health = new Health();
   readonly #loop: SessionLoop;
   readonly #activeListeners = new Listeners<[]>();
-  /** Identifies this process; a master keeps nothing on disk. */
+  /** Identifies this process. A master keeps nothing on disk. */
   readonly #id: string;
   readonly #startedMs: number;
   readonly #time: OwnTime;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
   #resignedMs = -Infinity;
-  /** The addresses of all masters that are registered, as last read. */
+  /** The addresses of all registered masters, as last read. */
   #masters: readonly Address[] = [];
   /** Defined while the lock is held. */
   #leader: Leader | undefined;
@@ -67,18 +72,18 @@ export class Master implements SessionUser {
     this.#id = world.random.uuid();
     this.#startedMs = world.clock.monotonicMs();
     this.#time = new OwnTime(world.clock);
-    this.#loop = new SessionLoop(options, LOOK_PERIOD_MS, this);
+    this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
 
-  /** With the port that was taken; only after {@link start}. */
+  /** The advertised address, with the port that was bound. Valid after {@link start}. */
   get address(): Address {
     const { address } = known(this.#listener, "the master's address");
     return advertisedFor(address, this.options.advertised);
   }
 
-  /** Whether this master has written the ring since it got the lock, and may still hold it. */
+  /** Whether this master has written the ring since it acquired the lock, and may still hold the lock. */
   get active(): boolean {
     return this.#loop.mayLive && (this.#leader?.inCharge ?? false);
   }
@@ -91,25 +96,23 @@ export class Master implements SessionUser {
     return this.#health.serving;
   }
 
-  /** For people who watch the cluster. If there are none of its slots, no master is active. */
+  /** Only the active master reports `kv_cluster_slots`, so its absence means that no master is active. */
   metrics(): Metric[] {
     const slots = Object.entries(this.#leader?.slots ?? {});
     return [eventLoopDelay(this.#time), {
-      ...{
-        name: "kv_cluster_slots",
-        kind: "gauge",
-        help: "Slots by state. Only the active master reports them.",
-      },
+      name: "kv_cluster_slots",
+      kind: "gauge",
+      help: "Slots by state. Only the active master reports them.",
       values: slots.map(([state, count]) => [{ state }, count]),
     }];
   }
 
-  /** Calls the listener each time this master becomes the active one. */
+  /** Calls the listener each time this master becomes active. */
   onActive(listener: () => void): Cancel {
     return this.#activeListeners.add(listener);
   }
 
-  /** Resolves when it listens; whether it is active shows later. Rejects when the address is taken. */
+  /** Resolves when the master listens; the election follows later. Rejects if the address is in use. */
   async start(): Promise<void> {
     const { world, address } = this.options;
     this.#listener = await world.transport.listen(
@@ -124,7 +127,7 @@ export class Master implements SessionUser {
     return this.#stop(undefined);
   }
 
-  /** Reads the coordinator in two rounds: while an owner is lost, its clients wait for this. */
+  /** Reads the coordinator in only two round trips, because the clients of a lost owner wait for this pass. */
   async pass(session: Session): Promise<void> {
     const leader = this.#leader;
     const own = { ref: { id: this.#id, incarnation: 1 } };
@@ -205,7 +208,7 @@ export class Master implements SessionUser {
     return ringToMessage(await this.#leader.request(request));
   }
 
-  /** Gives the lock to another master if there is one: it may reach the nodes that this one does not. */
+  /** Releases the lock if another master is waiting, which may reach the nodes that this one cannot. */
   async #resign(session: Session): Promise<void> {
     const nowMs = this.#time.nowMs();
     if (nowMs - this.#resignedMs < RESIGN_PERIOD_MS) return;
@@ -225,7 +228,7 @@ export class Master implements SessionUser {
     this.#leader = undefined;
   }
 
-  /** Ends the master if the cluster has other settings. */
+  /** Stops the master if the cluster was created with other settings. */
   async #readRing(session: Session): Promise<StoredRing | UnreadableRing | undefined> {
     try {
       const stored = await readRing(session, this.#paths.ring, this.#loop.wake);
@@ -258,7 +261,12 @@ export class Master implements SessionUser {
     if (lock !== this.#lock || lock.path === undefined) return;
     const { world, config } = this.options;
     this.#leader = new Leader({
-      ...{ world, config, session, lockNode: lock.path, paths: this.#paths, rings: this.#rings },
+      world,
+      config,
+      session,
+      lockNode: lock.path,
+      paths: this.#paths,
+      rings: this.#rings,
       address: this.address,
       time: this.#time,
       wake: this.#loop.wake,
@@ -275,8 +283,13 @@ export class Master implements SessionUser {
       ...this.#ping(),
       address: this.address,
       coordinator: this.#loop.state,
-      ...{ slots: [], followers: [], mismatches: [], aside: [], refusesWrites: "" },
-      ...{ minInSync: 0, transferBytesPerSecond: 0 },
+      slots: [],
+      followers: [],
+      mismatches: [],
+      aside: [],
+      refusesWrites: "",
+      minInSync: 0,
+      transferBytesPerSecond: 0,
       uptimeMs: this.options.world.clock.monotonicMs() - this.#startedMs,
       version: VERSION,
       writer: this.#rings.ring?.writer ?? "",

@@ -1,3 +1,5 @@
+/** Checkpoints, and the format of their manifest. */
+
 import { ByteReader, ByteWriter } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
@@ -18,21 +20,27 @@ export const MANIFEST_NAME = "checkpoint";
 const CARRY_RECORDS = 1024;
 const RETRY_AFTER_MS = 2000;
 
-/** Whenever so much was logged, one data file is synced. If all wait, the system writes them at once, and the log waits. */
+/**
+ * One data file is synced per this much log. Otherwise the kernel writes them all back at once, which stalls the
+ * log.
+ */
 const SYNC_EVERY_BYTES = 1 << 20;
 
-/** While slots wait for a checkpoint, data files are synced all at once, up to so much. With more, the log would wait. */
-const TOGETHER_BYTES_MAX = 4 << 20;
+/**
+ * While slots wait for a checkpoint, up to this much of the data files is synced in parallel. More would stall the
+ * log.
+ */
+const PARALLEL_SYNC_BYTES_MAX = 4 << 20;
 
-/** Behind a step on the disk the log has it alone, for so many times as long. */
-const REST_TIMES = 3;
+/** After a step of disk work, leave the disk to the log for this many times as long. */
+const THROTTLE_FACTOR = 3;
 
-/** While room is short. */
-const GIVE_BACK_EVERY_MS = 5000;
+/** The interval between checkpoints while disk space is low. */
+const RECLAIM_EVERY_MS = 5000;
 
 interface CheckpointParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly folder: string;
-  /** Tells this process from earlier ones, see `NodeRef`. */
+  /** Distinguishes this process from earlier ones: see `NodeRef`. */
   readonly incarnation: number;
   readonly checkpointBytes: number;
   readonly slots: readonly SlotState[];
@@ -40,55 +48,56 @@ interface CheckpointParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly files: DataFiles;
   readonly writer: LogWriter;
   readonly groups: GroupCommit;
-  /** Whether writes are refused for lack of room. */
+  /** Whether writes are refused for lack of disk space. */
   readonly isShort: () => boolean;
-  /** Told after each checkpoint. */
+  /** Called after each checkpoint. */
   readonly done: () => void;
 }
 
-/** The state at one moment, between two groups. */
-interface Moment {
+/** The state between two groups, as a checkpoint captures it. */
+interface Capture {
   readonly manifest: Manifest;
   readonly files: readonly DataFile[];
-  /** The slots whose copies were replaced before, and who waits for that to count. */
+  /** The slots whose replicas were replaced earlier, each with the promise that resolves once that is durable. */
   readonly replaced: readonly [SlotState, PromiseWithResolvers<void>][];
 }
 
 /**
- * Makes checkpoints: syncs the data files, writes a manifest of what they hold, and removes the log before it.
- * Uncommitted tails are written again at the start of the new segment, so that none holds it up.
+ * Takes checkpoints: syncs the data files, writes a manifest of their content, and removes the older log.
+ * Uncommitted tails are rewritten at the start of the new segment, so that they do not pin old segments.
  *
- * A crash at any step leaves the old manifest or the new one, each with its log. The old log is removed last,
- * and nobody changes a byte below the file lengths of the old manifest.
+ * A crash at any step leaves either the old manifest or the new one, each with its log. The old log is removed last,
+ * and no byte below the file lengths in the old manifest is ever changed.
  *
- * So a whole copy can be replaced past the log. Until the next manifest names the new copy, a start finds the old one.
+ * That lets a whole replica be replaced without the log: until a manifest names the new replica, recovery finds the
+ * old one.
  */
 export class Checkpoints {
-  /** Checkpoints and replacements, one at a time. */
+  /** The end of the queue that serializes checkpoints and replacements. */
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
-  /** Checkpoints whose former log is not gone yet, and the last of them. */
+  /** The number of checkpoints whose old log is still being removed, and the promise of the latest removal. */
   #releases = 0;
   #released = Promise.resolve();
-  /** A checkpoint that has not begun yet. */
+  /** A checkpoint that is queued but has not started. */
   #next: Promise<void> | undefined;
-  /** Slots whose new copies no manifest names yet, and who waits for that. The slots stay busy until then. */
+  /** Slots whose new replica is in no manifest yet, with their waiters. They stay busy until then. */
   readonly #replaced = new Map<SlotState, PromiseWithResolvers<void>>();
   #lastPosition = 0;
-  /** Where the log stood when a data file was last synced in advance. */
+  /** The log position at which a data file was last synced ahead of a checkpoint. */
   #syncedPosition = 0;
   #lastMs = 0;
   #notBeforeMs = 0;
   #retry: Cancel | undefined;
   #isStopped = false;
-  /** Set after damage was found in the log: its segments are kept for salvage in this folder, not removed. */
+  /** Set if the log was corrupt. Its old segments are then moved to this directory for inspection, not removed. */
   evidenceFolder: string | undefined;
 
   constructor(readonly parts: CheckpointParts) {}
 
-  /** Makes a checkpoint of a state that is no older than the call. */
+  /** Takes a checkpoint of a state that is no older than this call. */
   make(): Promise<void> {
-    this.#next ??= this.#alone(async () => {
+    this.#next ??= this.#serialized(async () => {
       this.#next = undefined;
       await this.#make();
       this.parts.done();
@@ -96,14 +105,14 @@ export class Checkpoints {
     return this.#next;
   }
 
-  /** Begins one when it is due, or prepares it; until {@link stop}. */
+  /** Starts a checkpoint if one is due, or else syncs a data file ahead of it. Does nothing after {@link stop}. */
   maybe(): void {
     if (this.#isStopped || this.#waiting > 0 || this.parts.clock.monotonicMs() < this.#notBeforeMs) return;
     if (this.#isDue()) return this.#begin();
     const { position } = this.parts.writer;
     if (position - Math.max(this.#lastPosition, this.#syncedPosition) < SYNC_EVERY_BYTES) return;
     this.#syncedPosition = position;
-    void this.#alone(() => this.#syncOneFile());
+    void this.#serialized(() => this.#syncOneFile());
   }
 
   async #syncOneFile(): Promise<void> {
@@ -116,32 +125,32 @@ export class Checkpoints {
   }
 
   /**
-   * Has `change` replace the slot's copy, past the log. The slot must be busy, and all its records durable. Resolves
-   * when a checkpoint has made the new copy count. That may have to wait for room on the disk. After a crash before
-   * that the slot is as it was.
+   * Lets `change` replace the slot's replica, bypassing the log. The slot must be busy and all its records durable.
+   * Resolves when a checkpoint has made the new replica durable, which may have to wait for disk space. A crash
+   * before that leaves the old replica.
    */
   async replace(slot: SlotState, change: () => Promise<void>): Promise<void> {
-    const counts = Promise.withResolvers<void>();
-    await this.#alone(async () => {
+    const durable = Promise.withResolvers<void>();
+    await this.#serialized(async () => {
       await change().catch((error) => this.parts.groups.fail(error));
-      this.#replaced.set(slot, counts);
+      this.#replaced.set(slot, durable);
     });
     this.#begin();
-    await counts.promise;
+    await durable.promise;
   }
 
-  /** Resolves when the log before the last checkpoint is gone. */
+  /** Resolves when the log before the last checkpoint has been removed. */
   get released(): Promise<void> {
     return this.#released;
   }
 
-  /** Only {@link make} makes one from now on. What is waiting for room on the disk ends. */
+  /** Stops automatic checkpoints and their retries. {@link make} still works. */
   stop(): void {
     this.#isStopped = true;
     this.#retry?.();
   }
 
-  /** Makes one, and tries again later if there is no room for it. */
+  /** Starts a checkpoint, and retries later if the disk refuses it. */
   #begin(): void {
     const { clock, log } = this.parts;
     this.make().catch((error) => {
@@ -154,7 +163,7 @@ export class Checkpoints {
     });
   }
 
-  #alone<T>(work: () => Promise<T>): Promise<T> {
+  #serialized<T>(work: () => Promise<T>): Promise<T> {
     this.#waiting++;
     const done = this.#last.then(work).finally(() => this.#waiting--);
     this.#last = done.catch(() => {});
@@ -162,30 +171,30 @@ export class Checkpoints {
   }
 
   /**
-   * Whether enough was logged since the last checkpoint. If the disk is short of room, time alone makes one due. Only a
-   * checkpoint gives back what deletes have freed.
+   * Whether enough was logged since the last checkpoint. While disk space is low, checkpoints are also periodic,
+   * because only a checkpoint reclaims what deletes have freed.
    */
   #isDue(): boolean {
     const { writer, clock, checkpointBytes, isShort } = this.parts;
     if (writer.position - this.#lastPosition >= checkpointBytes || this.#replaced.size > 0) return true;
-    return isShort() && clock.monotonicMs() - this.#lastMs >= GIVE_BACK_EVERY_MS;
+    return isShort() && clock.monotonicMs() - this.#lastMs >= RECLAIM_EVERY_MS;
   }
 
   async #make(): Promise<void> {
     const { groups, files, clock } = this.parts;
     this.#lastMs = clock.monotonicMs();
     try {
-      const moment = await groups.atRest(() => this.#take());
-      await this.#flush(moment.files);
-      await this.#write(moment.manifest);
+      const capture = await groups.atRest(() => this.#take());
+      await this.#flush(capture.files);
+      await this.#write(capture.manifest);
       this.parts.writer.vouch();
       this.#releases++;
-      this.#released = this.#released.then(() => this.#releaseLog(moment.manifest.segment));
-      files.removeAllBut(new Set(moment.files.map(({ path }) => path)));
-      for (const [slot, counts] of moment.replaced) {
+      this.#released = this.#released.then(() => this.#releaseLog(capture.manifest.segment));
+      files.removeAllBut(new Set(capture.files.map(({ path }) => path)));
+      for (const [slot, durable] of capture.replaced) {
         this.#replaced.delete(slot);
         slot.busy = undefined;
-        counts.resolve();
+        durable.resolve();
       }
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -196,7 +205,7 @@ export class Checkpoints {
     }
   }
 
-  async #take(): Promise<Moment> {
+  async #take(): Promise<Capture> {
     const { writer, slots, files, groups } = this.parts;
     if (writer.segmentBytes > 0) await writer.roll();
     const { segment, position } = writer;
@@ -216,26 +225,29 @@ export class Checkpoints {
     return { manifest, files: used, replaced: [...this.#replaced] };
   }
 
-  /** In steps: thousands of clients may have results in every slot. */
+  /** Writes the manifest in steps: every slot may hold the results of thousands of clients. */
   async #write(manifest: Manifest): Promise<void> {
     const { disk, folder, clock } = this.parts;
     const parts: Uint8Array[] = [];
     let isLarge = false;
     let startMs = clock.monotonicMs();
-    const rest = async () => {
-      // Slots may be waiting, and a rest takes longer than all the work on a small manifest.
-      if (isLarge) await restBehind(clock, startMs, this.#mayRest ? REST_TIMES : 0);
+    const throttle = async () => {
+      // Slots may be waiting, and one yield takes longer than all the work on a small manifest.
+      if (isLarge) await restBehind(clock, startMs, this.#mayThrottle ? THROTTLE_FACTOR : 0);
       startMs = clock.monotonicMs();
     };
     for (const part of encodeManifest(manifest)) {
       if (part.length > 0) parts.push(part);
       else isLarge = true;
-      await rest();
+      await throttle();
     }
-    for (const name of twins(MANIFEST_NAME)) await replaceFile(disk, folder, name, parts, rest);
+    for (const name of twins(MANIFEST_NAME)) await replaceFile(disk, folder, name, parts, throttle);
   }
 
-  /** Writes the durable part of the tails into the new segment; at least a mark, which tells where it begins. */
+  /**
+   * Rewrites the durable part of the tails into the new segment. Writes at least a mark, which records the segment's
+   * start.
+   */
   #carry(): void {
     const { writer, slots } = this.parts;
     const records: EncodedRecord[] = slots.flatMap((slot) => slot.logged().tail);
@@ -246,10 +258,10 @@ export class Checkpoints {
 
   async #flush(used: readonly DataFile[]): Promise<void> {
     const syncs = used.filter((file) => file.unsyncedBytes > 0).map((file) => () => file.sync());
-    const isLittle = used.reduce((sum, file) => sum + file.unsyncedBytes, 0) <= TOGETHER_BYTES_MAX;
-    if (this.#replaced.size > 0 && isLittle) await Promise.all(syncs.map((sync) => sync()));
+    const isSmall = used.reduce((sum, file) => sum + file.unsyncedBytes, 0) <= PARALLEL_SYNC_BYTES_MAX;
+    if (this.#replaced.size > 0 && isSmall) await Promise.all(syncs.map((sync) => sync()));
     else for (const sync of syncs) await this.#step(sync);
-    // Until the folder is synced the file may be gone with the power, also if this checkpoint fails before.
+    // A power loss can remove a new file until its directory is synced. So the flag survives a failed checkpoint.
     const created = used.filter((file) => file.created);
     const folders = new Set(created.map(({ path }) => path.slice(0, path.lastIndexOf("/"))));
     for (const path of folders) await this.parts.disk.syncFolder(path);
@@ -260,25 +272,28 @@ export class Checkpoints {
     const { clock } = this.parts;
     const startMs = clock.monotonicMs();
     await work();
-    if (this.#mayRest) await restBehind(clock, startMs, REST_TIMES);
+    if (this.#mayThrottle) await restBehind(clock, startMs, THROTTLE_FACTOR);
   };
 
-  /** Nothing waits: no other checkpoint, no stop, and no log that needs the room. */
-  get #mayRest(): boolean {
+  /** True unless another checkpoint, a replacement, a shutdown or a lack of disk space makes the work urgent. */
+  get #mayThrottle(): boolean {
     const { writer, checkpointBytes, isShort } = this.parts;
     const isBehind = this.#releases > 1 || writer.position - this.#lastPosition > checkpointBytes / 4;
     const isAwaited = this.#waiting > 1 || this.#replaced.size > 0 || this.#isStopped || isShort();
     return !isBehind && !isAwaited;
   }
 
-  /** In steps, which no start waits for. What fails for now is left to the next checkpoint. */
+  /**
+   * Removes old segments in steps. Startup does not wait for it, and the next checkpoint retries what the disk
+   * refuses.
+   */
   async #releaseLog(first: number): Promise<void> {
     const { disk, groups, writer, isShort } = this.parts;
     const { evidenceFolder } = this;
     try {
       const old = listSegments(disk, writer.folder).filter((segment) => segment < first);
-      const allRoom = isShort() || this.#isStopped;
-      if (evidenceFolder === undefined) return await writer.release(old, allRoom, this.#step);
+      const freeAll = isShort() || this.#isStopped;
+      if (evidenceFolder === undefined) return await writer.release(old, freeAll, this.#step);
       disk.makeFolder(evidenceFolder);
       for (const segment of old) {
         disk.renameNow(segmentPath(writer.folder, segment), segmentPath(evidenceFolder, segment));
@@ -293,20 +308,20 @@ export class Checkpoints {
 }
 
 /*
- * The checkpoint's manifest: what the data files hold and where the log goes on from there.
+ * The checkpoint's manifest: what the data files hold, and where the log continues.
  *
- *   u32 magic, u32 crc over the rest, f64 length of the body, body
+ *   u32 magic, u32 crc over the throttle, f64 length of the body, body
  */
 const MAGIC = 0x5043564b; // "KVCP"
 
-/** The format of the whole folder: it rises when the log or the data files change, too. */
+/** The format of the whole data directory. It also increases when the log or the data files change. */
 const FORMAT = 6;
-/** This version reads it, too. It differs only in that its logs skip no LSNs. */
+/** Still readable. It differs only in that its logs skip no LSNs. */
 const FORMER_FORMAT = 5;
 const HEAD_BYTES = 16;
 
 interface ManifestFile {
-  /** Which of the prime-sharded files, and which rewriting of it. */
+  /** The number of the data file, and its generation. */
   readonly index: number;
   readonly generation: number;
   readonly size: number;
@@ -317,7 +332,7 @@ export interface ManifestSlot {
   readonly committedLsn: number;
   readonly committedEpoch: number;
   readonly blurredThroughLsn: number;
-  /** The log has records through this one, on stable storage. */
+  /** The log holds durable records through this LSN. */
   readonly durableLsn: number;
   readonly keys: number;
   readonly digest: number;
@@ -326,20 +341,20 @@ export interface ManifestSlot {
 }
 
 export interface Manifest {
-  /** Names the process that wrote it. */
+  /** The process that wrote the manifest. */
   readonly incarnation: number;
-  /** The log after the checkpoint begins with this segment, at this position. */
+  /** The log continues with this segment, at this position. */
   readonly segment: number;
   readonly position: number;
-  /** The log was known to be on stable storage up to here. */
+  /** The position through which the log was known to be durable. */
   readonly synced: number;
   /** The older generation of a file comes first. */
   readonly files: readonly ManifestFile[];
-  /** The slots that were ever written, in order. */
+  /** The slots that have ever been written, in order. */
   readonly slots: readonly ManifestSlot[];
 }
 
-/** That of a new folder. */
+/** The manifest of a new data directory. */
 export const EMPTY_MANIFEST: Manifest = {
   incarnation: 0,
   segment: 1,
@@ -349,23 +364,30 @@ export const EMPTY_MANIFEST: Manifest = {
   slots: [],
 };
 
-/** Describes the slot as it is now. The clients' results are put together when they are written. */
+/** Captures the slot's current state. The client sessions are copied on write, and serialized later. */
 function manifestSlot(state: SlotState): ManifestSlot {
   const { sessions, slot, committedLsn, committedEpoch, blurredThroughLsn, keys, digest, damage } = state;
   const { durableLsn } = state.logged();
   sessions.hold();
   return {
-    ...{ slot, committedLsn, committedEpoch, blurredThroughLsn, durableLsn, keys, digest, damage },
+    slot,
+    committedLsn,
+    committedEpoch,
+    blurredThroughLsn,
+    durableLsn,
+    keys,
+    digest,
+    damage,
     get sessions() {
       return sessions.held();
     },
   };
 }
 
-/** A manifest is written in parts of this size or a little more. */
+/** The approximate size of each part of an encoded manifest. */
 const PART_BYTES = 64 << 10;
 
-/** Gives the manifest's file in parts. Each part takes a short time; the first ones are empty. */
+/** Yields the manifest file in parts, each after little work. It yields empty parts until the checksum is known. */
 export function* encodeManifest(manifest: Manifest): Generator<Uint8Array> {
   let out = new ByteWriter();
   const body: Uint8Array[] = [];
@@ -411,7 +433,7 @@ function encodeSlot(slot: ManifestSlot, out: ByteWriter): void {
   writeSessions(slot.sessions, out);
 }
 
-/** Throws an error when the content is broken, and KvError refused when it has another format. */
+/** Throws an Error if the content is corrupt, and KvError `refused` if it has an unknown format. */
 export function decodeManifest(content: Uint8Array): Manifest {
   const from = new ByteReader(bodyOf(content));
   const format = from.u32();
@@ -463,7 +485,7 @@ function headOf(body: readonly Uint8Array[]): Uint8Array {
 
 function bodyOf(content: Uint8Array): Uint8Array {
   const { view } = bufferOf(content);
-  // Earlier versions have written all of it twice.
+  // Earlier versions wrote the content twice into one file.
   const end = content.length < HEAD_BYTES ? 0 : HEAD_BYTES + view.getFloat64(8, true);
   const isIntact = end >= HEAD_BYTES && view.getUint32(0, true) === MAGIC &&
     crc32(content.subarray(8, end)) === view.getUint32(4, true);

@@ -50,7 +50,7 @@ Deno.test("master: the ring names the zone of a node if an operator has set one"
   ]);
 });
 
-Deno.test("master: many proposals are one write of the ring, and answered with it", async () => {
+Deno.test("master: many proposals share one write of the ring, which is their reply", async () => {
   const world = await running(1, "s");
   const before = world.ring!.version;
   const { ref } = world.program("s");
@@ -60,7 +60,7 @@ Deno.test("master: many proposals are one write of the ring, and answered with i
   assert(ring.slots.every(({ isr, isrSeq }) => isr.length === 1 && isrSeq === 3));
 });
 
-Deno.test("master: a killed data node is replaced within a second; its heir becomes a data node in the coordinator", async () => {
+Deno.test("master: a killed data node is replaced within a second, and its successor registers as a data node", async () => {
   const world = await running(2, "s", "t");
   world.nodes.get("a")!.kill("process");
   const tookMs = await world.until("another owner", () => !owners(world).includes("a"));
@@ -87,7 +87,7 @@ Deno.test("master: a killed data node is replaced within a second; its heir beco
   );
 });
 
-Deno.test("master: an heir that cannot register as a data node yet is not lost after one late answer", async () => {
+Deno.test("master: a successor that cannot register as a data node yet is not lost after one late reply", async () => {
   const world = await running(12, "s", "t");
   await world.runMs(1000);
   for (const id of ["s", "t"]) world.ensemble.cut(id, true);
@@ -103,7 +103,7 @@ Deno.test("master: an heir that cannot register as a data node yet is not lost a
   assertEquals(owners(world), [heir]);
 });
 
-Deno.test("master: a silent owner is replaced on a follower's word, or after three seconds", async () => {
+Deno.test("master: a silent owner is replaced when a follower reports it, or after three seconds", async () => {
   for (const suspected of [true, false]) {
     const world = await running(3, "s");
     await world.runMs(1000);
@@ -116,7 +116,7 @@ Deno.test("master: a silent owner is replaced on a follower's word, or after thr
   }
 });
 
-Deno.test("master: slots are given away twice within ten seconds only if the connection of their owner broke", async () => {
+Deno.test("master: slots fail over twice within ten seconds only if the connection to their owner broke", async () => {
   for (const how of ["kill", "pause"] as const) {
     const world = await running(13, "s", "t");
     world.nodes.get("a")!.kill("process");
@@ -130,7 +130,7 @@ Deno.test("master: slots are given away twice within ten seconds only if the con
   }
 });
 
-Deno.test("master: a new one, too, waits longer for who has just taken over a lost owner's slots", async () => {
+Deno.test("master: a new master also gives a recent successor its grace period", async () => {
   const world = await running(19, "s", "t");
   const second = world.addMaster();
   await world.runMs(1000);
@@ -144,7 +144,7 @@ Deno.test("master: a new one, too, waits longer for who has just taken over a lo
   assertEquals(owners(world), [heir]);
 });
 
-Deno.test("master: a new one waits no longer for a stand-in that never answered it", async () => {
+Deno.test("master: a new master gives no grace period to a stand-in that never replied to it", async () => {
   const world = await running(23, "s", "t");
   const second = world.addMaster();
   await world.runMs(1000);
@@ -175,7 +175,7 @@ Deno.test("master: nodes learn of a new ring before clients do", async () => {
   assertEquals(told, ["WatchRing", "OfferRing", "OfferRing", "WatchRing"]);
 });
 
-Deno.test("master: an owner that answers stays, without its session; one that is stuck goes", async () => {
+Deno.test("master: an owner that replies stays even without a session, and a stuck one is replaced", async () => {
   const world = await running(4, "s");
   for (const session of world.ensemble.sessions.filter(({ client }) => client === "a")) {
     world.ensemble.expire(session.id);
@@ -186,7 +186,7 @@ Deno.test("master: an owner that answers stays, without its session; one that is
   await world.until("another owner", () => owners(world)[0] === "s", 1000);
 });
 
-Deno.test("master: after a full restart owners that are not there yet are waited for, and listed again", async () => {
+Deno.test("master: after a full restart, late owners are awaited and relisted", async () => {
   const world = await running(5, "s");
   const machines = [...world.masters, ...world.nodes.values()];
   for (const machine of machines) machine.kill("power");
@@ -200,7 +200,7 @@ Deno.test("master: after a full restart owners that are not there yet are waited
   assertEquals(world.ring!.slots[0]!.isr, [{ id: "a", incarnation: 2 }, { id: "s", incarnation: 2 }]);
 });
 
-Deno.test("master: the last data node may not leave, another may, and so may a standby", async () => {
+Deno.test("master: the last data node may not leave, but other data nodes and standbys may", async () => {
   const world = await running(6, "s");
   const a = world.program("a");
   await assertRejects(() => world.wait(a.leave()), KvError, "last data node");
@@ -214,7 +214,7 @@ Deno.test("master: the last data node may not leave, another may, and so may a s
   assertEquals((await world.wait(s.leave())).standbys.map(({ leaving }) => leaving), [true]);
 });
 
-Deno.test("master: even shares are one write of the ring, which who joins and leaves keeps even", async () => {
+Deno.test("master: a rebalance is one write of the ring, and joins and leaves keep the shares even", async () => {
   const world = await running(10, "s");
   for (const id of ["b", "c"]) world.addNode(id, "data");
   await world.until("all have labels", () => world.ring!.nodes.length === 3);
@@ -256,7 +256,7 @@ Deno.test("leaving: the last data node learns that it must keep its slots; one t
   assertEquals(await leave("s"), [false, "no master answers"]);
 });
 
-Deno.test("master: a waiting one answers that it is not in charge", async () => {
+Deno.test("master: an inactive master replies that it is not in charge", async () => {
   const world = await running(7);
   const waiting = world.addMaster();
   await world.runMs(2000);
@@ -266,7 +266,7 @@ Deno.test("master: a waiting one answers that it is not in charge", async () => 
   assertEquals(error.code, "unavailable");
 });
 
-Deno.test("master: one that reaches no node while the coordinator hears it makes room for another", async () => {
+Deno.test("master: resigns if it reaches the coordinator but no node", async () => {
   const world = await running(8, "s");
   const [first] = world.masters;
   const second = world.addMaster();
@@ -280,7 +280,7 @@ Deno.test("master: one that reaches no node while the coordinator hears it makes
   assertEquals(owners(world), ["a"]);
 });
 
-Deno.test("master: it makes room, too, if the ring does not list the processes that it does not reach", async () => {
+Deno.test("master: also resigns if the unreachable processes are not in the ring", async () => {
   const world = await running(22, "s");
   const [first] = world.masters;
   const second = world.addMaster();
@@ -293,7 +293,7 @@ Deno.test("master: it makes room, too, if the ring does not list the processes t
   await world.until("the other is active", () => second.program?.active ?? false, 10_000);
 });
 
-Deno.test("master: it stays if others reach no more nodes, and gives those up that are silent for long", async () => {
+Deno.test("master: stays if other masters reach no more nodes, and gives up the nodes that stay silent", async () => {
   const world = await running(14, "s", "t");
   const masters = [world.masters[0]!, world.addMaster()];
   await world.runMs(2000);
@@ -305,7 +305,7 @@ Deno.test("master: it stays if others reach no more nodes, and gives those up th
   );
 });
 
-Deno.test("master: it does not make room because of nodes that never could be reached", async () => {
+Deno.test("master: does not resign because of nodes that were never reachable", async () => {
   const world = await running(15, "s");
   const masters = [world.masters[0]!, world.addMaster()];
   for (const id of ["w", "x", "y", "z"]) {
@@ -329,7 +329,7 @@ Deno.test("master: it is ready once it has a ring, and stays ready without the c
   assertEquals(master.program!.isReady, true);
 });
 
-Deno.test("master: one that the coordinator does not hear is active until its session may have ended", async () => {
+Deno.test("master: without the coordinator it stays active until its session may have expired", async () => {
   const world = await running(16);
   const { name, program } = world.masters[0]!;
   world.ensemble.cut(name, true);
@@ -341,7 +341,7 @@ Deno.test("master: one that the coordinator does not hear is active until its se
   await world.until("it is active again", () => program!.active);
 });
 
-Deno.test("master: it finds its own write after the answer was lost with the connection", async () => {
+Deno.test("master: recognizes its own write after the reply was lost", async () => {
   const world = await running(17, "s");
   const [a, s] = [world.program("a"), world.program("s")];
   await world.runMs(2000);
@@ -356,7 +356,7 @@ Deno.test("master: it finds its own write after the answer was lost with the con
   assert(ensemble.counts.has("coordinator connection lost after the call"));
 });
 
-Deno.test("node: it takes no ring from the master of a copied cluster, also not in an answer", async () => {
+Deno.test("node: accepts no ring from the master of a cloned cluster, not even in a reply", async () => {
   const world = new World();
   const [node, copy] = ["node", "copy"].map((name) => new SimProcess(world.scheduler, name));
   const rings = new RingKeeper();
@@ -370,7 +370,7 @@ Deno.test("node: it takes no ring from the master of a copied cluster, also not 
   }
 });
 
-Deno.test("node: it stops while the coordinator is out, also in the line for a lock", async () => {
+Deno.test("node: can stop during a coordinator outage, also while it waits for a lock", async () => {
   const world = new MasterWorld(18);
   world.addNode("a", "data");
   await world.until("a has the lock", () => world.ensemble.truth.children(PATHS.registerLock)?.length === 1);
@@ -380,7 +380,7 @@ Deno.test("node: it stops while the coordinator is out, also in the line for a l
   await world.wait(world.program("a").membership.stop());
 });
 
-Deno.test("master: while the coordinator is out nobody is kept waiting, neither owners nor operators", async () => {
+Deno.test("master: during a coordinator outage, requests of owners and operators fail quickly", async () => {
   const world = await running(11, "s");
   const [a, s] = [world.program("a"), world.program("s")];
   const rebalance = () =>
@@ -400,7 +400,7 @@ Deno.test("master: while the coordinator is out nobody is kept waiting, neither 
   assertEquals((await propose()).version, before + 1);
 });
 
-Deno.test("master: a registration that was overwritten by what it was before is put right by its process", async () => {
+Deno.test("master: a process repairs its registration if an older one overwrote it", async () => {
   const world = await running(11);
   const { address, ref, coordinator } = world.program("a");
   const path = `${PATHS.dataNodes}/${address}`;
@@ -457,7 +457,7 @@ async function watching() {
   return { world, watch, clock, master: master!, nodes, lost };
 }
 
-Deno.test("a node that only does not answer is busy for three seconds, then lost, and only that one", async () => {
+Deno.test("failure detector: a silent node is busy for three seconds and then lost, and no other node is", async () => {
   const { world, watch, nodes } = await watching();
   nodes[0]!.pause();
   await world.runMs(2900);
@@ -469,7 +469,7 @@ Deno.test("a node that only does not answer is busy for three seconds, then lost
   assertEquals([...watch.lost()], []);
 });
 
-Deno.test("a node that is busy is not lost because its connection breaks, if it can be connected to", async () => {
+Deno.test("failure detector: a broken connection does not make a busy node lost while it accepts new ones", async () => {
   const { world, watch, nodes, master, lost } = await watching();
   nodes[0]!.pause();
   await world.runUntil(() => [...world.network.links].some(({ processes }) => processes[1] === nodes[0]));
@@ -481,7 +481,7 @@ Deno.test("a node that is busy is not lost because its connection breaks, if it 
   assertEquals([...watch.lost()], [["d1", "dead"]]);
 });
 
-Deno.test("a node may have lost its registration: one slow answer is not its end", async () => {
+Deno.test("failure detector: a node without a registration survives one slow reply", async () => {
   const { world, watch, nodes, lost } = await watching();
   watch.follow(RING, REGISTERED.slice(1));
   nodes[0]!.pause();
@@ -494,7 +494,7 @@ Deno.test("a node may have lost its registration: one slow answer is not its end
   assertEquals([...watch.lost()], [["d1", "dead"]]);
 });
 
-Deno.test("a master that was stopped itself takes nobody for lost", async () => {
+Deno.test("failure detector: a master that was paused itself declares no node lost", async () => {
   const { world, watch, master, lost } = await watching();
   for (const pausedMs of [450, 700, 1000, 2000, 5000]) {
     // While questions are under way. An event loop looks at the time before it looks for answers.
@@ -510,7 +510,7 @@ Deno.test("a master that was stopped itself takes nobody for lost", async () => 
   }
 });
 
-Deno.test("whoever has not come yet is waited for as long as others still come, but not for ever", async () => {
+Deno.test("failure detector: missing nodes are awaited while others still arrive, but not indefinitely", async () => {
   const { world, watch, clock } = await watching();
   const follow = (...names: string[]) => {
     const nodes = names.map((id, i) => ({
@@ -538,7 +538,7 @@ Deno.test("whoever has not come yet is waited for as long as others still come, 
   assertEquals([...watch.lost()], [["late", "dead"]]);
 });
 
-Deno.test("a master that hardly gets to run takes nobody for lost", async () => {
+Deno.test("failure detector: a master that is starved of CPU declares no node lost", async () => {
   const { world, watch, master, nodes, lost } = await watching();
   // Some answers come too late for the limit of the call, since both ends are held up; and the others complain.
   Object.assign(world.network.settings, { spike: 0.3, spikeMs: 300 });
@@ -556,7 +556,7 @@ Deno.test("a master that hardly gets to run takes nobody for lost", async () => 
   assertEquals([...lost], ["d1"]);
 });
 
-Deno.test("a master that is held up now and then still finds the node that is silent", async () => {
+Deno.test("failure detector: a master with occasional stalls still detects a silent node", async () => {
   const { world, watch, master, nodes } = await watching();
   nodes[1]!.pause();
   for (let i = 0; i < 20; i++) {
