@@ -241,7 +241,7 @@ export class Leader {
       return reject(asKvError(error));
     }
     const { node, by, slots } = request;
-    log("warn", "an owner is forced on slots: acknowledged writes may be lost", {
+    log("warn", "an operator forced an owner on slots: acknowledged writes may be lost", {
       node: node?.id,
       by,
       slots: slots.map(({ slot }) => slot).join(),
@@ -273,7 +273,7 @@ export class Leader {
     const known = [...met.map(({ ring }) => ring.version), rings.version, before.version, accepted.version];
     const version = Math.max(...known) + 1;
     const stored = await this.#writer.replace(this.#current, accepted, version);
-    log("warn", "an operator has replaced the coordinator's ring by the one that the nodes know", {
+    log("warn", "an operator has replaced the coordinator's ring with the one that the nodes know", {
       before: before.version,
       accepted: accepted.version,
       ring: version,
@@ -315,7 +315,7 @@ export class Leader {
     this.#inCharge = true;
     const { config: { promiseMs, copies }, world: { log } } = this.options;
     const why = tooManyCopies(ring, copies);
-    if (why !== undefined) log("warn", `each slot goes on with ${ring.copies} copies`, { why });
+    if (why !== undefined) log("warn", `keeping the replication factor at ${ring.copies}`, { why });
     if (ring.promiseMs === promiseMs) return;
     const ignored = { cluster: ring.promiseMs, configuration: promiseMs };
     log("warn", "promiseMs was fixed when the cluster was created: the configured value is ignored", ignored);
@@ -338,7 +338,7 @@ export class Leader {
       // Our copy of the ring may just be stale. Halt only if the coordinator confirms that it is current.
       await this.#writer.confirm(this.#current);
       this.halted =
-        `${address} has taken ${why}; was the coordinator restored from an old copy, or emptied, or is this a copy of a cluster that runs?`;
+        `${address} has ${why}; was the coordinator restored from an old backup or emptied, or is this a clone of a running cluster?`;
       log("error", "this master writes nothing until kv admin accept-ring", { why: this.halted });
       throw new KvError("unavailable", this.halted);
     }
@@ -373,7 +373,9 @@ export class Leader {
     const message = ringToMessage(ring);
     for (const { address } of [...ring.nodes, ...ring.standbys]) {
       transport.call(address, cluster.offerRing, message, CALL_TIMEOUT_MS)
-        .catch((error) => log("debug", "a node did not take the ring", { address, error: messageOf(error) }));
+        .catch((error) =>
+          log("debug", "could not send the ring to a node", { address, error: messageOf(error) })
+        );
     }
     clock.after(0, () => rings.offer(ring));
   }
@@ -436,13 +438,13 @@ export function toAsk(view: View): NodeRef[] {
 /** Makes the most urgent decision; undefined if none is left. Restarted nodes come first, and joining nodes last. */
 export function reconcile(view: View, answers: Inspections): Decision | Refusal | undefined {
   const steps: readonly [what: string, decide: () => RingChange | Refusal | undefined][] = [
-    ["processes are back", () => relist(view, answers)],
-    ["owners are replaced", () => promote(view, answers)],
-    ["processes have gone", () => removeGone(view, answers)],
-    ["standbys are listed", () => listStandbys(view, answers)],
-    ["all servers know a higher level", () => withLevel(view)],
-    ["another number of copies", () => withCopies(view)],
-    ["a node joins", () => join(view, answers)],
+    ["relisted restarted nodes", () => relist(view, answers)],
+    ["replaced lost owners", () => promote(view, answers)],
+    ["retired departed nodes", () => removeGone(view, answers)],
+    ["added standbys", () => listStandbys(view, answers)],
+    ["raised the feature level", () => withLevel(view)],
+    ["changed the replication factor", () => withCopies(view)],
+    ["added a data node", () => join(view, answers)],
   ];
   for (const [what, decide] of steps) {
     const decided = decide();
@@ -480,7 +482,7 @@ function changedBy(
     case "user":
       return withUser(ring, request.request);
     case "accept":
-      return "the coordinator's ring is the one that the nodes know: nothing is to be accepted";
+      return "the coordinator's ring is the one that the nodes know: there is nothing to accept";
     default:
       return ring;
   }

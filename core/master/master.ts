@@ -172,7 +172,7 @@ export class Master implements SessionUser {
   }
 
   #fail(error: Error): void {
-    this.options.world.log("error", "the master stops", { error: error.message });
+    this.options.world.log("error", "the master is stopping", { error: error.message });
     this.#stop(error);
   }
 
@@ -216,7 +216,7 @@ export class Master implements SessionUser {
     const lock = this.#lock;
     if (others.length < 2 || lock === undefined) return;
     this.#resignedMs = nowMs;
-    this.options.world.log("warn", "most nodes cannot be reached from here: another master is to take over");
+    this.options.world.log("warn", "most nodes are unreachable from this master; resigning");
     this.#lock = undefined;
     this.#deposed();
     void lock.release();

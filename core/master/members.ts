@@ -118,8 +118,8 @@ function foreignNode(
   const candidate = asking.find((each) => clusterOf(each) !== ring.clusterId);
   if (candidate === undefined) return undefined;
   const reason =
-    `its folder belongs to cluster ${clusterOf(candidate)}, this is cluster ${ring.clusterId}; ` +
-    "name the folder of a node of this cluster, or an empty one";
+    `its data directory belongs to cluster ${clusterOf(candidate)}, this is cluster ${ring.clusterId}; ` +
+    "use a data directory of this cluster, or an empty one";
   return { candidate, reason };
 }
 
@@ -175,8 +175,8 @@ export function rivalsOf(view: View, returned: readonly Registered[]): RingNode[
 }
 
 function whyRefused(clone: Registered, { address }: RingNode): string {
-  return `the process at ${address} is the same node: one of the two folders is a copy of the other. ` +
-    `Start the one at ${clone.address} with an empty folder, or stop the one at ${address} first`;
+  return `the process at ${address} is the same node: one of the two data directories is a copy of the other. ` +
+    `Start the one at ${clone.address} with an empty directory, or stop the one at ${address} first`;
 }
 
 /**

@@ -289,7 +289,7 @@ export class Watched {
   }
 
   why(loss: Loss): string {
-    if (loss === "stuck") return "its disk takes no writes";
-    return this.gone ? "nobody listens at its address" : "it does not answer";
+    if (loss === "stuck") return "its disk accepts no writes";
+    return this.gone ? "nothing listens at its address" : "it does not answer";
   }
 }

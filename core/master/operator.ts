@@ -80,9 +80,9 @@ export function forceRefusal(
     const refusal = entry === undefined
       ? `there is no slot ${slot}: the last one is ${ring.slots.length - 1}`
       : entry.owner === undefined
-      ? `slot ${slot} never had an owner: there is nothing to be rescued`
+      ? `slot ${slot} never had an owner: there is nothing to recover`
       : entry.epoch !== epoch || entry.isrSeq !== isrSeq
-      ? `slot ${slot} has changed meanwhile (epoch ${epoch}, now ${entry.epoch}): look at it again`
+      ? `slot ${slot} has changed meanwhile (epoch ${epoch}, now ${entry.epoch}): check it and try again`
       : liveReplica(view, answers, slot, entry);
     if (refusal !== undefined) return refusal;
   }
@@ -101,13 +101,13 @@ function liveReplica(
     const name = nameIn(view, ref);
     const answer = answerOf(answers, ref) ?? answerOf(view.known, ref);
     if ((newest.get(ref.id)?.ref.incarnation ?? 0) > ref.incarnation) {
-      return `slot ${slot}: ${name} was started again and is about to be listed: wait for that`;
+      return `slot ${slot}: ${name} has restarted and is about to rejoin: wait for that`;
     }
     if (isLost(view, answers, ref) || answer?.unusable.has(slot)) continue;
-    if (answer === undefined) return `slot ${slot}: ${name} is not known to be lost yet: wait some seconds`;
+    if (answer === undefined) return `slot ${slot}: ${name} is not known to be lost yet: wait a few seconds`;
     return sameRef(ref, owner)
-      ? `slot ${slot} has its owner, ${name}, which is alive and has a good copy`
-      : `slot ${slot}: ${name} is alive and has a complete copy: it becomes the owner by itself when there is none`;
+      ? `slot ${slot} has its owner, ${name}, which is alive and has an intact replica`
+      : `slot ${slot}: ${name} is alive and has a complete replica: it will become the owner automatically`;
   }
   return undefined;
 }
@@ -128,8 +128,8 @@ async function checkNotEmpty(view: View, request: ForceOwnerRequest, transport: 
   if (empty.length === 0) return;
   throw new KvError(
     "refused",
-    `node ${address} has nothing at all of slot ${empty.map(({ slot }) => slot).join(", ")}: ` +
-      "all keys there would be gone. Say --accept-empty if they are to start empty",
+    `node ${address} has no data for slot ${empty.map(({ slot }) => slot).join(", ")}: ` +
+      "all keys there would be lost. Add --accept-empty to start with empty slots",
   );
 }
 
@@ -148,14 +148,14 @@ async function stopOwners(
     const own = slots.filter(({ slot }) => ownerBefore(ring.slots, slot).id === owner.id);
     const address = addressOf(ring, owner);
     const trouble = address === undefined
-      ? "it is not listed, so that its address is not known"
+      ? "it is not in the ring, so its address is unknown"
       : await stopOwner(address, owner, own, transport);
     if (trouble === undefined || request.ownerIsDead) continue;
     throw new KvError(
       "refused",
       `the owner, node ${address ?? "(not listed now)"} (id ${owner.id}), has not ` +
-        `confirmed that it has stopped: ${trouble}. If it goes on somewhere, two nodes answer for the same keys. ` +
-        "Say --owner-is-dead if you know that no process of it runs",
+        `confirmed that it has stopped: ${trouble}. If it is still running, two nodes will serve the same keys. ` +
+        "Add --owner-is-dead if you are sure that it has stopped",
     );
   }
 }
@@ -224,7 +224,7 @@ export async function ringToAccept(
   }));
   const all = answers.flat();
   if (from?.id === "" && isBlank(before)) {
-    throw new KvError("refused", "ZooKeeper has no ring to keep: leave the word zookeeper out");
+    throw new KvError("refused", "ZooKeeper has no ring to keep: omit the argument zookeeper");
   }
   if (from?.id === "") return inNewEpochs(before, all.map(({ ring }) => ring));
   const known = all.filter(({ ref }) => from === undefined || ref.id === from.id)
@@ -242,7 +242,7 @@ export async function ringToAccept(
     : "rings of different clusters";
   throw new KvError(
     "refused",
-    `${newest.address} and ${rival.address} have ${different}: name the node whose ring is to count`,
+    `${newest.address} and ${rival.address} have ${different}: name the node whose ring to accept`,
   );
 }
 
@@ -282,5 +282,5 @@ export function withHigherVersions(ring: Ring, above: number, commonLevel = 0): 
   }
   const level = Math.max(ring.level, Math.min(commonLevel, FINE_SKIPPING_LEVEL));
   if (level >= SKIPPING_LEVEL) return { ...ring, level, versionsAbove };
-  return "some servers have an older version of kv, or are away: start all with this version, and try again";
+  return "some servers have an older version of kv, or are down: start all with this version, and try again";
 }

@@ -58,7 +58,7 @@ export function checkSlots(slots: readonly number[], msn: number): void {
   if (isGood) return;
   throw new KvError(
     "invalid",
-    `the request names ${slots.length} slots: name each of 0 to ${msn - 1} once at most`,
+    `the request names ${slots.length} slots: each must be from 0 to ${msn - 1}, and appear at most once`,
   );
 }
 

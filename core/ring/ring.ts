@@ -327,7 +327,7 @@ export function checkSameSettings(configured: ClusterSettings, cluster: ClusterS
     if (own === created) continue;
     const problem = `${name} is ${own} in the configuration, but the cluster was created with ${created}`;
     const remedy = `set ${name} to ${created}, or use another root for a new cluster`;
-    throw new KvError("refused", `${problem}, which can never change: ${remedy}`);
+    throw new KvError("refused", `${problem}, which cannot be changed: ${remedy}`);
   }
 }
 

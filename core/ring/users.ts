@@ -16,7 +16,7 @@ const RULES_MAX = 64;
 /** Why the name is invalid; undefined if it is valid. */
 export function nameFault(name: string): string | undefined {
   if (USER_NAME.test(name)) return undefined;
-  return `"${name}" is no name of a user: it has 1 to 63 small letters, digits and dashes, with no dash at its ends`;
+  return `"${name}" is not a valid user name: use 1 to 63 lowercase letters, digits and dashes, with no dash at either end`;
 }
 
 /** The users after the change, or a string if it is refused. */
@@ -27,7 +27,7 @@ export function withUserChange(users: readonly User[], request: ChangeUserReques
   const user = users.find((each) => each.name === name);
   const others = users.filter((each) => each !== user);
   if (change?.$case === "add") {
-    if (user !== undefined) return `there is a user ${name} already. To give another token, remove it first`;
+    if (user !== undefined) return `user ${name} already exists. To issue a new token, remove the user first`;
     const added = { name, tokenHash: change.add, admin: false, rules: [] };
     return [...others, added].toSorted((a, b) => a.name < b.name ? -1 : 1);
   }
@@ -39,7 +39,7 @@ export function withUserChange(users: readonly User[], request: ChangeUserReques
 
 function withRights(user: User, change: ChangeUserRequest["change"]): User | string {
   if (change?.$case === "admin") return { ...user, admin: change.admin };
-  if (change?.$case !== "allow") return "the change is not known here";
+  if (change?.$case !== "allow") return "this server does not know this kind of change";
   const { prefix, access } = change.allow;
   if (prefix.length > KEY_BYTES_MAX) {
     return `the prefix has ${prefix.length} bytes, more than a key can have: ${KEY_BYTES_MAX}`;

@@ -154,7 +154,7 @@ export class Checkpoints {
   #begin(): void {
     const { clock, log } = this.parts;
     this.make().catch((error) => {
-      log("warn", "no checkpoint could be made; it is tried again", { error });
+      log("warn", "the checkpoint failed; retrying", { error });
       this.#notBeforeMs = clock.monotonicMs() + RETRY_AFTER_MS;
       this.#retry?.();
       if (!this.#isStopped && isRefusal(error.cause)) {
@@ -201,7 +201,7 @@ export class Checkpoints {
       if (!isRefusal(error)) groups.fail(error);
       if (error.fault === "busy") this.#lastPosition = -Infinity;
       const code = error.fault === "full" ? "disk-full" : "unavailable";
-      throw new KvError(code, `no checkpoint could be made: ${error.message}`, {}, { cause: error });
+      throw new KvError(code, `the checkpoint failed: ${error.message}`, {}, { cause: error });
     }
   }
 

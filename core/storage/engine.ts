@@ -141,8 +141,8 @@ export class Engine {
       release();
       const { fault, code } = error as { fault?: unknown; code?: unknown };
       if (fault !== "full" && code !== "disk-full") throw error;
-      const why = `the disk of ${folder} is full, and a node needs some room to start`;
-      throw new KvError("disk-full", `${why}; make room and start it again`, {}, { cause: error });
+      const why = `the disk of ${folder} is full, and a node needs some free space to start`;
+      throw new KvError("disk-full", `${why}; free some space and start it again`, {}, { cause: error });
     }
   }
 
@@ -227,7 +227,7 @@ export class Engine {
   /** Deletes this node's replica of the slot. Resolves when the deletion is durable. */
   drop(slot: number): Promise<void> {
     const state = this.#slot(slot);
-    return this.#replace(state, "its copy is being deleted", async () => {
+    return this.#replace(state, "its replica is being deleted", async () => {
       this.recovered.entries.clear(state);
       state.sessions.replace({ forgotten: "", clients: [] });
       state.blurredThroughLsn = 0;
@@ -375,7 +375,7 @@ export class Engine {
     const { index } = this.#intact(slot);
     for (const row of index.walk(WALKED_CELLS).flatMap((rows) => rows)) {
       if (this.#slot(slot).index !== index) {
-        throw new KvError("unavailable", "the copy was replaced", { slot });
+        throw new KvError("unavailable", "the replica was replaced", { slot });
       }
       yield index.places.key(row);
     }
@@ -415,7 +415,7 @@ export class Engine {
     this.#checkpoints.stop();
     await this.#compaction.stop();
     const warn = (error: unknown) =>
-      this.options.log("warn", "no checkpoint was made at the end; the log has all", { error });
+      this.options.log("warn", "the final checkpoint failed; the log still holds all writes", { error });
     if (this.#failure === undefined) await this.#checkpoints.make().catch(warn);
     await this.#checkpoints.released;
     this.#groups.close();
@@ -472,7 +472,7 @@ export class Engine {
 
   #onFailed(error: Error): void {
     this.#failure = error;
-    this.options.log("error", "the storage has failed and takes no more writes", { error });
+    this.options.log("error", "the storage has failed and accepts no more writes", { error });
     this.#failures.tell(error);
   }
 
@@ -572,13 +572,13 @@ class SpaceGate {
     this.#refusedAtMs ??= this.clock.monotonicMs();
     this.refused();
     const why = this.#shortageOf(this.#free);
-    throw new KvError("disk-full", `${why}; make room and writes go on by themselves`);
+    throw new KvError("disk-full", `${why}; free some space, and writes resume automatically`);
   }
 
   #shortageOf(free: number): string {
     const mib = (bytes: number) => `${(bytes / (1 << 20)).toFixed(1)} MiB`;
     const reserve = mib(this.reserveBytes);
-    const owed = this.#reservedBytes > 0 ? `, ${mib(this.#reservedBytes)} for copies on their way here` : "";
+    const owed = this.#reservedBytes > 0 ? `, ${mib(this.#reservedBytes)} for incoming snapshots` : "";
     return `the disk of ${this.folder} is full: ${mib(free)} free, ${reserve} are kept in reserve${owed}`;
   }
 

@@ -54,7 +54,7 @@ export function recover(
   const read = readLog(disk, logFolder, salt, manifest.segment, manifest.position, manifest.synced);
   const tornAt = replay(read, manifest, entries, slots, log);
   for (const { slot, damage } of slots) {
-    if (damage !== undefined) log("error", `slot ${slot} is damaged: ${damage.reason}`, { ...damage });
+    if (damage !== undefined) log("error", `slot ${slot} is corrupt: ${damage.reason}`, { ...damage });
   }
   // Starting the new segment at the torn tail's position cuts that tail off: see `readLog`.
   const segment = Math.max(manifest.segment, ...listSegments(disk, logFolder)) + 1;
@@ -84,13 +84,13 @@ export function openIdentity(options: EngineOptions): { identity: Identity; mani
   if (identity === undefined || manifest === undefined) {
     const path = `${folder}/${identity === undefined ? IDENTITY_NAME : MANIFEST_NAME}`;
     const message =
-      `${path} is missing, and the rest cannot be read without it; put it back, ${OR_START_EMPTY}`;
+      `${path} is missing, and the data directory cannot be read without it; restore it, ${OR_START_EMPTY}`;
     throw new KvError("damaged", message);
   }
   if (identity.incarnation >= manifest.incarnation) return { identity, manifest };
   // Two processes with the same incarnation would be mistaken for each other.
   const { incarnation } = manifest;
-  const message = "identity.json is older than the rest of the folder; starts are counted on from there";
+  const message = "identity.json is older than the manifest; continuing from the manifest's incarnation";
   options.log("warn", message, { folder, found: identity.incarnation, incarnation });
   return { identity: { ...identity, incarnation }, manifest };
 }
@@ -128,11 +128,13 @@ function loadCheckpoint(
   for (const { index, generation, size } of manifest.files) {
     loadFile(entries.files.restore(index, generation, size), entries, slots, suspects, broken);
   }
-  for (const { file, offset, reason } of broken) log("warn", `broken data file: ${reason}`, { file, offset });
+  for (const { file, offset, reason } of broken) {
+    log("warn", `corrupt data file: ${reason}`, { file, offset });
+  }
   for (const saved of manifest.slots) restoreSlot(slots[saved.slot]!, saved, broken);
   for (const { record, file } of suspects) {
-    const damage = { file: file.path, offset: record.offset, reason: "the value of a record is broken" };
-    log("warn", "broken data file", damage);
+    const damage = { file: file.path, offset: record.offset, reason: "the value of a record is corrupt" };
+    log("warn", "corrupt data file", damage);
     const slot = slots[record.slot]!;
     if (entries.liveRow(slot, file, record) >= 0) slot.damage ??= damage;
   }
@@ -172,7 +174,7 @@ function restoreSlot(slot: SlotState, saved: ManifestSlot, broken: readonly Dama
   slot.sessions.replace(saved.sessions);
   if (slot.keys === saved.keys && slot.digest === saved.digest) return;
   slot.damage ??= broken[0] ??
-    { file: "checkpoint", offset: 0, reason: "the slot's entries are not those that the checkpoint counted" };
+    { file: "checkpoint", offset: 0, reason: "the slot's entries do not match the checkpoint's digest" };
 }
 
 /** `broken` means that only the record's header is intact. */
@@ -209,9 +211,9 @@ function replay(
   const run = new Replay(manifest, entries, slots);
   run.records(merged(read.records(), damage), cutAt);
   if (torn !== undefined) {
-    log("info", "the log's torn tail is cut off", { file: torn.file, offset: torn.offset });
+    log("info", "truncating the torn tail of the log", { file: torn.file, offset: torn.offset });
   }
-  for (const { file, offset } of damage) log("error", "the log is damaged", { file, offset });
+  for (const { file, offset } of damage) log("error", "the log is corrupt", { file, offset });
   run.assign(damage, log);
   return torn?.position;
 }
@@ -255,14 +257,14 @@ class Replay {
       if (!track.broken && !everySlot) continue;
       const at = damage.find(({ record }) => record?.slot === slot.slot) ?? first;
       const known = at === undefined ? { file: "log", offset: 0 } : { file: at.file, offset: at.offset };
-      slot.damage ??= { ...known, reason: "records of the log are broken or missing" };
+      slot.damage ??= { ...known, reason: "log records are corrupt or missing" };
       slot.tail.length = 0;
       slot.durableLsn = slot.committedLsn;
       // The slot must never accept an epoch below one that it has seen.
       slot.committedEpoch = Math.max(slot.committedEpoch, track.lastEpoch);
     }
     if (everySlot) {
-      log("error", "it cannot be told which slots the lost records belong to: all are set aside");
+      log("error", "the lost log records cannot be attributed to slots; treating all slots as corrupt");
     }
   }
 

@@ -5,8 +5,9 @@ import { type Disk, isRefusal, type Log } from "../platform/ports.ts";
 import { readWhole } from "../platform/replace_file.ts";
 
 /** The last resort for a corrupt data directory; the end of an error message. */
-export const OR_START_EMPTY = "or start with an empty folder. That gives up this copy for good: " +
-  "look first whether `kv status` tells of others in sync";
+export const OR_START_EMPTY =
+  "or start with an empty directory. That discards this node's replicas for good: " +
+  "first check with `kv status` that other replicas are in sync";
 
 /** The names of such a file and of its backup copy, in the order in which they are written. */
 export const twins = (name: string): readonly string[] => [name, `${name}.copy`];
@@ -28,7 +29,7 @@ export function readTwins<T>(
       if (content === undefined) continue;
       const decoded = decode(content);
       if (each !== name) {
-        log("warn", `${name} is missing or broken, and is repaired from its twin`, { path, faults });
+        log("warn", `${name} is missing or corrupt; restoring it from its backup copy`, { path, faults });
       }
       return decoded;
     } catch (error) {
@@ -38,8 +39,8 @@ export function readTwins<T>(
     }
   }
   if (faults.length === 0) return undefined;
-  const message = `the folder cannot be read without ${name}: ${
+  const message = `the data directory cannot be read without ${name}: ${
     faults.join("; ")
-  }; put it back, ${OR_START_EMPTY}`;
+  }; restore it, ${OR_START_EMPTY}`;
   throw new KvError("damaged", message);
 }

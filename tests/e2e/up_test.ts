@@ -154,7 +154,7 @@ Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, wit
   await using ensemble = await Ensemble.start(folder.path, 1);
   await using up = new KvProcess([...args, "--zookeeper", "--zk", ensemble.addresses]);
   const addr = await up.ready("master");
-  await up.errorLine(/writes nothing until kv admin accept-ring.* has taken ring \d+ of cluster/);
+  await up.errorLine(/writes nothing until kv admin accept-ring.* has ring \d+ of cluster/);
   const stopped = await runKv(["status", "--addr", addr]);
   assertMatch(
     stopped.out,

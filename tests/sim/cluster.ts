@@ -37,7 +37,7 @@ const FOLDER = "/data";
 /** Far below the time after which a silent node may be given up, as it may have been silent before it ended. */
 const HASTE_MS = 1000;
 /** No fault may make a server say this: copies differ only if a test makes them differ. */
-const FALSE_ALARM = /copies of a slot are not the same|records are not in the files/;
+const FALSE_ALARM = /copies of a slot are not the same|live records are missing from the data files/;
 
 export interface Listeners {
   said?: (machine: string, level: string, text: string) => void;

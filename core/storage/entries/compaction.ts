@@ -118,7 +118,7 @@ export class Compaction {
       if (rewrittenBytes > 0) await checkpoint();
     } catch (error) {
       if (error instanceof DiskError && error.fault === "io") failed(error);
-      else log("warn", "compaction was put off", { error: messageOf(error) });
+      else log("warn", "compaction was postponed", { error: messageOf(error) });
     }
   }
 

@@ -152,7 +152,7 @@ export interface BrokenData {
 
 /** Describes the range for a log message. */
 export function whyBroken({ offset, end, unreadable }: BrokenData): string {
-  return `${end - offset} bytes ${unreadable ? "cannot be read from the disk" : "are no valid record"}`;
+  return `${end - offset} bytes ${unreadable ? "cannot be read from the disk" : "are not a valid record"}`;
 }
 
 /**

@@ -43,7 +43,7 @@ export class Entries {
   damaged(slot: SlotState, damage: Damage): void {
     if (slot.damage !== undefined) return;
     slot.damage = damage;
-    this.log("error", `slot ${slot.slot} is damaged: ${damage.reason}`, { ...damage });
+    this.log("error", `slot ${slot.slot} is corrupt: ${damage.reason}`, { ...damage });
     queueMicrotask(() => this.damages.tell(slot.slot, damage));
   }
 
@@ -248,7 +248,7 @@ export class Entries {
     }
     file.damaged = true;
     this.damaged(slot, { file: file.path, offset, reason });
-    throw new KvError("damaged", `slot ${slot.slot} is damaged: ${reason} (${file.path}, byte ${offset})`, {
+    throw new KvError("damaged", `slot ${slot.slot} is corrupt: ${reason} (${file.path}, byte ${offset})`, {
       slot: slot.slot,
     });
   }
@@ -313,7 +313,7 @@ export class SlotState extends SlotLog implements SlotView {
     const { slot, damage } = this;
     if (damage !== undefined) {
       const { file, offset, reason } = damage;
-      throw new KvError("damaged", `slot ${slot} is damaged: ${reason} (${file}, byte ${offset})`, { slot });
+      throw new KvError("damaged", `slot ${slot} is corrupt: ${reason} (${file}, byte ${offset})`, { slot });
     }
     this.checkIdle();
   }

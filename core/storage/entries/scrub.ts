@@ -106,7 +106,7 @@ export class Scrub {
     this.passes++;
     if (!this.#isFullPass) return;
     const { slots, entries, files } = this.parts;
-    const damage = { file: files.folder, offset: 0, reason: "records are not in the files" };
+    const damage = { file: files.folder, offset: 0, reason: "live records are missing from the data files" };
     for (const slot of slots) if (this.#unseen[slot.slot] !== 0) entries.damaged(slot, damage);
   }
 
@@ -157,7 +157,7 @@ export class Scrub {
   #broken(file: DataFile, range: BrokenData): void {
     const { entries, slots, log } = this.parts;
     const { offset, end } = range;
-    log("warn", `broken data file: ${whyBroken(range)}`, { file: file.path, offset });
+    log("warn", `corrupt data file: ${whyBroken(range)}`, { file: file.path, offset });
     entries.damagedIn(slots, file, offset, end);
   }
 }

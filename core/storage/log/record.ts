@@ -349,7 +349,7 @@ export function* recordsOf(message: Uint8Array): Generator<EncodedRecord> {
   while (at < message.length) {
     const end = recordEnd(buffer, at, 0);
     if (end === undefined || !isBodyIntact(buffer, at, end)) {
-      throw new KvError("invalid", `the batch is broken at byte ${at} of ${message.length}`);
+      throw new KvError("invalid", `the batch is corrupt at byte ${at} of ${message.length}`);
     }
     yield recordIn(buffer, at);
     at = end;

@@ -313,7 +313,7 @@ Deno.test("master: does not resign because of nodes that were never reachable", 
     world.addNode(id, "standby");
   }
   await world.runMs(10_000);
-  assertEquals(world.said.filter((line) => line.includes("another master is to take over")), []);
+  assertEquals(world.said.filter((line) => line.includes("resigning")), []);
 });
 
 Deno.test("master: it is ready once it has a ring, and stays ready without the coordinator", async () => {

@@ -45,7 +45,7 @@ Deno.test("reconcile: a node with a ring of another cluster is refused", () => {
     assertEquals([world.ring.nodes.length, world.ring.standbys.length], [1, 0]);
     assertEquals(
       world.refused.get("b/1"),
-      "its folder belongs to cluster another, this is cluster cluster; name the folder of a node of this cluster, " +
+      "its data directory belongs to cluster another, this is cluster cluster; use a data directory of this cluster, " +
         "or an empty one",
     );
   }
@@ -154,7 +154,7 @@ Deno.test("reconcile: a process on a clone of a live node's directory is refused
   world.settle();
   assertMatch(
     world.refused.get("a/2")!,
-    /^the process at a:1 is the same node: one of the two folders is a copy/,
+    /^the process at a:1 is the same node: one of the two data directories is a copy/,
   );
   assertEquals(world.ring.nodes[0]!.ref, original.ref);
   world.refused.clear();

@@ -304,10 +304,10 @@ Deno.test("force: is refused while an intact replica may be alive, for an unfit 
   assertMatch(refusal(world, right), /cannot write/);
   world.living.get("s")!.stuck = false;
   world.start("b", "data", 2);
-  assertMatch(refusal(world, right), /started again/);
+  assertMatch(refusal(world, right), /has restarted/);
   world.kill("b");
   world.sync(["a"], (each) => each === slot);
-  assertMatch(refusal(world, wish(world, "s", slot!)), /node a:1 .* has a complete copy/);
+  assertMatch(refusal(world, wish(world, "s", slot!)), /node a:1 .* has a complete replica/);
   world.living.get("a")!.unusable.add(slot!);
   assertEquals(refusal(world, wish(world, "s", slot!)), "");
 });
@@ -315,7 +315,7 @@ Deno.test("force: is refused while an intact replica may be alive, for an unfit 
 Deno.test("force: a corrupt replica can be forced on its own owner; a silent member that is not lost is awaited", () => {
   const world = cluster(["a"]);
   const right = wish(world, "a", 7);
-  assertMatch(refusal(world, right), /alive and has a good copy/);
+  assertMatch(refusal(world, right), /alive and has an intact replica/);
   world.living.get("a")!.unusable.add(7);
   force(world, right);
   assertEquals([world.entry(7).owner?.id, world.entry(7).lineage], ["a", 2]);

@@ -418,7 +418,7 @@ for (const how of ["its master goes on", "another master takes over"] as const) 
     assertEquals(world.ring, ringFromJson(old));
     assertMatch(
       await world.wait(haltedOf(world, number)),
-      /taken ring \d+, while the coordinator has ring \d+/,
+      /has ring \d+, while the coordinator has ring \d+/,
     );
 
     const call = (from?: string) => {
@@ -432,7 +432,7 @@ for (const how of ["its master goes on", "another master takes over"] as const) 
     assertEquals([members(world.ring!), world.ring?.standbys.length], [members(latest), 1]);
     await world.until("decisions go on: the dead standby goes", () => world.ring?.standbys.length === 0);
     assertEquals(await world.wait(haltedOf(world, number)), "");
-    await assertRejects(() => world.wait(call()), KvError, "nothing is to be accepted");
+    await assertRejects(() => world.wait(call()), KvError, "there is nothing to accept");
   });
 }
 

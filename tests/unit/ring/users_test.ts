@@ -68,9 +68,9 @@ Deno.test("users: valid changes are applied, and invalid ones refused", () => {
   });
   assertEquals(change("bob", { $case: "add", add: "" }), "bob0");
   assertEquals(change("alice", { $case: "add", add: "hash" }), "alice0 bob0");
-  assertMatch(change("bob", { $case: "add", add: "" }), /there is a user bob already/);
+  assertMatch(change("bob", { $case: "add", add: "" }), /user bob already exists/);
   for (const name of ["", "Bob", "-b", "b-", "b.c", "b".repeat(64)]) {
-    assertMatch(change(name, { $case: "add", add: "" }), /is no name of a user/);
+    assertMatch(change(name, { $case: "add", add: "" }), /is not a valid user name/);
   }
   assertEquals(change("bob", allow("a", READ)), "alice0 bob1");
   assertEquals(change("bob", allow("a", WRITE)), "alice0 bob1");
@@ -81,6 +81,6 @@ Deno.test("users: valid changes are applied, and invalid ones refused", () => {
   for (let i = 0; i < 64; i++) change("bob", allow(`${i}`, READ));
   assertMatch(change("bob", allow("more", READ)), /has 64 rules already/);
   assertMatch(change("carol", { $case: "remove", remove: true }), /there is no user carol/);
-  assertMatch(change("bob", undefined), /not known here/);
+  assertMatch(change("bob", undefined), /does not know this kind of change/);
   assertEquals(change("bob", { $case: "remove", remove: true }), "alice0");
 });

@@ -146,7 +146,7 @@ for (const name of ["checkpoint", "identity.json"]) {
       const before = contents();
       const { code, message } = await assertRejects(() => openOn(copy), KvError, name);
       assertEquals([code, contents()], ["damaged", before], how);
-      assert(message.includes("gives up this copy"), message);
+      assert(message.includes("discards this node's replicas"), message);
     }
   });
 }
@@ -208,7 +208,7 @@ Deno.test("storage: startup on a full disk fails with advice and changes no data
     }
     failed++;
     assert(result instanceof KvError && result.code === "disk-full", String(result));
-    assert(result.message.endsWith("make room and start it again"));
+    assert(result.message.endsWith("free some space and start it again"));
     copy.faults.capacityBytes = Infinity;
     const { damaged } = await openHarmed(copy, truth, () => {});
     assertEquals(damaged, []);
@@ -567,7 +567,7 @@ Deno.test("scrub: reports a missing record, but not one that moves during the pa
   pass(disk, 300);
   assertEquals([1, 2, 3].map((slot) => engine.slot(slot).damage?.reason), [
     undefined,
-    "records are not in the files",
+    "live records are missing from the data files",
     undefined,
   ]);
   await engine.close();

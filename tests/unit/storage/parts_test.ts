@@ -54,8 +54,8 @@ Deno.test("file lock: many readers or one writer, in FIFO order", () => {
   lock.releaseRead();
   lock.releaseWrite();
   assertEquals(order.at(-1), "last writer");
-  assertStringIncludes(bugOf(() => lock.releaseRead()), "by who holds it");
-  assertStringIncludes(bugOf(() => lock.releaseWrite()), "by who holds it");
+  assertStringIncludes(bugOf(() => lock.releaseRead()), "is held when it is released");
+  assertStringIncludes(bugOf(() => lock.releaseWrite()), "is held when it is released");
   assert(lock.tryWrite());
 });
 
