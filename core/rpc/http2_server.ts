@@ -24,8 +24,12 @@ import { WINDOW_BYTES } from "./messages.ts";
  */
 export const CONCURRENT_STREAMS = { authenticated: CONNECTION_STREAMS_MAX + 200, anonymous: 100 } as const;
 
-/** Within this period, a connection may waste as many streams as it may have open. */
-const WASTE_PERIOD_MS = 10_000;
+/**
+ * A connection may reset this many streams, or have them refused, in a burst and per second. The limits lie below those
+ * of nghttp2 (1000 and 33), which cannot be changed in Deno and end the connection with an error.
+ */
+const WASTE_BURST = 500;
+const WASTE_PER_SECOND = 30;
 const REFUSALS: ReadonlySet<number> = new Set([Status.UNAUTHENTICATED, Status.PERMISSION_DENIED]);
 
 /** grpc-js truncates a timeout to 32 bits of milliseconds, so a longer one may expire at once. This is 24 days. */
@@ -63,9 +67,9 @@ class SessionGuard {
   #limit: number;
   #open = 0;
   #lastStreamId = 0;
-  /** Streams that were reset or refused since #wasteSinceMs. */
+  /** A leaky bucket of the streams that were reset or refused, and the time of its last update. */
   #wasted = 0;
-  #wasteSinceMs = -Infinity;
+  #wastedAtMs = 0;
   #isDraining = false;
 
   constructor(
@@ -86,7 +90,9 @@ class SessionGuard {
     capTimeout(headers);
     if (this.#limit === CONCURRENT_STREAMS.anonymous && this.isUser(headers.authorization ?? "")) {
       this.#limit = CONCURRENT_STREAMS.authenticated;
-      if (!this.session.destroyed) this.session.settings({ maxConcurrentStreams: this.#limit });
+      if (this.session.destroyed) return;
+      this.session.settings({ maxConcurrentStreams: this.#limit });
+      this.session.ping(() => {}); // Deno sends new settings only together with another frame
     }
   }
 
@@ -94,8 +100,9 @@ class SessionGuard {
     this.#open--;
     if (stream.rstCode !== 0 || REFUSALS.has(Number(stream.sentHeaders?.["grpc-status"]))) {
       const nowMs = this.clock.monotonicMs();
-      if (nowMs - this.#wasteSinceMs > WASTE_PERIOD_MS) [this.#wasted, this.#wasteSinceMs] = [0, nowMs];
-      if (++this.#wasted > this.#limit) this.#drain();
+      this.#wasted = 1 + Math.max(0, this.#wasted - (nowMs - this.#wastedAtMs) * WASTE_PER_SECOND / 1000);
+      this.#wastedAtMs = nowMs;
+      if (this.#wasted > Math.min(WASTE_BURST, this.#limit)) this.#drain();
     }
     if (this.#isDraining && this.#open === 0) this.session.destroy();
   }

@@ -1,0 +1,214 @@
+/** Limits, deadlines and authentication, as a stock gRPC client meets them. */
+
+import { Client, credentials, Metadata, type ServiceError, status as Status } from "@grpc/grpc-js";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { once } from "node:events";
+import http2 from "node:http2";
+import { RingAccess } from "../../../core/cluster/access.ts";
+import { RingKeeper } from "../../../core/cluster/rings.ts";
+import { hashOfToken } from "../../../core/platform/certificates.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Call, Services } from "../../../core/platform/ports.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import { createRing } from "../../../core/ring/ring.ts";
+import {
+  Admission,
+  CONNECTION_READS_MAX,
+  CONNECTION_STREAMS_MAX,
+  REQUEST_BYTES_MAX,
+} from "../../../core/rpc/admission.ts";
+import { unsentReplies } from "../../../core/rpc/buffers.ts";
+import { guarded } from "../../../core/rpc/credentials.ts";
+import { deferClose } from "../../../core/rpc/defer_close.ts";
+import { errorFromStatus, errorToStatus } from "../../../core/rpc/errors.ts";
+import { CONCURRENT_STREAMS } from "../../../core/rpc/http2_server.ts";
+import { kv, routing } from "../../../core/rpc/messages.ts";
+import { grpcSender } from "../../../core/rpc/wire.ts";
+import { TestAuthority } from "./certificates.ts";
+import { key, newCliTransport, newTransport } from "./fixture.ts";
+
+const FOUND = { found: true, value: new Uint8Array(), version: 1, ttlMs: 0 };
+const EMPTY_MESSAGE = new Uint8Array(5);
+const same = (bytes: Buffer) => bytes;
+
+/** A server without TLS, and a bare HTTP/2 connection to it. */
+async function start(bind: (services: Services) => void, settings: http2.Settings = {}) {
+  const server = await newTransport().listen("127.0.0.1:0", bind);
+  const sessions: http2.ClientHttp2Session[] = [];
+  const connect = () => {
+    const session = deferClose(http2.connect(`http://${server.address}`, { settings }));
+    sessions.push(session.on("error", () => {}));
+    return session;
+  };
+  return {
+    address: server.address,
+    connect,
+    async [Symbol.asyncDispose]() {
+      for (const session of sessions) session.destroy();
+      await server.close();
+    },
+  };
+}
+
+function request(session: http2.ClientHttp2Session, path: string, more: http2.OutgoingHttpHeaders = {}) {
+  const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", ...more };
+  return session.request(headers).on("error", () => {}).end(EMPTY_MESSAGE);
+}
+
+function statusOf(stream: http2.ClientHttp2Stream): Promise<number> {
+  return new Promise((resolve) => {
+    const check = ({ "grpc-status": status }: http2.IncomingHttpHeaders) => status && resolve(Number(status));
+    stream.on("response", check).on("trailers", check).on("close", () => resolve(-1)).resume();
+  });
+}
+
+async function until(isTrue: () => boolean): Promise<void> {
+  for (let waitedMs = 0; !isTrue(); waitedMs += 5) {
+    assert(waitedMs < 30_000, `timed out waiting for ${isTrue}`);
+    await systemClock.sleep(5);
+  }
+}
+
+Deno.test("limits: calls with a token queue above the announced limit, and a wrong token is UNAUTHENTICATED", async () => {
+  using authority = await TestAuthority.make();
+  const rings = new RingKeeper();
+  const access = new RingAccess(rings);
+  const users = [{ name: "app", admin: false, tokenHash: hashOfToken("secret"), rules: [] }];
+  rings.offer({ ...createRing({ msn: 13, hash: "fnv1a32", levels: 2 }, "c", "w", "n"), users });
+  const certificates = authority.open("node");
+  let [running, handled] = [0, 0];
+  const all = Promise.withResolvers<void>();
+  const server = await newTransport({ certificates }).listen(
+    "127.0.0.1:0",
+    (services) =>
+      services.unary(kv.add, async () => {
+        if (++running === 3 * CONCURRENT_STREAMS.anonymous) all.resolve();
+        await all.promise;
+        return { sum: ++handled, version: 1 };
+      }),
+    access,
+  );
+  const tls = guarded(credentials.createSsl(Buffer.from(certificates.pems.ca)));
+  const client = new Client(server.address, tls, { "grpc.ssl_target_name_override": "node.kv" });
+  const add = (authorization: string) =>
+    new Promise<ServiceError | null>((resolve) => {
+      const metadata = new Metadata();
+      metadata.set("authorization", authorization);
+      const options = { deadline: Date.now() + 30_000 };
+      client.makeUnaryRequest(kv.add.path, same, same, Buffer.alloc(0), metadata, options, resolve);
+    });
+  const refusal = (await add("Bearer guess"))!;
+  assertEquals(refusal.code, Status.UNAUTHENTICATED);
+  const packed = refusal.metadata.get("grpc-status-details-bin")[0] as Buffer;
+  assertEquals(errorFromStatus({ ...refusal, packed }, "x").code, "forbidden");
+  // All are in flight at once only if the token has raised the connection's limit.
+  const schemes = ["Bearer", "bearer", "BEARER "];
+  const calls = Array.from(
+    { length: 3 * CONCURRENT_STREAMS.anonymous },
+    (_, i) => add(`${schemes[i % 3]} secret`),
+  );
+  assertEquals([new Set(await Promise.all(calls)), handled], [new Set([null]), calls.length]);
+  client.close();
+  await server.close();
+});
+
+Deno.test("limits: a watch too many is refused alone, and neither it nor a flood of resets ends the others", async () => {
+  let open = 0;
+  await using server = await start((services) => {
+    services.unary(kv.get, () => FOUND);
+    services.stream(routing.watchRing, () => (open++, { message() {}, closed: () => void open-- }));
+  });
+  const session = server.connect();
+  const [{ maxConcurrentStreams }] = await once(session, "remoteSettings");
+  assertEquals(maxConcurrentStreams, CONCURRENT_STREAMS.authenticated);
+  const watch = () => request(session, routing.watchRing.path);
+  const watches = Array.from({ length: CONNECTION_STREAMS_MAX }, watch);
+  assertEquals(await statusOf(watch()), Status.RESOURCE_EXHAUSTED);
+  assertEquals(await statusOf(request(session, kv.get.path)), Status.OK);
+  assertEquals(open, CONNECTION_STREAMS_MAX);
+
+  const goaway = once(session, "goaway");
+  for (const stream of watches.splice(0, 900)) stream.close(http2.constants.NGHTTP2_CANCEL);
+  assertEquals((await goaway)[0], http2.constants.NGHTTP2_NO_ERROR);
+  await until(() => open <= watches.length);
+  assertEquals(await statusOf(request(server.connect(), kv.get.path)), Status.OK);
+  assertEquals([open, watches.filter(({ closed }) => closed).length], [watches.length, 0]);
+});
+
+Deno.test("limits: reads wait while replies are unread, and the oldest unread replies are dropped", async () => {
+  const value = new Uint8Array(2 << 20);
+  let handled = 0;
+  const bind = (services: Services) => services.unary(kv.get, () => (handled++, { ...FOUND, value }));
+  await using server = await start(bind, { initialWindowSize: 0 });
+  const stall = async (count: number) => {
+    const session = server.connect();
+    await once(session, "remoteSettings");
+    const streams = Array.from({ length: count }, () => request(session, kv.get.path));
+    await once(streams[Math.min(count, CONNECTION_READS_MAX) - 1]!, "response");
+    await new Promise((resolve) => session.ping(resolve));
+    return streams;
+  };
+  const [oldest] = await stall(2 * CONNECTION_READS_MAX);
+  assertEquals(handled, CONNECTION_READS_MAX);
+  await stall(unsentReplies.bytesMax / value.length - CONNECTION_READS_MAX);
+  await until(() => oldest!.closed);
+  assertEquals(oldest!.rstCode, http2.constants.NGHTTP2_ENHANCE_YOUR_CALM);
+});
+
+Deno.test("limits: large requests in flight are bounded in bytes, and small ones always pass", () => {
+  const admission = new Admission();
+  let started = 0;
+  const admit = (bytes: number) => admission.admitCall("client", kv.put.path, bytes, () => started++);
+  const release = admit(REQUEST_BYTES_MAX);
+  assertEquals(assertThrows(() => admit(1 << 20), KvError).code, "overloaded");
+  admit(100);
+  release();
+  admit(1 << 20);
+  assertEquals(started, 3);
+});
+
+Deno.test("limits: a gRPC stream applies backpressure by bytes, not by the number of messages", () => {
+  const unwritten: (() => void)[] = [];
+  let drains = 0;
+  const send = grpcSender({ write: (_, written) => unwritten.push(written) > 0 }, () => drains++);
+  assertEquals([send(new Uint8Array(10)), send(new Uint8Array(1 << 20))], [true, false]);
+  assertEquals(unwritten.map((written) => (written(), drains)), [0, 1]);
+});
+
+Deno.test("limits: an error that quotes long input still fits into the headers", () => {
+  const { details, packed } = errorToStatus(new KvError("invalid", `bad \ud800${"€".repeat(9000)}: do this`));
+  assertMatch(details, /^bad .*: do this$/);
+  assert(encodeURI(details).length + packed!.length * 4 / 3 < 8000);
+});
+
+Deno.test("deadlines: any deadline that gRPC can express leaves the handler time", async () => {
+  const daysLeft: number[] = [];
+  await using server = await start((services) =>
+    services.unary(kv.get, async (_request, _caller, call) => {
+      await systemClock.sleep(5);
+      daysLeft.push(Math.round(call.timeLeftMs() / 86_400_000));
+      return FOUND;
+    })
+  );
+  const session = server.connect();
+  for (const timeout of ["48H", "600H", "43200M", "4233600S", "99999999H", "86400000m", undefined]) {
+    assertEquals(await statusOf(request(session, kv.get.path, { "grpc-timeout": timeout })), Status.OK);
+  }
+  assertEquals(daysLeft, [2, 24, 24, 24, 24, 1, Infinity]);
+});
+
+Deno.test("deadlines: a handler sees that its caller has disconnected, by either protocol", async () => {
+  const calls: Call[] = [];
+  await using server = await start((services) =>
+    services.unary(kv.get, (_request, _caller, call) => (calls.push(call), new Promise(() => {})))
+  );
+  for (const client of [newTransport(), newCliTransport()]) {
+    const failed = client.call(server.address, kv.get, key("a"), 600_000).catch(() => {});
+    await until(() => calls.length === 1);
+    const call = calls.pop()!;
+    assert(call.timeLeftMs() > 0);
+    client.close();
+    await failed;
+    await until(() => call.timeLeftMs() === 0);
+  }
+});
