@@ -172,6 +172,12 @@ export class Connection implements Carrier {
       {
         message: (batch) => whileOpen(() => this.#receive(batch)),
         drained: () => whileOpen(() => this.#drained()),
+        // Nodes of older releases do not begin with their ID, so a ping checks it.
+        fellBack: () =>
+          this.#ping().then(
+            () => whileOpen(() => this.#phase === "opening" && this.#opened(this.node.ref.id)),
+            (error) => whileOpen(() => this.#phase === "opening" && this.#failed(error)),
+          ),
         closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection"))),
       } satisfies Incoming<ReplyBatch>,
     );

@@ -158,6 +158,14 @@ export class RingSource {
   #offer(message: RingMessage, from: Address): void {
     // A beat of the stream has version 0.
     if (this.#closed || message.version === 0) return;
+    // Such a server would ignore a TTL silently, and has no add, list or watch.
+    if (message.copies === 0) {
+      const advice = "upgrade the servers first, or use the client of their version";
+      throw new KvError(
+        "refused",
+        `${from} runs an older version of kv than this client supports: ${advice}`,
+      );
+    }
     const before = this.#current;
     // A blank ring gives way to one that a master has accepted, not to that of a listed process.
     const mayChange = before === undefined || isBlank(before) && this.options.masters.includes(from);

@@ -6,7 +6,6 @@
 import { ChannelCredentials, type experimental } from "@grpc/grpc-js";
 import type { Http2Session } from "node:http2";
 import type { Socket } from "node:net";
-import process from "node:process";
 import { systemClock } from "../platform/system.ts";
 import { deferClose } from "./defer_close.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
@@ -57,14 +56,18 @@ async function connectGuarded(
     cancel = systemClock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => reject(new Error(problem)));
     connector.connect(socket).then(resolve, reject);
   }).finally(() => cancel());
-  // grpc-js creates the session in the microtasks that follow. The next tick comes after them, and before any input.
-  process.nextTick(() => guardSession(result.socket));
+  // grpc-js creates the session next, and at once adds listeners to the socket. Any later hook could miss the first frames.
+  const guardOnce = () => {
+    const session = sessionOf(result.socket);
+    if (session === undefined) return;
+    result.socket.off("newListener", guardOnce);
+    guardSession(session);
+  };
+  result.socket.on("newListener", guardOnce);
   return result;
 }
 
-function guardSession(socket: Socket): void {
-  const session = sessionOf(socket);
-  if (session === undefined) return;
+function guardSession(session: Http2Session): void {
   const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
     session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
   });

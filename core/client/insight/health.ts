@@ -31,6 +31,12 @@ export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[
 }
 
 function withoutRing(servers: readonly ServerStatus[]): Problem {
+  // A server has a ring, but the client could not use it.
+  if (servers.some(({ reply }) => reply?.active && reply.ringVersion > 0)) {
+    const what = "the servers have a ring that this version of kv cannot read: they may be older";
+    const todo = "upgrade the servers first, or use the kv command of their version";
+    return { state: "unavailable", what, todo, slots: [] };
+  }
   const answer = servers.some(({ reply }) => reply !== undefined);
   return {
     state: "unavailable",

@@ -2,9 +2,12 @@
 
 import { assertEquals } from "@std/assert";
 import { once } from "node:events";
+import http2 from "node:http2";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { splitAddress } from "../../../core/platform/address.ts";
 import type { Address, Transport } from "../../../core/platform/ports.ts";
+import { systemClock } from "../../../core/platform/system.ts";
+import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { Frame, openBody } from "../../../core/rpc/frames.ts";
 import { kv } from "../../../core/rpc/messages.ts";
 import { batch, key, newCliTransport, newTransport, withServer } from "./fixture.ts";
@@ -80,3 +83,21 @@ for (const [kind, newClient] of [["client", newTransport], ["command", newCliTra
       assertEquals(await operate(client, address), [1, 2, 3, "closed"]);
     }, newClient()));
 }
+
+Deno.test("fallback: connections to a server that sends its settings first outlive the handshake timeout", async () => {
+  const server = http2.createServer().on("session", deferClose).on("sessionError", () => {});
+  server.on("stream", async (stream: http2.ServerHttp2Stream) => {
+    stream.on("error", () => {}).resume();
+    await systemClock.sleep(2200);
+    if (stream.destroyed) return;
+    stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
+    stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" })).end(new Uint8Array(5));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const clients = Array.from({ length: 10 }, () => newCliTransport());
+  const replies = await Promise.all(clients.map((client) => client.call(address, kv.get, key("a"), 30_000)));
+  assertEquals(replies.map(({ found }) => found), clients.map(() => false));
+  for (const client of clients) client.close();
+  await once(server.close(), "close");
+});

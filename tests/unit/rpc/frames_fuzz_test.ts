@@ -63,15 +63,14 @@ async function check(random: SeededRandom, end: "client" | "server"): Promise<vo
     drained() {},
     ended() {},
   };
-  if (end === "client") {
-    new DirectClient(socket, clock, { address: "a:1", path: "/p", token: undefined }, listener);
-  } else {
-    const server: DirectServer = new DirectServer(
-      socket,
-      clock,
-      () => (isOpen = true, server.accept(listener)),
-    );
-  }
+  const accept = () => {
+    isOpen = true;
+    (stream as DirectServer).accept(listener);
+  };
+  const target = { address: "a:1", path: "/p", token: undefined };
+  const stream = end === "client"
+    ? new DirectClient(socket, clock, target, listener)
+    : new DirectServer(socket, clock, accept);
   const input = drawInput(random);
   for (let at = 0; at < input.length && !socket.destroyed;) {
     socket.push(input.subarray(at, at += random.pick([1, 2, 4, 9, 200, 5000])));
