@@ -1,107 +1,180 @@
-import { Client, credentials } from "@grpc/grpc-js";
-import { type Imported, sizeFault, type Source } from "./source.ts";
-import { KvError } from "../../core/platform/errors.ts";
-import { Reader, Writer } from "../../proto/wire.ts";
+/** Reads all keys of etcd through gRPC, at one revision for as long as etcd keeps it. */
+
+import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
+import {
+  type ChannelCredentials,
+  Client,
+  credentials,
+  Metadata,
+  type ServiceError,
+  status,
+} from "@grpc/grpc-js";
+import { addressOf, connectionHint, type Endpoint, withoutPassword } from "./endpoint.ts";
+import {
+  decodeAuthenticateResponse,
+  decodeRangeResponse,
+  encodeAuthenticateRequest,
+  encodeRangeRequest,
+  type RangeResponse,
+  ZERO_KEY,
+} from "./etcd_messages.ts";
+import type { Source, SourceKey, SourceOptions } from "./source.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { guarded } from "../../core/rpc/credentials.ts";
 
 const RANGE = "/etcdserverpb.KV/Range";
-const PAGE = 1000;
-/** In a request: from the given key to the last one of all. */
-const TO_THE_END = new Uint8Array(1);
-const ANSWER_BYTES_MAX = 64 << 20;
+const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
+const REPLY_BYTES_MAX = 64 * 2 ** 20;
+/** etcd limits a page only in keys. Each limit is chosen for this size, judging by the page before. */
+const PAGE_BYTES = 4 * 2 ** 20;
+const PAGE_KEYS_MAX = 1000;
+/** A page of so many values of etcd's default maximum size fits into a reply. */
+const SMALL_PAGE_KEYS = 16;
+const HAS_LEASE = "it is attached to a lease, which kv cannot keep alive";
 
-interface Found {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly hasLease: boolean;
+export function openEtcd(endpoint: Endpoint, options: SourceOptions): Promise<Source> {
+  return Promise.resolve(new EtcdSource(endpoint, options));
 }
 
-interface Page {
-  readonly found: readonly Found[];
-  readonly revision: number;
-  readonly hasMore: boolean;
-}
+class EtcdSource implements Source {
+  readonly #client: Client;
+  /** Undefined before the login; empty if none is needed. */
+  #token: string | undefined;
+  /** The revision that both passes read; 0 until the next page has chosen one. */
+  #revision = 0;
+  #hasReplied = false;
+  #hasWarned = false;
 
-/** All keys of an etcd cluster, as they were at one moment. */
-export function openEtcd(url: string): Source {
-  const client = new Client(url.replace(/^etcd:\/\//, "").replace(/\/$/, ""), credentials.createInsecure(), {
-    "grpc.max_receive_message_length": ANSWER_BYTES_MAX,
-  });
-  const ask = (request: Uint8Array) =>
-    new Promise<Page>((resolve, reject) => {
-      const encode = (bytes: Uint8Array) => Buffer.from(bytes);
-      client.makeUnaryRequest(RANGE, encode, pageFrom, request, (error, page) => {
-        if (page !== undefined) resolve(page);
-        else reject(new KvError("unavailable", `${url} does not answer: ${error?.details}`));
+  constructor(private readonly endpoint: Endpoint, private readonly options: SourceOptions) {
+    this.#client = new Client(addressOf(endpoint), guarded(credentialsOf(endpoint)), {
+      "grpc.max_receive_message_length": REPLY_BYTES_MAX,
+      // The library sends the host as the TLS server name, which must not be an IP address. See `credentialsOf`.
+      ...isIP(endpoint.host) === 0 ? {} : { "grpc.ssl_target_name_override": "etcd.invalid" },
+    });
+  }
+
+  inspect(): AsyncIterable<SourceKey[]> {
+    return this.#pages(false);
+  }
+
+  read(): AsyncIterable<SourceKey[]> {
+    return this.#pages(true);
+  }
+
+  [Symbol.dispose](): void {
+    this.#client.close();
+  }
+
+  async *#pages(isWriting: boolean): AsyncGenerator<SourceKey[]> {
+    let [from, limit] = [ZERO_KEY, SMALL_PAGE_KEYS];
+    for (;;) {
+      const { keys, hasMore } = await this.#page(from, limit, isWriting && from !== ZERO_KEY);
+      yield keys.map(({ key, value, hasLease }) => (
+        { key, value, valueBytes: value.length, obstacle: hasLease ? HAS_LEASE : undefined }
+      ));
+      const last = keys.at(-1);
+      if (!hasMore || last === undefined) return;
+      from = Buffer.concat([last.key, ZERO_KEY]);
+      const bytes = keys.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+      limit = Math.max(1, Math.min(PAGE_KEYS_MAX, Math.floor(keys.length * PAGE_BYTES / bytes)));
+    }
+  }
+
+  /** Each remedy changes something that the next attempt cannot fail on again, so the loop ends. */
+  async #page(from: Uint8Array, limit: number, isPartWritten: boolean): Promise<RangeResponse> {
+    for (let isTokenNew = this.#token === undefined;;) {
+      this.#token ??= await this.#logIn();
+      try {
+        const page = await this.#call(
+          RANGE,
+          encodeRangeRequest(from, limit, this.#revision),
+          decodeRangeResponse,
+        );
+        this.#revision ||= page.revision;
+        return page;
+      } catch (cause) {
+        const { code, details } = cause as ServiceError;
+        if (code === status.OUT_OF_RANGE && this.#revision !== 0) {
+          this.#revision = 0;
+          if (isPartWritten) this.#warnOfCompaction();
+        } else if (!isTokenNew && (code === status.UNAUTHENTICATED || /auth store is old/.test(details))) {
+          [this.#token, isTokenNew] = [undefined, true];
+        } else if (code === status.RESOURCE_EXHAUSTED && limit > 1) {
+          limit = limit > SMALL_PAGE_KEYS ? SMALL_PAGE_KEYS : 1;
+        } else if (code === status.DEADLINE_EXCEEDED && limit > SMALL_PAGE_KEYS) {
+          limit = SMALL_PAGE_KEYS;
+        } else {
+          throw this.#explained(cause);
+        }
+      }
+    }
+  }
+
+  #warnOfCompaction(): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.options.warn(
+      "etcd was compacted. The import continues at the newest revision, so it is not one snapshot",
+    );
+  }
+
+  async #logIn(): Promise<string> {
+    const { user, password = "" } = this.endpoint;
+    if (user === undefined) return "";
+    try {
+      return await this.#call(
+        AUTHENTICATE,
+        encodeAuthenticateRequest(user, password),
+        decodeAuthenticateResponse,
+      );
+    } catch (cause) {
+      if (/authentication is not enabled/.test(messageOf(cause))) return "";
+      throw this.#explained(cause);
+    }
+  }
+
+  #call<Reply>(path: string, request: Uint8Array, decode: (bytes: Uint8Array) => Reply): Promise<Reply> {
+    const metadata = new Metadata();
+    if (this.#token) metadata.set("token", this.#token);
+    const options = { deadline: Date.now() + this.options.timeoutMs };
+    const encode = (bytes: Uint8Array) => Buffer.from(bytes);
+    return new Promise((resolve, reject) => {
+      this.#client.makeUnaryRequest(path, encode, decode, request, metadata, options, (error, reply) => {
+        if (reply === undefined) return reject(error);
+        this.#hasReplied = true;
+        resolve(reply);
       });
     });
-  /** The same for all reads, so that nothing is changed between them. */
-  let revision = 0;
-  async function* pages(): AsyncIterable<readonly Found[]> {
-    let from = TO_THE_END;
-    for (let hasMore = true; hasMore;) {
-      const page = await ask(rangeRequest(from, revision));
-      revision ||= page.revision;
-      hasMore = page.hasMore;
-      if (page.found.length > 0) yield page.found;
-      from = new Uint8Array([...page.found.at(-1)?.key ?? [], 0]);
-    }
   }
-  const faultOf = ({ key, value, hasLease }: Found) =>
-    hasLease ? "it goes with a lease, which kv does not have" : sizeFault(key, value.length);
-  return {
-    async *inspect() {
-      for await (const found of pages()) yield found.map((each) => ({ key: each.key, fault: faultOf(each) }));
-    },
-    async *read(): AsyncIterable<readonly Imported[]> {
-      for await (const found of pages()) yield found.filter((each) => faultOf(each) === undefined);
-    },
-    close: () => client.close(),
-  };
-}
 
-// Fields of etcd's messages, by number: https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/
-
-function rangeRequest(from: Uint8Array, revision: number): Uint8Array {
-  const writer = Writer.create().uint32(10).bytes(from).uint32(18).bytes(TO_THE_END).uint32(24).int64(PAGE);
-  if (revision > 0) writer.uint32(32).int64(revision);
-  return writer.finish();
-}
-
-/** Calls `take` for each field of a message; it returns whether it has read the field. */
-function fieldsOf(reader: Reader, end: number, take: (field: number) => boolean): void {
-  while (reader.pos < end) {
-    const tag = reader.uint32();
-    if (!take(tag >>> 3)) reader.skipType(tag & 7);
+  #explained(cause: unknown): KvError {
+    const { code, details = messageOf(cause) } = cause as Partial<ServiceError>;
+    const [etcd, reason] = [`etcd at ${addressOf(this.endpoint)}`, withoutPassword(details, this.endpoint)];
+    if (/user name is empty/.test(details)) {
+      return new KvError("forbidden", `${etcd} requires a login: write USER:PASSWORD@ before the host`);
+    }
+    if (code === status.PERMISSION_DENIED) {
+      return new KvError("forbidden", `${etcd} does not let this user read all keys: ${reason}`);
+    }
+    if (code === status.UNAUTHENTICATED || /authentication failed/.test(details)) {
+      return new KvError("forbidden", `${etcd} refused the login: ${reason}`);
+    }
+    const why = code === status.DEADLINE_EXCEEDED
+      ? `no reply for ${this.options.timeoutMs} ms (--timeout-ms)`
+      : reason.replace(/\.? *Resolution note:.*/s, "");
+    const hint = this.#hasReplied ? "" : connectionHint(why, this.endpoint);
+    return new KvError("unavailable", `${etcd} does not answer: ${why}${hint}`);
   }
 }
 
-function pageFrom(bytes: Buffer): Page {
-  const reader = Reader.create(bytes);
-  const found: Found[] = [];
-  let [revision, hasMore] = [0, false];
-  fieldsOf(reader, reader.len, (field) => {
-    if (field === 1) {
-      const end = reader.uint32() + reader.pos;
-      fieldsOf(reader, end, (inner) => inner === 3 && (revision = reader.int64()) >= 0);
-    } else if (field === 2) {
-      found.push(foundFrom(reader));
-    } else if (field === 3) {
-      hasMore = reader.bool();
-    }
-    return field <= 3;
+/** The certificate must name the host of the URL, whatever server name was sent. */
+function credentialsOf({ tls, host }: Endpoint): ChannelCredentials {
+  if (tls === undefined) return credentials.createInsecure();
+  const [ca, key, cert] = [tls.ca, tls.key, tls.cert].map((pem) =>
+    pem === undefined ? null : Buffer.from(pem)
+  );
+  return credentials.createSsl(ca, key, cert, {
+    checkServerIdentity: (_, peer) => checkServerIdentity(host, peer),
   });
-  return { found, revision, hasMore };
-}
-
-function foundFrom(reader: Reader): Found {
-  const end = reader.uint32() + reader.pos;
-  let [key, value, hasLease] = [new Uint8Array(0), new Uint8Array(0), false];
-  fieldsOf(reader, end, (field) => {
-    if (field === 1) key = new Uint8Array(reader.bytes());
-    else if (field === 5) value = new Uint8Array(reader.bytes());
-    // Its number may be larger than this program can read.
-    else if (field === 6) hasLease = true;
-    return field === 1 || field === 5;
-  });
-  return { key, value, hasLease };
 }

@@ -1,30 +1,24 @@
-/** Another database, of which `kv import` takes the keys. It only reads there. */
+/** The interface of a database that `kv import` reads. A source never writes to its database. */
 
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
-
-export interface Source {
-  /** Every key, in groups; `fault` says why kv cannot have it. */
-  inspect(): AsyncIterable<readonly Inspected[]>;
-  /** The keys without a fault, in groups. */
-  read(): AsyncIterable<readonly Imported[]>;
-  close(): void;
+export interface Source extends Disposable {
+  /** Every key, in groups. Values may be left out. */
+  inspect(): AsyncIterable<readonly SourceKey[]>;
+  /** Every key, in groups of bounded size. A key has its value if `fits` holds for it. */
+  read(fits: (key: SourceKey) => boolean): AsyncIterable<readonly SourceKey[]>;
 }
 
-export interface Inspected {
+export interface SourceKey {
   readonly key: Uint8Array;
-  readonly fault: string | undefined;
+  readonly valueBytes: number;
+  readonly value?: Uint8Array | undefined;
+  /** Above 0. Undefined: no TTL. */
+  readonly ttlMs?: number | undefined;
+  /** Why no kv cluster can store the key, whatever its limits. */
+  readonly obstacle?: string | undefined;
 }
 
-export interface Imported {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly ttlMs?: number;
-}
-
-export function sizeFault(key: Uint8Array, valueBytes: number): string | undefined {
-  if (key.length === 0) return "the key is empty";
-  if (key.length > KEY_BYTES_MAX) return `the key has ${key.length} bytes, more than ${KEY_BYTES_MAX}`;
-  return valueBytes > VALUE_BYTES_MAX
-    ? `the value has ${valueBytes} bytes, more than ${VALUE_BYTES_MAX}`
-    : undefined;
+export interface SourceOptions {
+  /** How long the database may stay silent. */
+  readonly timeoutMs: number;
+  warn(text: string): void;
 }

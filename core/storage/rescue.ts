@@ -13,6 +13,8 @@ import { type LogRecord, RecordKind } from "./log/record.ts";
 const STEP_BYTES = 256 << 10;
 const PAUSE_MS = 1;
 
+type ToWallMs = (slotMs: number) => number;
+
 /** The result of a salvage. */
 interface Salvaged {
   readonly kept: number;
@@ -90,9 +92,9 @@ export class Rescue {
 
   /**
    * Atomically writes the readable part of the replica to a quarantine file for the operator. Throws KvError
-   * `disk-full` or a DiskError.
+   * `disk-full` or a DiskError. `toWallMs` converts a time of the slot's clock, because the file outlives that clock.
    */
-  async setAside(number: number): Promise<void> {
+  async setAside(number: number, toWallMs: ToWallMs = (slotMs) => slotMs): Promise<void> {
     const slot = this.slot(number);
     const { disk, clock, entries, admit } = this.parts;
     slot.checkIdle();
@@ -101,7 +103,7 @@ export class Rescue {
     slot.busy = "it is being set aside";
     try {
       disk.makeFolder(this.folder);
-      const text = joined(lines(slot, entries));
+      const text = joined(lines(slot, entries, toWallMs));
       await replaceFile(disk, this.folder, quarantineName(slot), text, () => clock.sleep(PAUSE_MS));
     } finally {
       slot.busy = undefined;
@@ -128,8 +130,9 @@ function* joined(lines: Iterable<string>): Generator<Uint8Array> {
 }
 
 /** Yields one line of JSON for each entry, and for each uncommitted record. */
-function* lines(slot: SlotState, entries: Entries): Generator<string> {
+function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generator<string> {
   const { places } = entries;
+  const expiry = (dueMs: number) => dueMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(dueMs)) };
   for (const row of slot.index.rows()) {
     const key = places.key(row);
     const version = places.version(row);
@@ -139,12 +142,15 @@ function* lines(slot: SlotState, entries: Entries): Generator<string> {
       found === undefined ? { version, unreadable: true } : {
         ...jsonField("value", found.value),
         version,
+        ...expiry(found.dueMs),
       },
     );
   }
   for (const record of slot.tail) {
     const effect = effectOf(record);
-    if (effect !== undefined) yield line(record.key, { ...effect, version: record.lsn, committed: false });
+    if (effect === undefined) continue;
+    const ttl = record.kind === RecordKind.Put ? expiry(record.dueMs) : {};
+    yield line(record.key, { ...effect, version: record.lsn, ...ttl, committed: false });
   }
 }
 

@@ -1,7 +1,8 @@
-/** Backups of a cluster that is used, and keys from other databases. */
+/** Backup and restore with real processes, while clients write. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { SKIPPED_LSNS } from "../../core/ring/ring.ts";
+import { cpSync } from "node:fs";
+import { SKIP_STEP, SKIPPED_LSNS } from "../../core/ring/ring.ts";
 import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
 
 const KEYS = 3000;
@@ -90,90 +91,47 @@ Deno.test("restore: a cluster that has keys stays healthy, and each slot gets hi
   assertEquals(versions.filter((version) => Number(version) > SKIPPED_LSNS).length, KEYS);
 });
 
-Deno.test("restore: no version comes again, also if nothing was written between a restore and the next backup", async () => {
+Deno.test("restore: versions keep rising through restores of newer and older backups, and tokens work again", async () => {
   await using folder = await TempFolder.make();
-  const file = `${folder.path}/all.kv`;
+  const [older, newer, certs] = ["older.kv", "newer.kv", "certs"].map((name) => `${folder.path}/${name}`);
   const versions: number[] = [];
-  for (const name of ["first", "second", "third"]) {
-    const { up, run } = await start(`${folder.path}/${name}`);
+  let token = "";
+  for (const [generation, restored] of [undefined, older, newer, older].entries()) {
+    const dir = `${folder.path}/${generation}`;
+    if (generation > 0) cpSync(certs!, `${dir}/certs`, { recursive: true });
+    const { up, addr, run } = await start(dir, "--tls");
     await using _ = up;
-    if (name !== "first") assertEquals((await run(["restore", file])).code, 0);
-    assertEquals((await run(["backup", file])).code, 0);
-    await run(["put", "lock", name]);
-    versions.push(JSON.parse((await run(["get", "lock", "--output", "json"])).out).version);
-  }
-  const [first, second, third] = versions;
-  assert(second! - first! > SKIPPED_LSNS / 2 && third! - second! > SKIPPED_LSNS / 2, versions.join());
-});
-
-function isInstalled(program: string): boolean {
-  return new Deno.Command("sh", { args: ["-c", `command -v ${program}`] }).outputSync().success;
-}
-
-/** A program that serves until the end of the test; `isUp` tells whether it answers. */
-async function serving(
-  program: string,
-  args: string[],
-  isUp: () => Promise<boolean>,
-): Promise<AsyncDisposable> {
-  const child = new Deno.Command(program, { args, stdout: "null", stderr: "null" }).spawn();
-  await eventually(`${program} answers`, async () => await isUp().catch(() => false) || undefined);
-  return {
-    async [Symbol.asyncDispose]() {
-      child.kill("SIGKILL");
-      await child.status;
-    },
-  };
-}
-
-function freePort(): number {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return (listener.addr as Deno.NetAddr).port;
-}
-
-Deno.test({
-  name: "import: all keys of Redis and etcd that kv can have, and nothing before it is known which",
-  ignore: !isInstalled("redis-server") || !isInstalled("etcd"),
-  fn: async () => {
-    await using folder = await TempFolder.make();
-    const [redis, etcd, peers] = [freePort(), freePort(), freePort()];
-    const say = async (text: string) => {
-      using connection = await Deno.connect({ hostname: "127.0.0.1", port: redis });
-      await connection.write(new TextEncoder().encode(`${text}\r\nQUIT\r\n`));
-      return await new Response(connection.readable).text();
+    const admin = async (...words: string[]) => {
+      const { code, out, err } = await run([...words, "--tls", `${dir}/certs/node`]);
+      assertEquals(code, 0, err);
+      return out;
     };
-    const redisFlags = ["--port", `${redis}`, "--save", "", "--dir", folder.path];
-    await using _redis = await serving(
-      "redis-server",
-      redisFlags,
-      async () => (await say("PING")).includes("PONG"),
-    );
-    const url = `http://127.0.0.1:${etcd}`;
-    const put = (key: string, value: string) =>
-      fetch(`${url}/v3/kv/put`, {
-        method: "POST",
-        body: JSON.stringify({ key: btoa(key), value: btoa(value) }),
-      })
-        .then(async (response) => (await response.text()).includes("revision"));
-    const etcdFlags = [
-      ...["--data-dir", `${folder.path}/etcd`, "--listen-peer-urls", `http://127.0.0.1:${peers}`],
-      ...["--listen-client-urls", url, "--advertise-client-urls", url],
+    if (restored === undefined) {
+      cpSync(`${dir}/certs`, certs!, { recursive: true });
+      cpSync(`${certs}/ca.crt`, `${folder.path}/ca-only/ca.crt`);
+      token = (await admin("user", "add", "app", "--token")).trim();
+      await admin("user", "allow", "app", "write", "lock");
+    } else {
+      await admin("restore", restored);
+    }
+    if (generation < 2) await admin("backup", generation === 0 ? older! : newer!);
+    const put = [
+      "put",
+      "lock",
+      "mine",
+      "--output",
+      "json",
+      "--addr",
+      addr,
+      "--tls",
+      `${folder.path}/ca-only`,
     ];
-    await using _etcd = await serving("etcd", etcdFlags, () => put("e1", "one"));
-    for (let i = 0; i < 1500; i++) await put(`e/${i}`, `${i}`);
-    await say(
-      "SET r1 one\r\nSET r2 two PX 600000\r\nEVAL \"for i=1,5000 do redis.call('set','r/'..i,i) end\" 0\r\nLPUSH list 1",
-    );
-
-    const { up, run } = await start(`${folder.path}/kv`);
-    await using _ = up;
-    const refused = await run(["import", `redis://127.0.0.1:${redis}`]);
-    assertEquals(refused.code, 2);
-    assertMatch(refused.err, /^list: it is a list.*\n.*cannot have 1 of 5003 keys\. Nothing was put/);
-    assertEquals((await run(["count"])).out, "0\n");
-    assertMatch((await run(["import", `redis://127.0.0.1:${redis}`, "--skip"])).err, /^5002 keys were put$/m);
-    assert(JSON.parse((await run(["get", "r2", "--output", "json"])).out).ttlMs > 60_000);
-    assertMatch((await run(["import", `etcd://127.0.0.1:${etcd}`])).err, /^1501 keys were put$/m);
-    assertEquals((await run(["get", "e1", "e/1499", "r/5000"])).out, "e1\tone\ne/1499\t1499\nr/5000\t5000\n");
-  },
+    const { code, out, err } = await runKv(put, { via: ["env", token] });
+    assertEquals(code, 0, err);
+    versions.push(JSON.parse(out).version);
+  }
+  assert(
+    versions.every((version, i) => i === 0 || version - versions[i - 1]! > SKIP_STEP / 2),
+    versions.join(),
+  );
 });

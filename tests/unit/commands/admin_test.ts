@@ -4,6 +4,7 @@ import { program } from "../../../commands/program.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { placementOf, rebalanced } from "../../../core/ring/placement.ts";
 import { ref, Told } from "../client/insight_world.ts";
+import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { bytes, clientOf, COPY, FakeClient, FORCE, hasty, kv, lonely, recordingIo, run } from "./fake.ts";
 
 Deno.test("plan: text and JSON", async () => {
@@ -359,8 +360,32 @@ Deno.test("bring-back: writes what nobody has changed since, says what stays, an
     await Deno.writeTextFile(path, "something else\n");
     const { code, stderr } = await kv(client, ["admin", "bring-back", path, "--yes"]);
     assertEquals(code, 2);
-    assertStringIncludes(stderr, `${path}, line 1 cannot be read (`);
+    assertStringIncludes(stderr, `${path}, line 1: not valid JSON`);
   } finally {
     await Deno.remove(path);
   }
+});
+
+Deno.test("bring-back: it keeps TTLs and large binary values, and counts every key that it leaves", async () => {
+  await using directory = await tempDirectory();
+  const [cluster, nowMs] = [new MemoryCluster(), Date.now()];
+  const bringBack = async (lines: readonly object[]) => {
+    await Deno.writeTextFile(`${directory.path}/slot.jsonl`, lines.map(jsonLine).join(""));
+    return await cluster.kv(["admin", "bring-back", directory.path, "--absent", "--yes"]);
+  };
+  const { code, out, err } = await bringBack([
+    { key: "lease", value: "mine", version: 2, expiresMs: nowMs + 600_000 },
+    { key: "over", value: "", version: 3, expiresMs: nowMs - 1 },
+    { key: "mask", value: "\0".repeat(2 ** 21), version: 4 },
+    { key: "lost", version: 5, unreadable: true },
+  ]);
+  assertEquals([code, out], [0, "2 keys brought back\n"]);
+  assertStringIncludes(err, "corrupt: lost");
+  assertEquals(Math.ceil(cluster.stored.get("lease")!.ttlMs! / 60_000), 10);
+  assertEquals(cluster.stored.get("mask")!.value.length, 2 ** 21);
+  cluster.onPut = () => Promise.reject(new KvError("unavailable", "no owner"));
+  const failed = await bringBack(
+    Array.from({ length: 300 }, (_, i) => ({ key: `k${i}`, value: "", version: 2 })),
+  );
+  assertStringIncludes(failed.err, "300 keys failed");
 });

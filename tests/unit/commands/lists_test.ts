@@ -105,7 +105,7 @@ Deno.test("export and import: all comes back, whatever the bytes; a wrong line i
   assertEquals((await other.get(new Uint8Array([97, 58, 255])))?.value, new Uint8Array([0, 255]));
   const wrong = await kv(other, ["import", "--prefix", "x:"], `${stdout}{"key":1}\n`);
   assertEquals([wrong.code, other.entries.size], [2, 4]);
-  assertStringIncludes(wrong.stderr, "line 3 is no line of kv export: it has no key");
+  assertStringIncludes(wrong.stderr, 'line 3: "key" is not a string');
   assertEquals((await other.get("x:a:1"))?.value, bytes("of a:1"));
 });
 

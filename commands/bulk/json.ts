@@ -1,0 +1,100 @@
+/** Reads the JSON lines that exports, backups and quarantined replicas have in common. No error quotes the input. */
+
+import { bytesFromText } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import type { Line } from "../../core/platform/text_input.ts";
+
+/** The fields of a JSON object, unchecked. */
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** The content of a line is wrong. {@link fromLine} adds where. */
+export class FieldError extends Error {
+  override name = "FieldError";
+}
+
+/** Characters of a line outside its strings. Parsed, a few megabytes of `[],` would take hundreds. */
+const SYNTAX_CHARS_MAX = 2 ** 20;
+const QUOTE = 34, BACKSLASH = 92;
+
+/**
+ * Parses a line that holds one JSON object, and passes its fields to `read`.
+ *
+ * @throws KvError `invalid`, which names the line, if it is no object or `read` throws {@link FieldError}
+ */
+export function fromLine<T>(line: Line, read: (fields: Fields) => T): T {
+  try {
+    return read(parseObject(line.text()));
+  } catch (error) {
+    throw error instanceof FieldError ? new KvError("invalid", `${line.place}: ${error.message}`) : error;
+  }
+}
+
+function parseObject(text: string): Fields {
+  if (/^\s*\[/.test(text)) {
+    throw new FieldError("found a JSON array, not one object per line. jq -c '.[]' converts it");
+  }
+  if (text.length > SYNTAX_CHARS_MAX && syntaxChars(text) > SYNTAX_CHARS_MAX) {
+    throw new FieldError(`more than ${SYNTAX_CHARS_MAX} characters outside of JSON strings`);
+  }
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(text);
+  } catch {
+    throw new FieldError(
+      text.trim() === "{"
+        ? "an object must be on one line. jq -c . converts it"
+        : "not valid JSON; the line may be cut off",
+    );
+  }
+  return objectOf(parsed, "the line");
+}
+
+function syntaxChars(text: string): number {
+  let [count, isInString] = [0, false];
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) isInString = !isInString;
+    else if (!isInString) count++;
+    else if (code === BACKSLASH) at++;
+  }
+  return count;
+}
+
+export function objectOf(value: unknown, what: string): Fields {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
+  throw new FieldError(`${what} is not a JSON object`);
+}
+
+/** The inverse of `jsonField`: the bytes of `name` as UTF-8 text, or of `${name}Base64`. */
+export function bytesField(fields: Fields, name: string): Uint8Array {
+  const [text, base64] = [fields[name] ?? undefined, fields[`${name}Base64`] ?? undefined];
+  if (base64 !== undefined) {
+    if (text !== undefined) throw new FieldError(`it has both "${name}" and "${name}Base64"`);
+    try {
+      return Uint8Array.fromBase64(base64 as string);
+    } catch {
+      throw new FieldError(`"${name}Base64" is not a string in standard base64`);
+    }
+  }
+  if (text === undefined) throw new FieldError(`it has no ${name}`);
+  if (typeof text !== "string") {
+    throw new FieldError(
+      `"${name}" is not a string. kv stores bytes: put it in quotes, as in "${name}":"42"`,
+    );
+  }
+  // Encoding would replace the surrogate with U+FFFD.
+  if (!text.isWellFormed()) throw new FieldError(`"${name}" has a lone surrogate; use "${name}Base64"`);
+  return bytesFromText(text);
+}
+
+export function integerField(fields: Fields, name: string, min: number, max: number): number {
+  const value = fields[name];
+  if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new FieldError(`"${name}" is not an integer from ${min} to ${max}`);
+}
+
+/** The field `expiresMs`, in milliseconds since 1970. Undefined: the key has no TTL. */
+export function expiryField({ expiresMs }: Fields): number | undefined {
+  if (expiresMs === undefined || typeof expiresMs === "number") return expiresMs;
+  throw new FieldError('"expiresMs" is not a number');
+}

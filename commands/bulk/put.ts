@@ -1,0 +1,119 @@
+/** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
+
+import { keyName } from "./limits.ts";
+import type { Bar } from "../framework/bar.ts";
+import type { Client, WriteOptions } from "../../core/client/api.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+
+export interface Entry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly ttlMs?: number | undefined;
+}
+
+/** A node works on one batch while the other waits for the disks. More would only delay other clients. */
+const BATCHES_IN_FLIGHT = 2;
+const BATCH_KEYS_MAX = 128;
+/** Keeps the bytes in flight far below the limit at which the client refuses calls. */
+const BATCH_BYTES_MAX = 4 * 2 ** 20;
+
+/** Splits items into batches that are bounded in number and in bytes. A larger item gets a batch of its own. */
+export function* inBatches<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
+  let [batch, bytes] = [[] as T[], 0];
+  for (const item of items) {
+    const more = bytesOf(item);
+    if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > BATCH_BYTES_MAX) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(item);
+    bytes += more;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+interface Batch {
+  /** By key, as a binary string: its last entry in the batch. */
+  readonly entries: ReadonlyMap<string, Entry>;
+  /** Never rejects. */
+  readonly settled: Promise<unknown>;
+}
+
+/** One run of puts. If a key occurs several times, its last entry wins. */
+export class BulkPut {
+  /** Entries that were written, or replaced by a later entry of the same batch. */
+  written = 0;
+  /** Entries whose condition did not hold. */
+  unchanged = 0;
+  /** Puts that may or may not have taken effect. */
+  #inDoubt = 0;
+  #failure: KvError | undefined;
+
+  constructor(
+    private readonly client: Client,
+    private readonly bar: Bar,
+    private readonly condition: WriteOptions = {},
+  ) {}
+
+  /** Stops at the first failure of a put or of `groups`, and rejects once no put is in flight. */
+  async run(groups: AsyncIterable<readonly Entry[]>): Promise<void> {
+    const inFlight: Batch[] = [];
+    try {
+      await this.#feed(groups, inFlight);
+    } catch (error) {
+      await Promise.all(inFlight.map(({ settled }) => settled));
+      throw this.#failure ?? error;
+    } finally {
+      await Promise.all(inFlight.map(({ settled }) => settled));
+      this.bar.end();
+    }
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /**
+   * The error to report for `cause`. Once a key may have been written it is `outcome-unknown`, with the counts: any other
+   * code tells a script that nothing was done. `advice` says how to finish.
+   */
+  interruptedBy(cause: unknown, advice: string): unknown {
+    if (this.written + this.#inDoubt === 0) return cause;
+    const more = this.#inDoubt === 0 ? "" : `, and perhaps ${this.#inDoubt} more`;
+    const message = `stopped partway: ${this.written} keys were written${more}. ${
+      messageOf(cause)
+    }. ${advice}`;
+    return new KvError("outcome-unknown", message, {}, { cause });
+  }
+
+  async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
+    for await (const group of groups) {
+      for (const batch of inBatches(group, ({ key, value }) => key.length + value.length)) {
+        const entries = new Map(batch.map((entry) => [readBinary(entry.key), entry]));
+        // Two puts of one key must not be in flight together: a retry could reorder them.
+        const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
+        while (inFlight.length === BATCHES_IN_FLIGHT || inFlight.some(overlaps)) {
+          await inFlight.shift()!.settled;
+        }
+        if (this.#failure !== undefined) return;
+        const puts = Promise.all(entries.values().map((entry) => this.#put(entry)));
+        const settled = puts.then(() => {
+          if (this.#failure === undefined) this.written += batch.length - entries.size;
+          this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
+        });
+        inFlight.push({ entries, settled });
+      }
+    }
+  }
+
+  async #put({ key, value, ttlMs }: Entry): Promise<void> {
+    try {
+      const options = ttlMs === undefined ? this.condition : { ...this.condition, ttlMs };
+      const { outcome } = await this.client.put(key, value, options);
+      if (outcome === "condition-failed") this.unchanged++;
+      else this.written++;
+    } catch (cause) {
+      const code = cause instanceof KvError ? cause.code : "outcome-unknown";
+      if (code === "outcome-unknown") this.#inDoubt++;
+      this.#failure ??= new KvError(code, `${keyName(key)}: ${messageOf(cause)}`, {}, { cause });
+    }
+  }
+}

@@ -1,0 +1,137 @@
+/** Where a source database is, and how to log in: from its URL and the `--source-*` flags. No error quotes a password. */
+
+import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
+import { readTextFile } from "../../core/platform/text_input.ts";
+
+export interface HostPort {
+  /** An IPv6 address has no brackets. */
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface Endpoint extends HostPort {
+  readonly kind: "redis" | "etcd";
+  readonly user: string | undefined;
+  readonly password: string | undefined;
+  /** Undefined: no TLS. */
+  readonly tls: SourceTls | undefined;
+  /** Redis only. Undefined: all databases. */
+  readonly database: number | undefined;
+}
+
+/** PEM texts. Without `ca`, the CAs of the runtime are trusted. */
+export interface SourceTls {
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
+}
+
+export const endpointFlags: readonly Flag[] = [
+  flag("source-password-file FILE", "the password of the source; unlike one in the URL, ps does not show it"),
+  flag("source-ca FILE", "the CA certificate of the source, in PEM; implies TLS"),
+  flag("source-cert FILE", "a client certificate for the source, in PEM; implies TLS"),
+  flag("source-key FILE", "the private key of --source-cert, in PEM"),
+];
+
+const DEFAULT_PORTS = { redis: 6379, etcd: 2379 } as const;
+const FORM = "write redis://, rediss://, etcd:// or etcds://, then [USER:PASSWORD@]HOST[:PORT]";
+/** The login ends at the last @, so a password needs no escapes except for %. */
+const URL_PARTS =
+  /^(redis|etcd)(s?):\/\/(?:([^:]*)(?::(.*))?@)?(\[[\da-f:.]+\]|[\w.-]*)(?::(\d{1,5}))?([/?][^@]*)?$/is;
+
+export function isUrl(word: string): boolean {
+  return /^\s*([a-z][a-z\d+.-]*:\/\/|(redis|etcd)s?:)/i.test(word);
+}
+
+/** @throws UsageError, or KvError if a file cannot be read */
+export function endpointOf(url: string, flags: FlagValues): Endpoint {
+  const parts = URL_PARTS.exec(url.trim());
+  if (parts === null) throw new UsageError(`the URL of the source is not understood: ${FORM}`);
+  const [, scheme, secure, user = "", inUrl = "", host = "", portText, rest = ""] = parts;
+  const kind = scheme!.toLowerCase() as Endpoint["kind"];
+  const port = Number(portText ?? DEFAULT_PORTS[kind]);
+  if (port < 1 || port > 65_535) throw new UsageError("the port of the source is not from 1 to 65535");
+  const passwordFile = flags.text("source-password-file");
+  const password = passwordFile === undefined
+    ? decoded(inUrl)
+    : readTextFile(passwordFile).replace(/\n+$/, "");
+  if (user !== "" && password === "" && parts[4] === undefined) {
+    throw new UsageError(
+      "the URL has a user but no password: write USER:PASSWORD@ or :PASSWORD@, or add --source-password-file",
+    );
+  }
+  if (kind === "etcd" && user === "" && password !== "") {
+    throw new UsageError("etcd needs a user: write USER@");
+  }
+  return {
+    kind,
+    host: host.replace(/^\[(.*)\]$/, "$1") || "127.0.0.1",
+    port,
+    user: decoded(user) || undefined,
+    password: user === "" && password === "" ? undefined : password,
+    tls: tlsOf(flags, secure !== ""),
+    database: databaseOf(kind, rest),
+  };
+}
+
+/** For messages and for dialing. */
+export function addressOf({ host, port }: HostPort): string {
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/** Removes the password from a message of the source: Redis repeats the arguments of a command that it does not know. */
+export function withoutPassword(message: string, { password = "" }: Endpoint): string {
+  const short = message.replace(/, with args beginning with.*/s, "");
+  return password === "" ? short : short.replaceAll(password, "***");
+}
+
+/** The way out of a failed connection, if its message suggests one. */
+export function connectionHint(message: string, { tls, kind }: Endpoint): string {
+  if (tls === undefined) {
+    return /ECONNREFUSED|refused|ENOTFOUND|resolution/i.test(message)
+      ? ""
+      : `. If it uses TLS, write ${kind}s://`;
+  }
+  if (/issuer|self.signed|unable to verify|BadSignature/i.test(message)) {
+    return ". Name its CA with --source-ca";
+  }
+  const mayNeedCertificate = tls.cert === undefined &&
+    !/ECONNREFUSED|ENOTFOUND|resolution|name/i.test(message);
+  return mayNeedCertificate
+    ? ". If it requires a client certificate, add --source-cert and --source-key"
+    : "";
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text; // a % that begins no escape stands for itself
+  }
+}
+
+function tlsOf(flags: FlagValues, isSecure: boolean): SourceTls | undefined {
+  const tls: { -readonly [Name in keyof SourceTls]: string } = {};
+  for (const name of ["ca", "cert", "key"] as const) {
+    const path = flags.text(`source-${name}`);
+    if (path === undefined) continue;
+    const text = readTextFile(path);
+    if (!text.includes("-----BEGIN ")) throw new UsageError(`--source-${name}: ${path} is not in PEM`);
+    tls[name] = `${text.replaceAll(/^[ \t]+|(?<![ \t])[ \t]+$/gm, "").trim()}\n`;
+  }
+  if ((tls.cert === undefined) !== (tls.key === undefined)) {
+    throw new UsageError("--source-cert and --source-key go together");
+  }
+  return isSecure || Object.keys(tls).length > 0 ? tls : undefined;
+}
+
+function databaseOf(kind: Endpoint["kind"], rest: string): number | undefined {
+  if (rest === "" || rest === "/") return undefined;
+  const number = kind === "redis" ? /^(?:\/|\/?\?db=)(\d{1,9})\/?$/.exec(rest)?.[1] : undefined;
+  if (number !== undefined) return Number(number);
+  throw new UsageError(
+    `the URL of the source has a path or a query${
+      kind === "redis" ? " other than /NUMBER or ?db=NUMBER" : ""
+    }`,
+  );
+}

@@ -1,0 +1,92 @@
+/** Reads the lines of `kv export`, also as people and other programs write them. */
+
+import { bytesField, FieldError, type Fields, fromLine } from "../bulk/json.ts";
+import type { Entry } from "../bulk/put.ts";
+import { UsageError } from "../framework/command.ts";
+import type { Io } from "../framework/io.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import { excerpt } from "../../core/platform/text.ts";
+import { type Line, lineBatches } from "../../core/platform/text_input.ts";
+
+/** The input is wrong at some line. All entries before it have been yielded. */
+export class InputError extends Error {
+  override name = "InputError";
+}
+
+/** `kv list --output json` prints "version", which a put cannot set. */
+const KNOWN_FIELDS = new Set(["key", "keyBase64", "value", "valueBase64", "ttlMs", "version"]);
+/** Ignoring such a field would keep a key for ever that was meant to expire. */
+const LOOKS_LIKE_TTL =
+  /^p?ttl|ttl$|expir|^exp$|^[ep]x(at)?$|^lease|^maxage|^timetolive|^timeout|^lifetime|^validuntil/;
+const IGNORED_FIELDS_NAMED_MAX = 10;
+
+/** The lines of a file; of standard input for "-". */
+export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[]>> {
+  if (path === "-") {
+    if (io.stdinIsTerminal) io.err("reading JSON lines from the terminal; Ctrl-D ends the input");
+    return lineBatches(io.stdin(), "standard input");
+  }
+  const found = await Deno.stat(path).catch(() => undefined);
+  if (found === undefined) {
+    // It may be a URL without its scheme, and hold a password.
+    const name = /[@:]/.test(path) ? "the argument is not a file" : `there is no file ${excerpt(path)}`;
+    throw new UsageError(`${name}. Give a file of kv export, redis://HOST:PORT or etcd://HOST:PORT`);
+  }
+  if (found.isDirectory) throw new UsageError(`${path} is a directory. Give a file of kv export`);
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield* (await Deno.open(path)).readable;
+  }
+  return lineBatches(chunks(), path);
+}
+
+/**
+ * Yields what `accept` makes of each line that is not blank. It may throw, or return undefined to skip the line.
+ *
+ * @throws InputError
+ */
+export async function* entriesOf(
+  batches: AsyncIterable<Line[]>,
+  accept: (entry: Entry, place: () => string) => Entry | undefined,
+  io: Pick<Io, "err">,
+): AsyncGenerator<Entry[]> {
+  const ignored = new Set<string>();
+  let entries: Entry[] = [];
+  try {
+    for await (const lines of batches) {
+      for (const line of lines) {
+        if (!/\S/.test(line.text())) continue;
+        const ignore = (name: string) => {
+          if (ignored.has(name) || ignored.size === IGNORED_FIELDS_NAMED_MAX) return;
+          ignored.add(name);
+          io.err(`warning: ${line.place}: the field "${name}" is ignored, here and in later lines`);
+        };
+        const entry = accept(fromLine(line, (fields) => entryOf(fields, ignore)), () => line.place);
+        if (entry !== undefined) entries.push(entry);
+      }
+      yield entries;
+      entries = [];
+    }
+  } catch (cause) {
+    yield entries;
+    throw new InputError(messageOf(cause), { cause });
+  }
+}
+
+function entryOf(fields: Fields, ignore: (name: string) => void): Entry {
+  if ("kvBackup" in fields) {
+    throw new FieldError("this is an uncompressed backup. kv restore reads the original");
+  }
+  const [key, value] = [bytesField(fields, "key"), bytesField(fields, "value")];
+  for (const name in fields) {
+    if (KNOWN_FIELDS.has(name)) continue;
+    const shown = excerpt(name);
+    if (fields[name] === null || !LOOKS_LIKE_TTL.test(name.toLowerCase().replaceAll(/[-_ ]/g, ""))) {
+      ignore(shown);
+    } else {throw new FieldError(
+        `the field "${shown}" is unknown. A TTL goes in "ttlMs", in milliseconds from now`,
+      );}
+  }
+  const ttlMs = fields["ttlMs"] ?? undefined;
+  if (ttlMs === undefined || typeof ttlMs === "number" && ttlMs > 0) return { key, value, ttlMs };
+  throw new FieldError('"ttlMs" is not a number above 0. Leave it out for a key that does not expire');
+}

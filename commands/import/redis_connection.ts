@@ -1,0 +1,130 @@
+/** One connection to one Redis server: login, TLS, a timeout for silence, and errors that hold no password. */
+
+import { isIP } from "node:net";
+import { createClient, ErrorReply, RESP_TYPES } from "@redis/client";
+import { addressOf, connectionHint, type Endpoint, type HostPort, withoutPassword } from "./endpoint.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+
+const AS_BYTES = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
+/** The watchdog counts ticks, not time: while this process stands still, the server's silence means nothing. */
+const TICKS_PER_TIMEOUT = 10;
+
+/** Redis has answered a command with an error. */
+export class RedisError extends KvError {
+  override name = "RedisError";
+  /** The first word of the reply, such as WRONGTYPE. */
+  readonly kind: string;
+
+  constructor(address: string, command: string, reply: string) {
+    const kind = reply.split(" ")[0]!;
+    const isLogin = command === "AUTH" || kind === "NOAUTH";
+    const code = isLogin || kind === "NOPERM" ? "forbidden" : kind === "ERR" ? "refused" : "unavailable";
+    const hint = kind === "NOAUTH" ? " Write redis://USER:PASSWORD@HOST, or add --source-password-file" : "";
+    super(code, `Redis at ${address} refused ${isLogin ? "the login" : command}: ${reply}${hint}`);
+    this.kind = kind;
+  }
+}
+
+export class RedisConnection implements Disposable {
+  readonly address: string;
+  readonly #client: ReturnType<typeof newClient>;
+  readonly #stopWatchdog: () => void;
+  #inFlight = 0;
+  #silentTicks = 0;
+  #hasReplied = false;
+  /** The first reason for which the connection ended. */
+  #failure: string | undefined;
+  readonly #failed = Promise.withResolvers<void>();
+
+  private constructor(private readonly endpoint: Endpoint, server: HostPort, timeoutMs: number) {
+    this.address = addressOf(server);
+    this.#client = newClient(endpoint, server);
+    this.#client.on("error", (error) => this.#fail(messageOf(error)));
+    this.#stopWatchdog = systemClock.every(Math.ceil(timeoutMs / TICKS_PER_TIMEOUT), () => {
+      if (this.#inFlight === 0 || ++this.#silentTicks <= TICKS_PER_TIMEOUT) return;
+      this.#fail(`no reply for ${timeoutMs} ms (--timeout-ms)`);
+    });
+  }
+
+  /** Connects to `server` with the login and certificates of `endpoint`. */
+  static async open(endpoint: Endpoint, server: HostPort, timeoutMs: number): Promise<RedisConnection> {
+    const connection = new RedisConnection(endpoint, server, timeoutMs);
+    try {
+      await connection.#logIn();
+      return connection;
+    } catch (error) {
+      connection[Symbol.dispose]();
+      throw error;
+    }
+  }
+
+  /** Commands that are sent in one turn of the event loop are pipelined. Strings in the reply are buffers. */
+  async send<Reply>(command: string, ...words: (string | Buffer)[]): Promise<Reply> {
+    if (this.#inFlight++ === 0) this.#silentTicks = 0;
+    try {
+      const reply = await this.#client.sendCommand([command, ...words], AS_BYTES);
+      this.#hasReplied = true;
+      return reply as Reply;
+    } catch (error) {
+      if (!(error instanceof ErrorReply)) throw this.#unreachable(error);
+      this.#hasReplied = true;
+      throw new RedisError(this.address, command, withoutPassword(error.message, this.endpoint));
+    } finally {
+      this.#inFlight--;
+      this.#silentTicks = 0;
+    }
+  }
+
+  /** As {@link send}; undefined if the server does not have the command, or this user may not run it. */
+  async optional<Reply>(command: string, ...words: string[]): Promise<Reply | undefined> {
+    try {
+      return await this.send<Reply>(command, ...words);
+    } catch (error) {
+      if (error instanceof RedisError && ["ERR", "NOPERM"].includes(error.kind)) return undefined;
+      throw error;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#stopWatchdog();
+    this.#fail("the connection was closed");
+  }
+
+  async #logIn(): Promise<void> {
+    this.#inFlight++;
+    const connected = this.#client.connect().catch((error) => this.#fail(messageOf(error)));
+    await Promise.race([connected, this.#failed.promise]);
+    this.#inFlight--;
+    if (this.#failure !== undefined) throw this.#unreachable(undefined);
+    const { user, password } = this.endpoint;
+    if (password === undefined) return;
+    // Redis before 6 knows no user names.
+    await this.send("AUTH", ...user === undefined || user === "default" ? [] : [user], password);
+  }
+
+  /** Rejects all commands in flight. */
+  #fail(reason: string): void {
+    this.#failure ??= reason;
+    this.#failed.resolve();
+    if (this.#client.isOpen) this.#client.destroy();
+  }
+
+  #unreachable(error: unknown): KvError {
+    const reason = withoutPassword(this.#failure ?? messageOf(error), this.endpoint);
+    const hint = this.#hasReplied ? "" : connectionHint(reason, this.endpoint);
+    return new KvError("unavailable", `Redis at ${this.address} does not answer: ${reason}${hint}`);
+  }
+}
+
+/** RESP2 and no handshake commands, which every Redis understands. The library's own timeouts are off. */
+function newClient({ tls }: Endpoint, { host, port }: HostPort) {
+  const plain = { host, port, reconnectStrategy: false as const, connectTimeout: 0 };
+  const secure = { ...plain, ...tls, tls: true as const, ...isIP(host) === 0 ? { servername: host } : {} };
+  return createClient({
+    RESP: 2,
+    disableClientInfo: true,
+    commandOptions: { timeout: 0 },
+    socket: tls === undefined ? plain : secure,
+  });
+}

@@ -1,0 +1,183 @@
+/** `kv restore`: checks a backup against a cluster, raises the versions, then writes the keys and the users. */
+
+import { lowerPriority } from "./backup/priority.ts";
+import { BackupFile, type SavedKey, type Summary } from "./backup/reader.ts";
+import { addUser, isSameUser } from "./backup/users.ts";
+import { raiseVersions } from "./backup/versions.ts";
+import {
+  cappedTtlMs,
+  clusterLimits,
+  keyName,
+  type Limits,
+  limitViolation,
+  Rejections,
+} from "./bulk/limits.ts";
+import { BulkPut, type Entry } from "./bulk/put.ts";
+import { Bar } from "./framework/bar.ts";
+import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
+import type { Client } from "../core/client/api.ts";
+import { countOf } from "../core/client/insight/cluster_view.ts";
+import { KvError } from "../core/platform/errors.ts";
+import { TTL_MS_MAX } from "../core/platform/limits.ts";
+import { systemClock } from "../core/platform/system.ts";
+import { FINE_SKIPPING_LEVEL } from "../core/ring/ring.ts";
+import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
+
+const POLL_MS = 200;
+/** A cluster that has just started needs some time until it serves every slot. */
+const SERVED_TIMEOUT_MS = 60_000;
+
+export const restoreCommand: Command = {
+  summary: "write the keys and users of a backup into a new cluster",
+  usage: "restore FILE [flags]",
+  description:
+    `Verifies the whole backup and checks it against the cluster's size limits. Then it writes the keys and
+users into a cluster that has no keys. With --into-existing the cluster may have keys: they stay as
+they are, and only missing ones are written. That also finishes an interrupted restore.
+Keys expire when they would have expired. Existing users stay as they are.
+All new versions are higher than those of the lost cluster, so no old --if-version matches.
+A restore that fails after its first write prints a count and exits with 5.`,
+  examples: ["kv restore monday.kv", "kv restore monday.kv --into-existing"],
+  arity: [1, 1],
+  flags: [
+    ...clientFlags,
+    flag("into-existing", "write only the keys that do not exist now"),
+    flag("skip", "leave out keys that exceed this cluster's size limits"),
+    flag("users yes|no", "add missing users. Default: yes, unless the backup is of this same cluster"),
+  ],
+  async run(context) {
+    const { io, args: [path], flags, connect } = context;
+    lowerPriority();
+    using file = await BackupFile.open(path!);
+    if (!file.isSeekable) {
+      throw new UsageError(`${path} is a pipe or a device, but a restore reads its file twice`);
+    }
+    const backup = await file.verify();
+    const client = await connect();
+    await client.ring();
+    const present = (await servedSlots(client)).reduce((sum, { keys }) => sum + keys, 0);
+    if (present > 0 && !flags.boolean("into-existing")) {
+      throw new UsageError(
+        `the cluster has ${present} keys. Restore into a new cluster, or add --into-existing to keep them`,
+      );
+    }
+    const limits = await clusterLimits(client);
+    await checkLimits(context, file, backup, limits);
+    const raised = await raiseVersions(client, backup, present > 0);
+    await servedSlots(client, raised.version);
+    const puts = new BulkPut(client, new Bar(io, backup.keys), { ifAbsent: true });
+    try {
+      await restoreKeys(context, file, limits, puts);
+      await restoreUsers(context, client, backup);
+    } catch (error) {
+      throw puts.interruptedBy(error, "To finish, run kv restore again with --into-existing");
+    }
+    if (raised.level < FINE_SKIPPING_LEVEL) {
+      io.err("warning: with servers this old, two restores within 17 minutes may give out the same versions");
+    }
+    return ExitCode.done;
+  },
+};
+
+/** Waits until every slot is served by an owner that knows this ring version or a newer one. */
+async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[]> {
+  const untilMs = systemClock.monotonicMs() + SERVED_TIMEOUT_MS;
+  for (; systemClock.monotonicMs() < untilMs; await systemClock.sleep(POLL_MS)) {
+    const { ring, servers } = await client.status();
+    const replies = servers.flatMap(({ reply }) => reply ?? []).filter((each) =>
+      each.ringVersion >= ringVersion
+    );
+    const slots = replies.flatMap(({ slots }) => slots).filter(({ serving }) => serving);
+    if (new Set(slots.map(({ slot }) => slot)).size === ring?.slots.length) return slots;
+  }
+  throw new KvError("unavailable", "some slots are not served: see kv status");
+}
+
+/** Lists the keys that this cluster would refuse, and throws if there are any, unless --skip was given. */
+async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Summary, limits: Limits) {
+  if (backup.longestKeyBytes <= limits.keyBytesMax && backup.longestValueBytes <= limits.valueBytesMax) {
+    return;
+  }
+  const rejected = new Rejections();
+  for await (const keys of file.keys()) {
+    const nowMs = systemClock.wallMs();
+    for (const saved of keys) {
+      const violation = violationOf(saved, limits);
+      if (violation !== undefined && (saved.expiresMs ?? Infinity) > nowMs) {
+        rejected.add(keyName(saved.key), violation);
+      }
+    }
+  }
+  rejected.print(io);
+  if (rejected.count === 0 || flags.boolean("skip")) return;
+  throw new UsageError(
+    `this cluster cannot store ${rejected.count} of ${backup.keys} keys. Nothing was restored. Start its nodes with ` +
+      `--key-bytes-max ${Math.max(limits.keyBytesMax, backup.longestKeyBytes)} ` +
+      `--value-bytes-max ${Math.max(limits.valueBytesMax, backup.longestValueBytes)}, or add --skip`,
+  );
+}
+
+function violationOf({ key, value }: SavedKey, limits: Limits): string | undefined {
+  return limitViolation(limits, { keyBytes: key.length, valueBytes: value.length });
+}
+
+async function restoreKeys({ io }: Context, file: BackupFile, limits: Limits, puts: BulkPut): Promise<void> {
+  let [expired, skipped, capped] = [0, 0, 0];
+  async function* entries(): AsyncGenerator<Entry[]> {
+    for await (const keys of file.keys()) {
+      const [nowMs, group] = [systemClock.wallMs(), [] as Entry[]];
+      for (const saved of keys) {
+        const { key, value, expiresMs } = saved;
+        if (expiresMs !== undefined && expiresMs <= nowMs) expired++;
+        else if (violationOf(saved, limits) !== undefined) skipped++;
+        else if (expiresMs === undefined) group.push(saved);
+        else {
+          if (expiresMs - nowMs > TTL_MS_MAX) capped++;
+          group.push({ key, value, ttlMs: cappedTtlMs(expiresMs - nowMs) });
+        }
+      }
+      yield group;
+    }
+  }
+  await puts.run(entries());
+  const others = [
+    [puts.unchanged, "had a value already"],
+    [expired, "have expired"],
+    [skipped, "were skipped"],
+    [capped, "had their TTL cut to the limit of 100 years"],
+  ] as const;
+  const details = others.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`);
+  io.err(`${puts.written} keys were restored${details.join("")}`);
+}
+
+/** Runs after the keys, so that a restored user does not see half of them. */
+async function restoreUsers({ io, flags, config }: Context, client: Client, backup: Summary): Promise<void> {
+  if (backup.users === undefined) {
+    if (config.tls === "off") return;
+    return io.err(
+      "warning: the backup has no users, because an older kv or a non-admin made it. See kv help user",
+    );
+  }
+  const { clusterId, users = [] } = await client.ring();
+  const present = new Map(users.map((user) => [user.name, user]));
+  for (const user of backup.users) {
+    if (isSameUser(user, present.get(user.name) ?? user)) continue;
+    io.err(`the user ${user.name} exists with another token or other rights, and stays as it is`);
+  }
+  const missing = backup.users.filter(({ name }) => !present.has(name));
+  if (missing.length === 0) return;
+  const names = `${countOf(missing.length, "user")} (${missing.map(({ name }) => name).join(", ")})`;
+  // In the cluster that the backup came from, an admin has removed the missing users, perhaps for a leaked token.
+  if ((flags.text("users") ?? (clusterId === backup.clusterId ? "no" : "yes")) === "no") {
+    return io.err(`not restored: ${names}. --users yes adds missing users, with their old tokens`);
+  }
+  let ringVersion = 0;
+  try {
+    for (const user of missing) ringVersion = await addUser(client, user);
+    await servedSlots(client, ringVersion);
+  } catch (cause) {
+    if (ringVersion === 0 || !(cause instanceof KvError)) throw cause;
+    throw new KvError("outcome-unknown", `only some of ${names} may work: ${cause.message}`, {}, { cause });
+  }
+  io.err(`restored with tokens and rights: ${names}`);
+}

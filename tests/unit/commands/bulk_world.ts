@@ -1,0 +1,161 @@
+/** An in-memory cluster with TTLs, size limits and a status, for the tests of backup, restore, export and import. */
+
+import { bytes, FakeClient, nameOf } from "./fake.ts";
+import type { Io } from "../../../commands/framework/io.ts";
+import { program } from "../../../commands/program.ts";
+import type { Key, Listed, TtlOptions, Value, WriteOptions, WriteResult } from "../../../core/client/api.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
+import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
+import { LEVEL } from "../../../core/ring/ring.ts";
+import { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
+import type { SeededRandom } from "../../sim/world/random.ts";
+
+/** The client refuses calls while it has more in flight. */
+const IN_FLIGHT_BYTES_MAX = 64 * 2 ** 20;
+const MSN = 13;
+const NOTHING = new Uint8Array();
+
+/** Its clock stands still: a key keeps the TTL that it was put with. */
+export class MemoryCluster extends FakeClient {
+  readonly stored = new Map<string, Listed>();
+  limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
+  /** False: like an older server, it names its limits only in errors. */
+  reportsLimits = true;
+  /** Runs while a put is in flight. It may throw. */
+  onPut: (key: string) => unknown = () => {};
+  #inFlightBytes = 0;
+
+  override async ring() {
+    const ring = await super.ring();
+    return {
+      ...ring,
+      level: LEVEL,
+      settings: { ...ring.settings, msn: MSN },
+      slots: ring.slots.slice(0, MSN),
+    };
+  }
+
+  override async status() {
+    const ring = await this.ring();
+    const reply = {
+      ...StatusReply.decode(NOTHING),
+      role: "data",
+      ringVersion: ring.version,
+      slots: ring.slots.map((_, slot) => ({
+        ...SlotStatus.decode(NOTHING),
+        slot,
+        serving: true,
+        keys: slot === 0 ? this.stored.size : 0,
+      })),
+      ...this.reportsLimits ? this.limits : {},
+    };
+    return { ring, servers: [{ address: "node:1", node: undefined, reply }] };
+  }
+
+  override get(key: Key): Promise<Listed | undefined> {
+    return Promise.resolve(this.stored.get(nameOf(key)));
+  }
+
+  override async put(key: Key, value: Value, options: WriteOptions & TtlOptions = {}): Promise<WriteResult> {
+    const [name, { length }, { ttlMs, ifAbsent, ifVersion }] = [nameOf(key), bytes(value), options];
+    const { keyBytesMax, valueBytesMax } = this.limits;
+    if (name.length > keyBytesMax) throw new KvError("too-large", `over the limit of ${keyBytesMax}`);
+    if (length > valueBytesMax) throw new KvError("too-large", `over the limit of ${valueBytesMax}`);
+    if (name === "" || ttlMs !== undefined && !(ttlMs > 0 && ttlMs <= TTL_MS_MAX)) {
+      throw new KvError("invalid", "an empty key or a wrong TTL");
+    }
+    if (this.#inFlightBytes > IN_FLIGHT_BYTES_MAX) throw new KvError("overloaded", "too much in flight");
+    this.#inFlightBytes += length;
+    try {
+      await this.onPut(name);
+    } finally {
+      this.#inFlightBytes -= length;
+    }
+    const before = this.stored.get(name);
+    if (ifAbsent && before !== undefined || ifVersion !== undefined && ifVersion !== before?.version) {
+      return { outcome: "condition-failed", version: 0, epoch: 1 };
+    }
+    this.store(key, value, ttlMs);
+    return { outcome: before === undefined ? "created" : "updated", version: 1, epoch: 1 };
+  }
+
+  /** Checks no limit. */
+  store(key: Key, value: Value, ttlMs?: number): this {
+    const entry = { key: Uint8Array.from(bytes(key)), value: new Uint8Array(bytes(value)), version: 1 };
+    this.stored.set(nameOf(key), ttlMs === undefined ? entry : { ...entry, ttlMs });
+    return this;
+  }
+
+  override async *list(prefix: Key) {
+    const names = [...this.stored.keys()].filter((name) => name.startsWith(nameOf(prefix)));
+    for (const name of names.sort()) yield this.stored.get(name)!;
+    const error = this.failing.get("list");
+    if (error !== undefined) throw await Promise.resolve(error);
+  }
+
+  override async snapshot(slot: number): Promise<Listed[]> {
+    return (await Array.fromAsync(this.list(""))).filter(({ key }) => slotOf(fnv1a32(key), MSN) === slot);
+  }
+
+  /** The values as text, by key. */
+  texts(): Record<string, string> {
+    return Object.fromEntries(
+      [...this.stored].map(([name, { value }]) => [name, new TextDecoder().decode(value)]),
+    );
+  }
+
+  /** Runs a command against this cluster. */
+  async kv(words: readonly string[], input: string | Uint8Array = "") {
+    let [out, err] = ["", ""];
+    const io: Io = {
+      stdinIsTerminal: false,
+      out: (text) => void (out += typeof text === "string" ? text : new TextDecoder().decode(text)),
+      err: (line) => void (err += `${line}\n`),
+      stdin: () => ReadableStream.from([bytes(input)]),
+    };
+    const code = await program(words, io, () => Promise.resolve(this));
+    return { code, out, err };
+  }
+}
+
+/** Text that JSON, line readers and UTF-8 decoders tend to change. */
+const AWKWARD = [
+  "\n",
+  "\r",
+  "\0",
+  '"',
+  "\\",
+  "\ufeff",
+  "\ufffd",
+  "\u2028",
+  "\u0085",
+  "\u202e",
+  "😀",
+  "é",
+  " ",
+  "a",
+  "{",
+];
+
+function drawBytes(random: SeededRandom, min: number, max: number): Uint8Array {
+  const length = random.chance(0.01) ? Math.min(max, 70_000) : min + random.below(12);
+  if (random.chance(0.4)) return random.bytes(length);
+  const text = bytes(Array.from({ length: Math.min(length, 1000) }, () => random.pick(AWKWARD)).join(""));
+  return text.subarray(0, max);
+}
+
+/** Draws keys, values and TTLs within the limits. No TTL is below a minute, so none ends during a test. */
+export function drawCluster(random: SeededRandom, keys: number): MemoryCluster {
+  const cluster = new MemoryCluster();
+  for (let i = 0; i < keys; i++) {
+    const ttlMs = random.chance(0.5) ? undefined : random.pick([60_000 + random.below(2 ** 30), TTL_MS_MAX]);
+    cluster.store(drawBytes(random, 1, KEY_BYTES_MAX), drawBytes(random, 0, VALUE_BYTES_MAX), ttlMs);
+  }
+  return cluster;
+}
+
+export async function tempDirectory(): Promise<AsyncDisposable & { readonly path: string }> {
+  const path = await Deno.makeTempDir();
+  return { path, [Symbol.asyncDispose]: () => Deno.remove(path, { recursive: true }) };
+}

@@ -1,0 +1,152 @@
+/** `kv export`, `kv import` of JSON lines, and the URLs of other sources. */
+
+import { assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
+import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
+import { fuzz } from "../fuzz.ts";
+import { BulkPut } from "../../../commands/bulk/put.ts";
+import { Bar } from "../../../commands/framework/bar.ts";
+import { FlagValues } from "../../../commands/framework/command.ts";
+import type { Io } from "../../../commands/framework/io.ts";
+import { endpointOf } from "../../../commands/import/endpoint.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
+
+const line = (key: string, value = "x") => `${JSON.stringify({ key, value })}\n`;
+
+Deno.test("export then import gives back any keys, values and TTLs", () =>
+  fuzz(15, async (random) => {
+    const [source, target] = [drawCluster(random, random.below(300)), new MemoryCluster()];
+    const { err } = await target.kv(["import"], (await source.kv(["export"])).out);
+    assertEquals(err, `${source.stored.size} keys were put\n`);
+    assertEquals(target.stored.size, source.stored.size);
+    for (const [name, { value, ttlMs }] of source.stored) {
+      const imported = target.stored.get(name)!;
+      assertEquals([Buffer.compare(imported.value, value), imported.ttlMs], [0, ttlMs]);
+    }
+  }));
+
+Deno.test("export then import: 2 MiB of control bytes, and a stored TTL beyond the limit", async () => {
+  const source = new MemoryCluster().store("a", new Uint8Array(VALUE_BYTES_MAX), 10 * TTL_MS_MAX);
+  const [{ out, err }, target] = [await source.kv(["export"]), new MemoryCluster()];
+  assertStringIncludes(err, "1 keys had their TTL cut");
+  assertEquals((await target.kv(["import"], out)).code, 0);
+  const { value, ttlMs } = target.stored.get("a")!;
+  assertEquals([value.length, ttlMs], [VALUE_BYTES_MAX, TTL_MS_MAX]);
+});
+
+Deno.test("export: it says when a prefix matches nothing, and when its output is incomplete", async () => {
+  const cluster = new MemoryCluster().store("a", "1");
+  assertMatch((await cluster.kv(["export", "all.jsonl"])).err, /^no key begins with "all.jsonl".*> FILE/);
+  cluster.failing.set("list", new KvError("unavailable", "no owner"));
+  const { code, err } = await cluster.kv(["export"]);
+  assertEquals(code, 5);
+  assertStringIncludes(err, "after 1 keys");
+  assertEquals((await cluster.kv(["export", "b"])).code, 3);
+});
+
+Deno.test("import: a wrong line is named with its cause; earlier lines are put, and no later one", async () => {
+  const cases: [string | Uint8Array, RegExp][] = [
+    ['{"key":"","value":"x"}', /the key is empty/],
+    ['{"key":"b"}', /it has no value/],
+    ['{"key":"b","value":42}', /"value" is not a string/],
+    ['{"key":"b","value":"\\ud800"}', /lone surrogate/],
+    ['{"key":"b","value":"","valueBase64":""}', /both/],
+    [line("b", "x".repeat(1025)), /1025 bytes, over the limit of 1024/],
+    ...["ttl", "ttlms", "TTL_seconds", "expiresMs", "expire_at", "EX"].map((name): [string, RegExp] => [
+      `{"key":"b","value":"","${name}":60}`,
+      new RegExp(`the field "${name}"`),
+    ]),
+    ...["0", "-1", '"60"'].map((
+      ttl,
+    ): [string, RegExp] => [`{"key":"b","value":"","ttlMs":${ttl}}`, /"ttlMs"/]),
+    ['{"key":"b","value":"","ttlMs":1e400}', /100 years/],
+    ['[{"key":"b","value":""}]', /JSON array/],
+    ["null", /not a JSON object/],
+    ['{"key":"b","val', /not valid JSON/],
+    ['{"kvBackup":1}', /kv restore/],
+    [Buffer.from(line("b", "café"), "latin1"), /not UTF-8/],
+  ];
+  for (const [wrong, cause] of cases) {
+    const cluster = new MemoryCluster();
+    cluster.limits.valueBytesMax = 1024;
+    const input = Buffer.concat([line("a"), wrong, "\n", line("c")].map((part) => Buffer.from(part)));
+    const { code, err } = await cluster.kv(["import"], input);
+    assertEquals([code, cluster.texts()], [2, { a: "x" }], err);
+    assertMatch(err, /^kv: standard input, line 2\b.*1 keys were put/);
+    assertMatch(err, cause);
+  }
+});
+
+Deno.test("import: a file as people save it; other fields are named once; --skip and --prefix", async () => {
+  await using directory = await tempDirectory();
+  const [cluster, file] = [new MemoryCluster(), `${directory.path}/keys.jsonl`];
+  cluster.limits.keyBytesMax = 4;
+  const noted = (key: string) => `  {"key":"${key}", "value":"2", "note":"", "version":7, "ttlMs":null} `;
+  await Deno.writeTextFile(
+    file,
+    `\ufeff${line("a").trim()}\r\n\r\n${noted("b")}\r \n${line("long")}${noted("c")}`,
+  );
+  const { code, err } = await cluster.kv(["import", file, "--prefix", "p:", "--skip"]);
+  assertEquals([code, cluster.texts()], [0, { "p:a": "x", "p:b": "2", "p:c": "2" }]);
+  assertMatch(
+    err,
+    /^warning: .*line 3: the field "note".*\n.*line 5: the key has 6 bytes.*\n1 keys were skipped\n3 keys/,
+  );
+  assertMatch((await cluster.kv(["import", "missing.jsonl"])).err, /there is no file missing.jsonl/);
+});
+
+Deno.test("import: the last line of a key wins, also if an earlier put is slow", async () => {
+  const cluster = new MemoryCluster();
+  let isFirst = true;
+  cluster.onPut = (key) => {
+    if (key !== "a" || !isFirst) return;
+    isFirst = false;
+    return new Promise((resolve) => setTimeout(resolve, 5));
+  };
+  const others = Array.from({ length: 200 }, (_, i) => line(`k${i}`)).join("");
+  const { err } = await cluster.kv(["import"], line("a", "1") + line("a", "2") + others + line("a", "3"));
+  assertEquals([cluster.texts()["a"], err], ["3", "203 keys were put\n"]);
+});
+
+Deno.test("import: a cluster that fails after the first write gives a count and exit code 5", async () => {
+  const cluster = new MemoryCluster();
+  cluster.onPut = (key) => key !== "a" && Promise.reject(new KvError("disk-full", "the disk is full"));
+  assertEquals((await cluster.kv(["import"], line("b"))).code, 3);
+  const { code, err } = await cluster.kv(["import"], `${line("a")}${line("b")}not JSON\n`);
+  assertEquals(code, 5);
+  assertStringIncludes(err, "1 keys were written. b: the disk is full");
+});
+
+Deno.test("bulk put: large values never exceed what the client may have in flight", async () => {
+  const cluster = new MemoryCluster();
+  cluster.store = () => cluster;
+  const value = new Uint8Array(VALUE_BYTES_MAX);
+  const puts = new BulkPut(cluster, new Bar({} as Io, 0));
+  await puts.run(
+    ReadableStream.from([Array.from({ length: 100 }, (_, i) => ({ key: Uint8Array.of(i), value }))]),
+  );
+  assertEquals(puts.written, 100);
+});
+
+Deno.test("import: URLs are read as people write them, and no error shows a password", async () => {
+  const read = (url: string) => {
+    const { host, port, user, password, tls, database } = endpointOf(url, new FlagValues([], {}));
+    return [host, port, user, password, tls !== undefined, database];
+  };
+  assertEquals(read("redis://cache"), ["cache", 6379, undefined, undefined, false, undefined]);
+  assertEquals(read("rediss://:p@s/s#@[::1]:7/2"), ["::1", 7, undefined, "p@s/s#", true, 2]);
+  assertEquals(read("redis://ada:a%40b@h/?db=1"), ["h", 6379, "ada", "a@b", false, 1]);
+  assertEquals(read(" ETCDS://root:100%@h/"), ["h", 2379, "root", "100%", true, undefined]);
+  const wrong = [
+    "http://a:sesame@h",
+    "a:sesame@h:1",
+    "redis://sesame@h",
+    "redis://:sesame",
+    "etcd://h?password=sesame",
+  ];
+  for (const url of wrong) {
+    const { code, err } = await new MemoryCluster().kv(["import", url]);
+    assertEquals(code, 2, url);
+    assertNotMatch(err, /sesame/);
+  }
+});
