@@ -234,7 +234,7 @@ export function commonLevel(ring: Ring, newest: ReadonlyMap<string, Registered>)
 }
 
 /** If a slot is down to one replica, a silent node that should hold another is given up after only this long. */
-const LAST_COPY_MS = 5000;
+const LAST_REPLICA_MS = 5000;
 
 /**
  * Removes members that have left, and marks those that have been silent too long as leaving, so that placement picks
@@ -262,11 +262,11 @@ export function removeGone(view: View, answers: Inspections): RingChange | undef
 /** Whether the process has been silent for so long that its replicas should be rebuilt. */
 function isGone(view: View, id: string): boolean {
   const silentMs = view.silentMs.get(id) ?? 0;
-  return silentMs >= view.healAfterMs || silentMs >= LAST_COPY_MS && leavesOneCopy(view, id);
+  return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS && leavesOneReplica(view, id);
 }
 
 /** Whether one of the process's slots has a single live replica, and another node could hold a second one. */
-function leavesOneCopy({ ring, lost }: View, id: string): boolean {
+function leavesOneReplica({ ring, lost }: View, id: string): boolean {
   const living = membersOf(ring).filter(({ ref, leaving }) => !leaving && !lost.has(ref.id));
   const { wanted, copies } = placementOf(ring);
   return ring.slots.some(({ isr }, slot) => {

@@ -78,10 +78,10 @@ function decide(
     case ProposalKind.HAND_OVER: {
       // A standby or a leaving node may become the owner too, because its replica may be the most complete. It hands on
       // later.
-      const heir = [...ring.nodes, ...ring.standbys].find(({ ref }) => sameRef(ref, node));
-      if (!sameRef(former, node) || heir === undefined) return RefusalReason.CANNOT_OWN;
+      const successor = [...ring.nodes, ...ring.standbys].find(({ ref }) => sameRef(ref, node));
+      if (!sameRef(former, node) || successor === undefined) return RefusalReason.CANNOT_OWN;
       if (!canHave(answers, node, slot)) return RefusalReason.COPY_NOT_USABLE;
-      return { ...next, owner: heir.ref, epoch: epoch + 1 };
+      return { ...next, owner: successor.ref, epoch: epoch + 1 };
     }
     default:
       return RefusalReason.STALE;

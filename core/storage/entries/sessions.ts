@@ -1,3 +1,5 @@
+/** Client sessions: the results of recent writes, which let an owner deduplicate retries. */
+
 import { known } from "../../platform/assert.ts";
 import { ByteReader, bytesFromBinary, ByteWriter, readBinary } from "../../platform/bytes.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -5,20 +7,23 @@ import { type LogRecord, noteVersion, Outcome, RecordKind } from "../log/record.
 
 export const CLIENT_ID_BYTES = 16;
 
-/** The memory of one client. */
+/** The deduplication state of one client in one slot. */
 class StoredSession {
-  /** Results below are gone: a retry of such a sequence has an unknown outcome. */
+  /** Results below this sequence number are dropped. A retry of such a write has an unknown outcome. */
   lowestUnfinished = 0;
-  /** LSN of its last record; after a restart or a snapshot that of its last result. Tells which clients are idle. */
+  /**
+   * The LSN of the client's last record, or of its last result after a restart or snapshot. It identifies idle
+   * clients.
+   */
   lastLsn = 0;
   readonly results = new Results();
 
-  /** The result of a write that was applied; undefined when there is none (any more). */
+  /** The result of an applied write; undefined if it was not applied, or has been dropped. */
   result(sequence: number): WriteResult | undefined {
     return sequence < this.lowestUnfinished ? undefined : this.results.get(sequence);
   }
 
-  /** The sequence of its `count`-th latest result; 0 when it has no so many. */
+  /** The sequence number of the `count`-th latest result; 0 if there are fewer. */
   latest(count: number): number {
     return this.results.latest(count);
   }
@@ -27,16 +32,19 @@ class StoredSession {
 type ClientSession = Pick<Readonly<StoredSession>, "lowestUnfinished" | "lastLsn" | "result" | "latest">;
 
 /**
- * The dedupe state of a slot: what every client's unfinished writes were answered. It is a function of the committed
- * records alone, so all copies of a slot agree on it.
+ * The deduplication state of a slot: the results of every client's unfinished writes. It depends only on the
+ * committed records, so all replicas agree on it.
  */
 export class ClientSessions {
   readonly #clients = new Map<string, StoredSession>();
   #forgotten = "";
-  /** From {@link hold} to {@link held}: what has changed since, as it was. */
+  /** Between {@link hold} and {@link held}: the earlier state of each client that has changed (copy on write). */
   #before: { readonly forgotten: string; readonly clients: Map<string, SavedClient | undefined> } | undefined;
 
-  /** The largest client id ever dropped; a client without an entry whose id is not above has been forgotten. */
+  /**
+   * The largest client ID ever dropped. A client without a session and with an ID up to this one counts as
+   * forgotten.
+   */
   get forgotten(): string {
     return this.#forgotten;
   }
@@ -53,26 +61,26 @@ export class ClientSessions {
     return this.#clients.entries();
   }
 
-  /** Takes what a committed record says about its client. */
+  /** Updates the session of a committed record's client. */
   apply(record: LogRecord): void {
     const { clientId } = record;
     if (clientId === "") return;
     if (record.kind === RecordKind.Forget) return this.#forget(record);
-    this.#keep(clientId);
+    this.#copyOnWrite(clientId);
     let session = this.#clients.get(clientId);
     if (session === undefined) this.#clients.set(clientId, session = new StoredSession());
     const { epoch, outcome, requestHash } = record;
     const sum = outcome === Outcome.Added ? Number(readBinary(record.value)) : 0;
     const lsn = record.kind === RecordKind.Note ? noteVersion(record.value) : record.lsn;
     session.lastLsn = record.lsn;
-    const asked = record.sequence > 0 && record.sequence >= session.lowestUnfinished;
-    if (asked) session.results.set(record.sequence, lsn, epoch, outcome, requestHash, sum);
+    const isNeeded = record.sequence > 0 && record.sequence >= session.lowestUnfinished;
+    if (isNeeded) session.results.set(record.sequence, lsn, epoch, outcome, requestHash, sum);
     if (record.lowestUnfinished <= session.lowestUnfinished) return;
     session.lowestUnfinished = record.lowestUnfinished;
     session.results.dropBelow(record.lowestUnfinished);
   }
 
-  /** Becomes what a checkpoint or a snapshot holds. */
+  /** Replaces all sessions with those of a checkpoint or snapshot. */
   replace({ forgotten, clients }: SavedSessions): void {
     this.#forgotten = forgotten;
     this.#clients.clear();
@@ -88,12 +96,12 @@ export class ClientSessions {
     }
   }
 
-  /** Keeps the present state for {@link held}: it is saved in steps, and others write meanwhile. */
+  /** Freezes the current state for {@link held}, because a checkpoint saves it in steps while writes continue. */
   hold(): void {
     this.#before = { forgotten: this.#forgotten, clients: new Map() };
   }
 
-  /** The state at the last {@link hold}, once. */
+  /** Returns the state at the last {@link hold}, and releases it. */
   held(): SavedSessions {
     const { forgotten, clients } = known(this.#before, "the state that was held");
     this.#before = undefined;
@@ -102,21 +110,21 @@ export class ClientSessions {
     return { forgotten, clients: [...unchanged, ...changed] };
   }
 
-  #keep(clientId: string): void {
+  #copyOnWrite(clientId: string): void {
     const clients = this.#before?.clients;
     if (clients === undefined || clients.has(clientId)) return;
     const session = this.#clients.get(clientId);
     clients.set(clientId, session && [clientId, session.lowestUnfinished, session.results.entries()]);
   }
 
-  /** The state as it is saved: clients in order of id, results that still count in order of sequence. */
+  /** The state in its saved form: clients sorted by ID, results sorted by sequence number. */
   *saved(): Generator<SavedClient> {
     for (const [id, { lowestUnfinished, results }] of [...this.#clients].sort(([a], [b]) => a < b ? -1 : 1)) {
       yield [id, lowestUnfinished, results.entries()];
     }
   }
 
-  /** Sum over the clients of what is kept of each: equal states have equal digests. */
+  /** A digest that does not depend on the order of the clients. Equal states have equal digests. */
   digest(): number {
     let sum = fnv1a32Binary(this.#forgotten);
     for (const [id, { lowestUnfinished, results }] of this.#clients) {
@@ -128,23 +136,23 @@ export class ClientSessions {
   #forget(record: LogRecord): void {
     for (let i = 0; i + CLIENT_ID_BYTES <= record.value.length; i += CLIENT_ID_BYTES) {
       const clientId = String.fromCharCode(...record.value.subarray(i, i + CLIENT_ID_BYTES));
-      this.#keep(clientId);
+      this.#copyOnWrite(clientId);
       this.#clients.delete(clientId);
     }
     if (record.clientId > this.#forgotten) this.#forgotten = record.clientId;
   }
 }
 
-/** The answer to a write. */
+/** The result of a write, as the client receives it. */
 export interface WriteResult {
-  /** The version answered: the record's LSN, or for a write that changed nothing the present value's. */
+  /** The version in the reply: the record's LSN, or the current version if the write changed nothing. */
   readonly lsn: number;
   readonly epoch: number;
   /** A proto Outcome. */
   readonly outcome: number;
   /** See `LogRecord`. */
   readonly requestHash: number;
-  /** The answer of an add; otherwise 0. */
+  /** The value after an add; otherwise 0. */
   readonly sum: number;
 }
 
@@ -156,17 +164,17 @@ export function replyOf({ outcome, sum }: WriteResult): Uint8Array | undefined {
 /** Numbers per result: sequence, lsn, epoch, outcome, request hash, sum. */
 const WIDTH = 6;
 
-const ROOM_MIN = 4 * WIDTH;
+const CAPACITY_MIN = 4 * WIDTH;
 
 /**
- * The results of one client's writes in order of sequence; nearly all come and go in this order.
+ * The results of one client's writes, sorted by sequence number. Nearly all are added and dropped in that order.
  *
- * They are outside of the JavaScript heap. There, V8 would move them to the old generation just before they
- * are dropped. They would stay as garbage until a full collection.
+ * They are stored outside the JavaScript heap. V8 would promote objects to the old generation just before they are
+ * dropped, and they would stay there until a full collection.
  */
 export class Results {
-  #kept = new Float64Array(ROOM_MIN);
-  /** How many numbers of #kept count; a multiple of WIDTH. */
+  #values = new Float64Array(CAPACITY_MIN);
+  /** The used length of #values; a multiple of WIDTH. */
   #used = 0;
 
   get(sequence: number): WriteResult | undefined {
@@ -174,89 +182,89 @@ export class Results {
     return this.#holds(at, sequence) ? this.#at(at) : undefined;
   }
 
-  /** Sequence of the `count`-th latest; 0 when there are no so many. */
+  /** The sequence number of the `count`-th latest result; 0 if there are fewer. */
   latest(count: number): number {
     const at = this.#used - count * WIDTH;
-    return at < 0 ? 0 : this.#kept[at]!;
+    return at < 0 ? 0 : this.#values[at]!;
   }
 
-  /** Adds a result, or replaces the one of this sequence. */
+  /** Adds a result, or replaces the one with this sequence number. */
   set(sequence: number, lsn: number, epoch: number, outcome: number, requestHash: number, sum: number): void {
     const at = this.#firstFrom(sequence);
     if (!this.#holds(at, sequence)) {
-      if (this.#used === this.#kept.length) this.#resize(2 * this.#used);
-      if (at < this.#used) this.#kept.copyWithin(at + WIDTH, at, this.#used);
+      if (this.#used === this.#values.length) this.#resize(2 * this.#used);
+      if (at < this.#used) this.#values.copyWithin(at + WIDTH, at, this.#used);
       this.#used += WIDTH;
     }
-    this.#kept[at] = sequence;
-    this.#kept[at + 1] = lsn;
-    this.#kept[at + 2] = epoch;
-    this.#kept[at + 3] = outcome;
-    this.#kept[at + 4] = requestHash;
-    this.#kept[at + 5] = sum;
+    this.#values[at] = sequence;
+    this.#values[at + 1] = lsn;
+    this.#values[at + 2] = epoch;
+    this.#values[at + 3] = outcome;
+    this.#values[at + 4] = requestHash;
+    this.#values[at + 5] = sum;
   }
 
   dropBelow(lowest: number): void {
     const count = this.#firstFrom(lowest);
     if (count === 0) return;
-    this.#kept.copyWithin(0, count, this.#used);
+    this.#values.copyWithin(0, count, this.#used);
     this.#used -= count;
-    if (8 * this.#used < this.#kept.length) this.#resize(Math.max(ROOM_MIN, 2 * this.#used));
+    if (8 * this.#used < this.#values.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#used));
   }
 
   entries(): [sequence: number, result: WriteResult][] {
     return Array.from(
       { length: this.#used / WIDTH },
-      (_, i) => [this.#kept[i * WIDTH]!, this.#at(i * WIDTH)],
+      (_, i) => [this.#values[i * WIDTH]!, this.#at(i * WIDTH)],
     );
   }
 
-  /** A hash of all of them, and of `seed`. */
+  /** Hashes all results into `seed`. */
   digest(seed: number): number {
     let hash = seed;
-    for (let at = 0; at < this.#used; at++) hash = mix(hash, this.#kept[at]!);
+    for (let at = 0; at < this.#used; at++) hash = mix(hash, this.#values[at]!);
     return hash;
   }
 
-  /** Where the first result stands whose sequence is not below `sequence`, or would be added. */
+  /** The offset of the first result whose sequence number is at least `sequence`, or else the used length. */
   #firstFrom(sequence: number): number {
-    const kept = this.#kept;
-    // Nearly all that are asked for are new.
-    if (this.#used === 0 || kept[this.#used - WIDTH]! < sequence) return this.#used;
+    const values = this.#values;
+    // Nearly all lookups are for new writes.
+    if (this.#used === 0 || values[this.#used - WIDTH]! < sequence) return this.#used;
     let low = 0;
     let high = this.#used / WIDTH - 1;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (kept[middle * WIDTH]! < sequence) low = middle + 1;
+      if (values[middle * WIDTH]! < sequence) low = middle + 1;
       else high = middle;
     }
     return low * WIDTH;
   }
 
   #holds(at: number, sequence: number): boolean {
-    return at < this.#used && this.#kept[at] === sequence;
+    return at < this.#used && this.#values[at] === sequence;
   }
 
   #at(at: number): WriteResult {
-    const kept = this.#kept;
+    const values = this.#values;
     return {
-      lsn: kept[at + 1]!,
-      epoch: kept[at + 2]!,
-      outcome: kept[at + 3]!,
-      requestHash: kept[at + 4]!,
-      sum: kept[at + 5]!,
+      lsn: values[at + 1]!,
+      epoch: values[at + 2]!,
+      outcome: values[at + 3]!,
+      requestHash: values[at + 4]!,
+      sum: values[at + 5]!,
     };
   }
 
-  #resize(room: number): void {
-    if (room === this.#kept.length) return;
-    const kept = new Float64Array(room);
-    kept.set(this.#kept.subarray(0, this.#used));
-    this.#kept = kept;
+  #resize(capacity: number): void {
+    if (capacity === this.#values.length) return;
+    const values = new Float64Array(capacity);
+    values.set(this.#values.subarray(0, this.#used));
+    this.#values = values;
   }
 }
 
-/** Hashes a whole number into a hash: the rounds of MurmurHash3 (Austin Appleby, 2011) over its two halves. */
+/** Mixes an integer into a hash, with a round of MurmurHash3 (Austin Appleby, 2011) for each 32-bit half. */
 export function mix(hash: number, number: number): number {
   const mixed = mixHalf(mixHalf(hash, number), number / 2 ** 32);
   return (mixed ^ (mixed >>> 16)) >>> 0;
@@ -268,20 +276,20 @@ function mixHalf(hash: number, half: number): number {
   return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) >>> 0;
 }
 
-/** A client's results as they are saved, in order of sequence. */
+/** A client's session in its saved form. The results are sorted by sequence number. */
 export type SavedClient = readonly [
   id: string,
   lowestUnfinished: number,
   results: readonly (readonly [sequence: number, result: WriteResult])[],
 ];
 
-/** The sessions of a slot as they are saved. */
+/** The sessions of a slot in their saved form. */
 export interface SavedSessions {
   readonly forgotten: string;
   readonly clients: readonly SavedClient[];
 }
 
-/** Appends what {@link readSessions} reads. */
+/** Encodes sessions for {@link readSessions}. */
 export function writeSessions({ forgotten, clients }: SavedSessions, out: ByteWriter): void {
   out.text(forgotten);
   out.u32(clients.length);
@@ -300,7 +308,7 @@ export function writeSessions({ forgotten, clients }: SavedSessions, out: ByteWr
   }
 }
 
-/** Reads what {@link writeSessions} appended. */
+/** Decodes the output of {@link writeSessions}. */
 export function readSessions(from: ByteReader): SavedSessions {
   const forgotten = from.text();
   const clients = from.times(from.u32(), (): SavedClient => {
@@ -317,14 +325,14 @@ export function readSessions(from: ByteReader): SavedSessions {
   return { forgotten, clients };
 }
 
-/** The sessions as bytes, for a snapshot. */
+/** Encodes the sessions for a snapshot. */
 export function sessionsToBytes(sessions: ClientSessions): Uint8Array {
   const out = new ByteWriter();
   writeSessions({ forgotten: sessions.forgotten, clients: [...sessions.saved()] }, out);
   return out.take();
 }
 
-/** No bytes stand for no sessions. */
+/** Decodes the sessions of a snapshot. Empty input means no sessions. */
 export function sessionsFromBytes(bytes: Uint8Array): SavedSessions {
   return bytes.length === 0 ? { forgotten: "", clients: [] } : readSessions(new ByteReader(bytes));
 }

@@ -403,19 +403,19 @@ export const MUTANTS: readonly Mutant[] = [
       replace: 'return owner.idle && successor.phase === "streaming";',
     }, {
       file: "core/master/proposals.ts",
-      find: "      if (!sameRef(former, node) || heir === undefined)",
-      replace: "      if (heir !== undefined && !sameRef(former, node)) {\n" +
+      find: "      if (!sameRef(former, node) || successor === undefined)",
+      replace: "      if (successor !== undefined && !sameRef(former, node)) {\n" +
         "        return { owner: node, epoch: epoch + 1, isr: [...entry.isr, node], isrSeq: isrSeq + 1 };\n" +
         "      }\n" +
-        "      if (heir === undefined)",
+        "      if (successor === undefined)",
     }],
     why: "the new owner lacks acknowledged writes",
   },
   {
     name: "a handover in the same epoch",
     file: "core/master/proposals.ts",
-    find: "owner: heir.ref, epoch: epoch + 1 }",
-    replace: "owner: heir.ref, epoch }",
+    find: "owner: successor.ref, epoch: epoch + 1 }",
+    replace: "owner: successor.ref, epoch }",
     why: "a slot has two owners, and neither is known to be the later one",
   },
   {
@@ -458,8 +458,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a silent node is never given up",
     file: "core/master/members.ts",
-    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_COPY_MS && leavesOneCopy(view, id);",
-    replace: "return silentMs === Infinity && leavesOneCopy(view, id);",
+    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS && leavesOneReplica(view, id);",
+    replace: "return silentMs === Infinity && leavesOneReplica(view, id);",
     why: "the replicas of a node that never returns are not rebuilt",
   },
   {
@@ -486,8 +486,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a silent node is given up at once",
     file: "core/master/members.ts",
-    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_COPY_MS",
-    replace: "return silentMs > 0 || silentMs >= LAST_COPY_MS",
+    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS",
+    replace: "return silentMs > 0 || silentMs >= LAST_REPLICA_MS",
     why: "every restart rebuilds all replicas of the node",
   },
   {
