@@ -99,5 +99,5 @@ Deno.test("fallback: connections to a server that sends its settings first outli
   const replies = await Promise.all(clients.map((client) => client.call(address, kv.get, key("a"), 30_000)));
   assertEquals(replies.map(({ found }) => found), clients.map(() => false));
   for (const client of clients) client.close();
-  await once(server.close(), "close");
+  await new Promise((resolve) => server.close(resolve));
 });
