@@ -1,3 +1,5 @@
+/** The simulated workload: clients that issue random operations and record them in the history. */
+
 import {
   type Answer,
   answerOfAdd,
@@ -22,15 +24,15 @@ import type { Plan } from "./plan.ts";
 import type { Programs } from "./programs.ts";
 import type { SeededRandom } from "./world/random.ts";
 
-/** The judge knows no order of more than 31 operations on a key that overlap. */
+/** The linearizability checker handles at most 31 concurrent operations on a key. */
 const LATE_READS_MAX = 6;
-/** The share of all that clients do, if they have habits beside gets and puts. */
+/** The share of operations that are adds, lists, watches or locks, in runs that use those. */
 const PROGRAMS_SHARE = 0.2;
 
-/** Time limits of operations. */
+/** The timeouts from which each operation draws its own. */
 export const TIMEOUTS_MS = [300, 1000, 3000, 8000] as const;
 
-/** All clients of a run share this. */
+/** State shared by all clients of a run. */
 export interface Workload {
   readonly plan: Plan;
   readonly history: History;
@@ -38,22 +40,22 @@ export interface Workload {
   /** Calls back after so much true time. */
   readonly after: (delayMs: number, act: () => void) => void;
   readonly masters: readonly Address[];
-  /** Operations still to be asked for. */
+  /** Operations not yet started. */
   left: number;
   /** Values written so far. */
   values: number;
-  /** Reads by old rings that are under way. */
+  /** Reads in flight that are routed by a stale ring. */
   lateReads: number;
-  /** The last version that anybody was told of a key: what conditional writes compare with. */
+  /** The last version that any client saw of each key. Conditional writes compare with it. */
   readonly versions: Map<string, number>;
-  /** Bits of data files were turned over: only then may keys be reported damaged. */
-  rotten: boolean;
+  /** A fault has corrupted a disk. Only then may a client get the error "damaged". */
+  corrupted: boolean;
   readonly violated: (what: string) => void;
   /** Undefined unless the run is traced, so that no text is built in vain. */
   readonly trace: ((text: string) => void) | undefined;
 }
 
-/** A program that uses kv: several loops of operations, each recorded from the call to the answer. */
+/** An application that runs several loops of operations, and records each from call to reply. */
 export class WorkloadClient implements Program {
   readonly stopped = new Promise<undefined>(() => {});
   readonly client: Client;
@@ -79,7 +81,7 @@ export class WorkloadClient implements Program {
     return Promise.resolve();
   }
 
-  /** Asks, records, and says what came. */
+  /** Runs one operation, records it, and returns its result. */
   async operate(key: string, request: Request, timeoutMs: number): Promise<Answer> {
     const { history, trace, versions } = this.workload;
     const operation = history.begin(key, request, this.name);
@@ -92,9 +94,11 @@ export class WorkloadClient implements Program {
     } catch (error) {
       answer = answerOfError(error);
       trace?.(`${this.name}: ${request.kind} ${key}: ${messageOf(error)}`);
-      if (answer === undefined) this.workload.violated(`${this.name} was told: ${messageOf(error)}`);
-      if (error instanceof KvError && error.code === "damaged" && !this.workload.rotten) {
-        this.workload.violated(`damage without a cause: ${error.message}`);
+      if (answer === undefined) {
+        this.workload.violated(`${this.name} got an unexpected error: ${messageOf(error)}`);
+      }
+      if (error instanceof KvError && error.code === "damaged" && !this.workload.corrupted) {
+        this.workload.violated(`corruption reported on intact disks: ${error.message}`);
       }
     }
     history.end(key, operation, answer ?? { kind: "unknown" });
@@ -105,7 +109,7 @@ export class WorkloadClient implements Program {
     return answer ?? { kind: "unknown" };
   }
 
-  /** From a time on the value may go by itself. */
+  /** Records the key's expiry as a delete of unknown outcome, which may take effect from the deadline on. */
   #setDeadline(key: string, operation: KeyOperation, ttlMs: number): void {
     const { after, history, plan } = this.workload;
     after(plan.strictDeadlines ? SURE_SHARE * ttlMs : 0, () => {
@@ -116,7 +120,7 @@ export class WorkloadClient implements Program {
     });
   }
 
-  /** Reads as a client does that knows no newer ring than this one. Whoever owned the key then may refuse. */
+  /** Reads like a client that has this stale ring. The owner that it names may refuse. */
   async readLate(key: string, ring: Ring): Promise<void> {
     const { history } = this.workload;
     if (this.workload.lateReads >= LATE_READS_MAX) return;
@@ -127,7 +131,7 @@ export class WorkloadClient implements Program {
     this.workload.lateReads--;
   }
 
-  /** A value that nobody has written before. */
+  /** A value that is unique in this run. */
   value(): string {
     const { plan } = this.workload;
     const length = this.random.chance(0.2) ? this.random.below(plan.valueBytesMax) : 0;
@@ -162,7 +166,7 @@ export class WorkloadClient implements Program {
     }
   }
 
-  /** Few keys at first, all of them later, so that slots stay unwritten for a while; half of all on one of them. */
+  /** Uses few keys at first and all of them later, so that some slots stay empty for a while. */
   #key(): string {
     const { workload, random } = this;
     return random.chance(0.5) ? hotKey(workload) : workload.plan.keys[random.below(knownKeys(workload))]!;
@@ -181,7 +185,7 @@ export class WorkloadClient implements Program {
       : { kind: "delete", condition };
   }
 
-  /** Undefined: the value stays. */
+  /** Undefined: no TTL. */
   #ttlMs(): number | undefined {
     const { random, workload: { plan } } = this;
     const goes = plan.habits.has("deadlines") && random.chance(0.3);
@@ -201,7 +205,7 @@ function knownKeys({ plan: { keys, operations }, left }: Workload): number {
   return Math.max(1, Math.ceil(keys.length * Math.min(1, 1.5 * share)));
 }
 
-/** The key that half of all operations are on. */
+/** The key that gets half of all operations. It changes during the run. */
 export function hotKey(workload: Workload): string {
   const { plan, left } = workload;
   return plan.keys[Math.floor((1 - left / plan.operations) * 7) % knownKeys(workload)]!;

@@ -1,3 +1,5 @@
+/** Assembles the real servers and clients on simulated machines, and connects them to the invariant checks. */
+
 import { Buffer } from "node:buffer";
 import { type Paths, pathsBelow } from "../../core/cluster/registry.ts";
 import { Master } from "../../core/master/master.ts";
@@ -34,14 +36,19 @@ import { Scheduler, SimProcess } from "./world/scheduler.ts";
 import type { Listening } from "./world/transport.ts";
 
 const FOLDER = "/data";
-/** Far below the time after which a silent node may be given up, as it may have been silent before it ended. */
-const HASTE_MS = 1000;
-/** No fault may make a server say this: copies differ only if a test makes them differ. */
-const FALSE_ALARM = /copies of a slot are not the same|live records are missing from the data files/;
+/** Far below `healAfterMs`, because a node may have been silent for a while before it exited. */
+const TOO_SOON_MS = 1000;
+/** Server messages that the simulation reacts to. A unit test checks that each still occurs in the source. */
+export const MESSAGES = {
+  /** No fault may make a server log this: replicas differ only if a test makes them differ. */
+  falseAlarm: /copies of a slot are not the same|live records are missing from the data files/,
+  compared: /copies of a slot are the same/,
+  rejected: /does not add this node/,
+} as const;
 
 export interface Listeners {
   said?: (machine: string, level: string, text: string) => void;
-  /** A node begins or ends to own a slot, or to answer for it. */
+  /** A node gains or loses a slot, or starts or stops serving it. */
   owner?: (machine: string, slot: number, what: string) => void;
 }
 
@@ -56,21 +63,21 @@ export class Cluster {
   readonly clients: Machine<WorkloadClient>[];
   readonly history = new History();
   readonly workload: Workload;
-  /** The ring as it really is. */
+  /** The committed ring, of which servers may have stale versions. */
   readonly rings: RingTruth;
   readonly invariants: Invariants;
   readonly violations: string[] = [];
-  /** They are told what happens. */
+  /** Hooks for the stories and unit tests. */
   readonly listeners: Listeners = {};
-  /** Nodes that will never come back, because their machines have got other disks. */
+  /** Nodes that will never return, because their disks were replaced. */
   lostNodes = 0;
-  /** No trouble begins any more. */
+  /** Fault injection has ended. */
   calm = false;
-  /** Writes answered when a copy was last chosen to come back with less. */
+  /** The number of acknowledged writes when a replica was last chosen to lose data. */
   writtenBefore = 0;
-  /** Copies are made to differ. */
+  /** A test makes replicas differ on purpose. */
   spoils = false;
-  /** Machines started on copies of others' disks. */
+  /** The number of machines started on cloned disks. */
   #copies = 0;
   /** How often each fault was injected, by kind. */
   readonly counts = new Map<string, number>();
@@ -78,7 +85,7 @@ export class Cluster {
   readonly #ids = new Map<Machine<DataNode>, string>();
   readonly #nodeMachines = new Map<string, Machine<DataNode>>();
   readonly #paths: Paths;
-  /** When processes ended that the master could see alive until then, and that nobody had told to leave. */
+  /** Exit times of the processes that the master saw alive until then, and that were not leaving. */
   readonly #endedMs = new Map<string, number>();
   /** Processes that were told to leave. */
   readonly leaving = new WeakSet<Program>();
@@ -113,7 +120,7 @@ export class Cluster {
       values: 0,
       lateReads: 0,
       versions: new Map(),
-      rotten: false,
+      corrupted: false,
       violated: (what) => this.violated(what),
       trace: onTrace && this.trace,
     };
@@ -124,7 +131,7 @@ export class Cluster {
     return [...this.masters, ...this.nodes, ...this.clients];
   }
 
-  /** Data nodes and standbys, by what they were at first: the two change places. */
+  /** Data nodes and standbys, by their initial role. The roles change during a run. */
   get nodes(): Machine<DataNode>[] {
     return [...this.dataNodes, ...this.standbys];
   }
@@ -153,18 +160,23 @@ export class Cluster {
     }
   }
 
-  /** A node that has just ended is not given up: it may only restart, and then each copy made anew is for nothing. */
+  /**
+   * The master must not give up on a node that has just exited: after a restart, rebuilt replicas would be wasted.
+   */
   #checkPatience(ring: Ring, before: Ring | undefined): void {
-    if (before === undefined || this.plan.config.healAfterMs < 5 * HASTE_MS) return;
+    if (before === undefined || this.plan.config.healAfterMs < 5 * TOO_SOON_MS) return;
     const stayed = new Set(membersOf(before).flatMap(({ ref, leaving }) => leaving ? [] : [keyOf(ref)]));
     for (const { ref, leaving } of membersOf(ring)) {
       const silentMs = this.scheduler.nowMs - (this.#endedMs.get(keyOf(ref)) ?? -Infinity);
-      if (!leaving || !stayed.has(keyOf(ref)) || silentMs >= HASTE_MS) continue;
+      if (!leaving || !stayed.has(keyOf(ref)) || silentMs >= TOO_SOON_MS) continue;
       this.violated(`${ref.id} was given up ${silentMs.toFixed()} ms after its end`);
     }
   }
 
-  /** Nothing is wrong with any node but that it is slow: an owner that lives gives its slots away only by itself. */
+  /**
+   * In the profile "busy", nodes are slow but healthy. A live owner may hand its slots over, but must not be
+   * replaced.
+   */
   #checkBusy(ring: Ring, before: Ring | undefined): void {
     if (this.calm) return;
     for (const [slot, { owner, isr }] of ring.slots.entries()) {
@@ -173,7 +185,7 @@ export class Cluster {
         continue;
       }
       if (!sameRef(this.invariants.liveNode(former.id)?.node.self, former)) continue;
-      this.violated(`${former.id} lives and is only busy, and was replaced as the owner of slot ${slot}`);
+      this.violated(`${former.id} is alive and only busy, but was replaced as the owner of slot ${slot}`);
     }
   }
 
@@ -183,7 +195,7 @@ export class Cluster {
     this.violations.push(named);
   }
 
-  /** With the machines' names in the place of ids. */
+  /** Replaces node IDs with machine names. */
   #named(text: string): string {
     let named = text;
     for (const [{ name }, id] of this.#ids) named = named.replaceAll(id, name);
@@ -209,7 +221,7 @@ export class Cluster {
     return slotOf(fnv1a32(new TextEncoder().encode(key)), this.plan.config.msn);
   }
 
-  /** Whether the master can know that the node lives: it is registered, not paused, and well connected to all others. */
+  /** Whether the master can know that the node is alive: it is registered, not paused, and fully connected. */
   isSeenAlive({ ready, name, process, program }: Machine<DataNode>): boolean {
     if (!ready || program === undefined || process?.paused || this.network.isHindered(name)) return false;
     const { dataNodes, standbys } = this.#paths;
@@ -223,14 +235,14 @@ export class Cluster {
     const id = machine.borrows ? undefined : this.#ids.get(machine);
     if (id === undefined) return false;
     const slots = this.rings.ring?.slots ?? [];
-    // The ring that gives all slots to the first node may be on its way.
+    // The ring that gives all slots to the first node may still be in flight.
     if (slots.every(({ owner }) => owner === undefined)) return false;
     return slots.every(({ isr }, slot) =>
       !isr.some((ref) => ref.id === id) || this.invariants.hasCopy(slot, id)
     );
   }
 
-  /** The machine's disk is replaced by an empty one: the node that was there will never come back. */
+  /** Replaces the machine's disk with an empty one, so its node never returns. */
   lose(machine: Machine<DataNode>): void {
     machine.kill("power");
     this.lostNodes++;
@@ -239,7 +251,7 @@ export class Cluster {
     machine.putDisk(this.#disk(machine.random.fork(`disk after ${machine.starts}`)));
   }
 
-  /** Whether the machine's disk may come back with less: all slots that it holds are in sync elsewhere, on good copies. */
+  /** Whether the machine's disk may lose data: each of its slots has other in-sync replicas, all intact. */
   mayReduce(machine: Machine<DataNode>): boolean {
     const id = machine.borrows ? undefined : this.#ids.get(machine);
     if (id === undefined) return false;
@@ -249,14 +261,14 @@ export class Cluster {
     );
   }
 
-  /** The machine's disk has less than it had. */
+  /** Notes that the machine's disk has lost data. */
   reduced(machine: Machine<DataNode>): void {
     this.invariants.reduced(this.#ids.get(machine)!);
-    // The log may be known to be damaged by that.
-    this.workload.rotten = true;
+    // The node may detect that as a corrupt log.
+    this.workload.corrupted = true;
   }
 
-  /** A further machine, with a copy of the disk of this one, and an address of its own. */
+  /** A new machine with a clone of this one's disk, and an address of its own. */
   copyOf(original: Machine<DataNode>): { machine: Machine<DataNode>; host: string } {
     const host = `10.0.4.${++this.#copies}`;
     const role = this.standbys.includes(original) ? "standby" : "data";
@@ -265,7 +277,7 @@ export class Cluster {
     return { machine, host };
   }
 
-  /** A disk with the folder of a node of another cluster, and the ring of that version if it has one. */
+  /** A disk with the data directory of another cluster, and a saved ring if `ringVersion` is given. */
   foreignDisk(random: SeededRandom, ringVersion: number | undefined): MachineDisk {
     const disk = this.#disk(random);
     const process = new SimProcess(this.scheduler, "elsewhere");
@@ -290,7 +302,7 @@ export class Cluster {
     return disk;
   }
 
-  /** Ends all trouble and starts whatever does not run. */
+  /** Ends all faults, and starts every process that is down. */
   calmDown(): void {
     this.trace("calm from here on");
     this.calm = true;
@@ -299,7 +311,7 @@ export class Cluster {
     Object.assign(this.ensemble.settings, { lossBefore: 0, lossAfter: 0 });
     for (const machine of this.machines) {
       machine.resume();
-      // One with the folder of another cluster gets its own back before.
+      // A machine with a foreign disk starts when it gets its own back.
       if (!machine.borrows) machine.start();
     }
   }
@@ -319,8 +331,8 @@ export class Cluster {
   #node(name: string, host: string, role: "data" | "standby"): Machine<DataNode> {
     const random = this.random.fork(name);
     const disk = this.#disk(random.fork("disk"));
-    // A node that the master does not take in has come too late: its share of the slots has been written.
-    const mayRestart = (error: Error | undefined) => !/does not add this node/.test(error?.message ?? "");
+    // The master rejects a node that joins too late, when its share of the slots has been written. It stays down.
+    const mayRestart = (error: Error | undefined) => !MESSAGES.rejected.test(error?.message ?? "");
     return new Machine(this.#surroundings(), name, random, disk, (world, coordinator, machine) => {
       const port = machine.random.chance(0.5) ? 7000 : 0;
       const options = { world, coordinator, config: this.plan.config, folder: FOLDER, role };
@@ -364,8 +376,8 @@ export class Cluster {
 
   #said(machine: string, level: string, text: string): void {
     this.listeners.said?.(machine, level, text);
-    if (/copies of a slot are the same/.test(text)) this.count("copies compared");
-    if (!this.spoils && FALSE_ALARM.test(text)) this.violated(`${machine}: false alarm: ${text}`);
+    if (MESSAGES.compared.test(text)) this.count("replicas compared");
+    if (!this.spoils && MESSAGES.falseAlarm.test(text)) this.violated(`${machine}: false alarm: ${text}`);
   }
 
   #invariants(): Invariants {
@@ -379,7 +391,7 @@ export class Cluster {
       violated,
       count: (what) => this.count(what),
       aside: (name) => this.#nodeMachines.get(name)?.disk?.aside() ?? [],
-      isRotten: () => this.workload.rotten,
+      isCorrupted: () => this.workload.corrupted,
     });
     this.history.onAnswer = (key, answer) => {
       if (!("version" in answer) || answer.version === 0) return;
@@ -402,7 +414,7 @@ export class Cluster {
     const machine = this.#nodeMachines.get(name);
     const live = machine && liveNode(machine);
     if (machine === undefined || live === undefined) return;
-    // When all trouble ends, so do the cuts that may have hidden it until now.
+    // The end of the faults also heals partitions that may have hidden the node until now.
     const wasSeen = !this.calm && this.isSeenAlive(machine);
     const { program } = machine;
     if (wasSeen && !this.leaving.has(program!)) this.#endedMs.set(keyOf(program!.self), this.scheduler.nowMs);
@@ -413,7 +425,7 @@ export class Cluster {
 
 const live = new WeakMap<DataNode, LiveNode>();
 
-/** The same object every time for the same process. */
+/** Returns the same object for the same process. */
 function liveNode({ name, program, clock }: Machine<DataNode>): LiveNode | undefined {
   if (program === undefined || clock === undefined) return undefined;
   let known = live.get(program);

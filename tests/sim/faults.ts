@@ -1,8 +1,10 @@
+/** The list of all faults, their injector, and the coverage report. */
+
 import type { Cluster } from "./cluster.ts";
 import { AIMED_FAULTS } from "./faults/aimed.ts";
 import { BUSY_FAULTS } from "./faults/busy.ts";
 import { COORDINATOR_FAULTS } from "./faults/coordinator.ts";
-import { DISK_FAULTS, ROOM_FAULTS } from "./faults/disk.ts";
+import { DISK_FAULTS, DISK_SPACE_FAULTS } from "./faults/disk.ts";
 import type { Fault } from "./faults/fault.ts";
 import { MEMBERSHIP_FAULTS } from "./faults/membership.ts";
 import { NETWORK_FAULTS } from "./faults/network.ts";
@@ -11,7 +13,7 @@ import { HIDDEN_PAUSES, PROCESS_FAULTS, SEEN_PAUSES } from "./faults/process.ts"
 import { LATE_FAULTS, RETURN_FAULTS } from "./faults/returns.ts";
 import type { SeededRandom } from "./world/random.ts";
 
-/** All kinds of trouble that a run may have. */
+/** Every kind of fault that a run may have. */
 export const FAULTS: readonly Fault[] = [
   ...NETWORK_FAULTS,
   ...PROCESS_FAULTS,
@@ -21,16 +23,16 @@ export const FAULTS: readonly Fault[] = [
   ...AIMED_FAULTS,
   ...PEOPLE_FAULTS,
   ...RETURN_FAULTS,
-  // Last, so that the others are drawn as they were.
+  // New faults go last, so that existing seeds keep their plans.
   ...HIDDEN_PAUSES,
   ...BUSY_FAULTS,
   ...SEEN_PAUSES,
   ...LATE_FAULTS,
-  ...ROOM_FAULTS,
+  ...DISK_SPACE_FAULTS,
   RESTORE,
 ];
 
-/** Injects the faults that the plan has, until told to stop. */
+/** Injects the faults of the plan until it is stopped. */
 export class FaultInjector {
   readonly #endings = new Set<() => void>();
   #stopped = false;
@@ -42,7 +44,7 @@ export class FaultInjector {
     }
   }
 
-  /** Ends everything that lasts; nothing new begins. */
+  /** Ends all lasting faults, and injects no more. */
   stop(): void {
     this.#stopped = true;
     for (const end of [...this.#endings]) end();
@@ -75,19 +77,20 @@ export class FaultInjector {
 }
 
 interface Pitfall {
-  /** In a few words. */
+  /** A short description. */
   readonly line: string;
-  /** Names of counters: at least one of each inner list must have counted. */
+  /** Counter names. The pitfall was exercised if one counter of each inner list is above zero. */
   readonly by: readonly (readonly string[])[];
 }
 
 /**
- * Ways in which systems like this one have failed. A run proves nothing about a line whose counters stay at zero.
+ * Ways in which similar systems have failed. A run proves nothing about a pitfall whose counters stay at zero.
  *
- * These are tested elsewhere: the real libraries (tests/zookeeper, tests/e2e); many masters that wait for one lock
- * (core/coordination/lock.ts); a ring that grows too large, and a coordinator restored from an old copy
- * (tests/unit/ring/document_test.ts); standbys that all catch up at once (tests/unit/replication/snapshot_test.ts); a dump
- * while slots move (tests/unit/client/calls_test.ts); two processes on one folder (tests/unit/storage/sync_test.ts).
+ * Tested elsewhere: the real libraries (tests/zookeeper, tests/e2e); many masters that wait for one lock
+ * (core/coordination/lock.ts); an oversized ring, and ZooKeeper restored from an old backup
+ * (tests/unit/ring/document_test.ts); standbys that all catch up at once
+ * (tests/unit/replication/snapshot_test.ts); a dump while slots move (tests/unit/client/calls_test.ts); two
+ * processes on one directory (tests/unit/storage/sync_test.ts).
  */
 const PITFALLS: readonly Pitfall[] = [
   { line: "a lease from the coordinator", by: [["coordinator session expired behind a follower cut off"]] },
@@ -112,23 +115,23 @@ const PITFALLS: readonly Pitfall[] = [
     line: "a zombie owner after a pause",
     by: [["owner went on after the ring had replaced it"]],
   },
-  { line: "a follower dropped in thought", by: [["member left the in-sync set"]] },
+  { line: "an owner stops waiting for a listed follower", by: [["member left the in-sync set"]] },
   {
     line: "an emptied replica, a late request",
     by: [["node comes back with an empty disk"], ["call handled twice: Propose"]],
   },
   {
-    line: "logs that have parted",
-    by: [["log cut", "log parted from another and was brought back"]],
+    line: "diverged logs",
+    by: [["log cut", "diverged log repaired"]],
   },
   { line: "old messages", by: [["call handled twice"], ["latency spike", "slow links"]] },
   {
     line: "a new owner's uncommitted tail",
-    by: [["owner began to answer after bringing a tail to its members"]],
+    by: [["owner began to serve after replicating its uncommitted tail"]],
   },
-  { line: "a copy that nobody needs any more", by: [["copy dropped"]] },
+  { line: "an orphaned replica", by: [["replica dropped"]] },
   { line: "a slow standby", by: [["slow links"], ["member left the in-sync set"]] },
-  { line: "catching up by a snapshot", by: [["copy replaced"]] },
+  { line: "catching up by a snapshot", by: [["replica replaced"]] },
   {
     line: "a master changes in the middle of a promotion",
     by: [["ring writer changed at a promotion"]],
@@ -137,16 +140,16 @@ const PITFALLS: readonly Pitfall[] = [
   { line: "a hand-over", by: [["hand-over"]] },
   { line: "a node that leaves", by: [['"the node has left the cluster"']] },
   { line: "a retry runs twice", by: [["retry that changed nothing was logged"]] },
-  { line: "copies that differ", by: [["copies compared"]] },
+  { line: "replicas that differ", by: [["replicas compared"]] },
   { line: "a client forgotten", by: [["client forgotten"]] },
   { line: "a failed sync", by: [["sync failed"]] },
   { line: "rot", by: [["bit rot"]] },
   { line: "an unreadable sector", by: [["unreadable sector"]] },
   { line: "power loss", by: [["node without power"], ["power lost within a disk call"]] },
   { line: "a full disk", by: [["disk full"]] },
-  { line: "the folder of another cluster", by: [["started on the folder of another cluster"]] },
+  { line: "the directory of another cluster", by: [["started on the folder of another cluster"]] },
   {
-    line: "a copy that comes back with less",
+    line: "a replica that returns with less data",
     by: [
       ["came back without the end of its log"],
       ["came back without its log"],
@@ -164,7 +167,11 @@ const PITFALLS: readonly Pitfall[] = [
   },
 ];
 
-/** Names what a run with these counts has not shown. */
+/** The server log messages among the counters. Their counter names are quoted. */
+export const COUNTED_MESSAGES = PITFALLS.flatMap(({ by }) => by.flat())
+  .flatMap((name) => /^"(.*)"$/.exec(name)?.[1] ?? []);
+
+/** Lists the faults and pitfalls that runs with these counts have not exercised. */
 export function neverHit(counts: ReadonlyMap<string, number>): string[] {
   const missing = (name: string) => !counts.get(name);
   const faults = FAULTS.filter(({ name }) => missing(name));

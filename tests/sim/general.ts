@@ -1,3 +1,5 @@
+/** The reference linearizability checker. */
+
 import {
   type Answer,
   type Condition,
@@ -7,13 +9,14 @@ import {
 } from "../../core/check/history.ts";
 
 /**
- * Checks by search whether a short history is linearizable. It knows nothing but the definition, so it can test the
- * fast checker of `core/check`. The algorithm is that of Wing and Gong ("Testing and verifying concurrent objects",
- * 1993). Lowe's memory of the pairs (operations placed, state) makes it faster ("Testing for linearizability", 2017).
+ * Checks a short history by exhaustive search. It uses only the definition of linearizability, so it can test the
+ * fast checker of `core/check`. The algorithm is that of Wing and Gong ("Testing and verifying concurrent
+ * objects", 1993), with Lowe's memoization of (linearized operations, state) ("Testing for linearizability",
+ * 2017).
  *
- * It places one operation after the other, if its answer is possible in the present state. Any operation may be next
- * that was called before all others that are not placed had returned. The history is linearizable if all operations
- * that returned can be placed. Writes of unknown outcome never return. They may be placed anywhere after their call,
+ * It linearizes one operation at a time, if its result is possible in the current state. An operation may be next
+ * if it was called before every other remaining operation returned. The history is linearizable if all completed
+ * operations can be placed. Writes of unknown outcome never return: they may be placed anywhere after their call,
  * or not at all.
  */
 export function checkGeneral(history: readonly KeyOperation[], stepsMax = 200_000): Verdict {
@@ -35,7 +38,7 @@ export function checkGeneral(history: readonly KeyOperation[], stepsMax = 200_00
 /** The state of the key. Without a writer there is no value. */
 interface State {
   readonly writer: number | undefined;
-  /** Undefined until an answer shows the version of a write of unknown outcome. */
+  /** Undefined until a reply reveals the version of a write of unknown outcome. */
   readonly version: number | undefined;
   /** The highest version so far; versions rise. */
   readonly newest: number;
@@ -67,7 +70,7 @@ class Search {
     return false;
   }
 
-  /** The state after operation `i`; undefined if its answer is impossible. */
+  /** The state after operation `i`; undefined if its result is impossible. */
   #step(state: State, i: number): State | undefined {
     const { request, answer } = this.operations[i]!;
     if (request.kind === "get") return this.#read(state, answer);
@@ -95,7 +98,7 @@ class Search {
   }
 }
 
-/** The state after an answer that shows the version of its value. */
+/** The state after a reply that reveals the value's version. */
 function told(state: State, version: number): State | undefined {
   if (state.writer === undefined) return undefined;
   if (state.version !== undefined) return state.version === version ? state : undefined;

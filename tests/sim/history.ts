@@ -1,23 +1,25 @@
+/** The history of client operations, and its linearizability check. */
+
 import { checkByVersion } from "../../core/check/by_version.ts";
 import { type Answer, type KeyOperation, type Request, TIME } from "../../core/check/history.ts";
 import { checkGeneral } from "./general.ts";
 
 type Recorded = { -readonly [F in keyof KeyOperation]: KeyOperation[F] };
 
-/** Everything that clients asked and were told, by key. What was never answered has an unknown outcome. */
+/** All calls and replies, by key. A call without a reply has an unknown outcome. */
 export class History {
   readonly #byKey = new Map<string, Recorded[]>();
   #position = 0;
-  /** Operations of clients. */
+  /** The number of client operations. */
   asked = 0;
-  /** Operations without an answer so far. */
+  /** Operations in flight. */
   underWay = 0;
-  /** Called with each answer. */
+  /** Called with each reply. */
   onAnswer: (key: string, answer: Answer) => void = () => {};
-  /** Answers by kind. */
+  /** Reply counts by kind. */
   readonly answers = new Map<Answer["kind"], number>();
 
-  /** The place of the last call or answer. */
+  /** The logical time of the last call or reply. */
   get position(): number {
     return this.#position;
   }
@@ -60,12 +62,12 @@ export interface HistoryVerdict {
   readonly gaveUp: readonly string[];
 }
 
-/** Short histories of a key go through the general checker too: the two must agree. */
+/** Short histories also go through the reference checker, and the two must agree. */
 const GENERAL_OPERATIONS_MAX = 14;
 
 /**
- * `isVoid`: whether an operator has accepted the loss of writes to the key since this version was given. `isParted`: whether
- * the key's owner went on without some of its writes.
+ * `isVoid`: whether an operator has accepted the loss of writes to the key since this version. `isParted`: whether
+ * the key's owner continued without some of its writes, after an unclean election.
  */
 export function checkHistory(
   history: History,
@@ -93,8 +95,8 @@ export function checkHistory(
 }
 
 /**
- * After an accepted loss, nobody can say which value the key has. So the history begins with the next put, as if there had
- * been no value before. Earlier writes of unknown outcome may still take effect.
+ * After an accepted loss the key's value is unknown. So the history restarts at the next put, as if the key had
+ * been absent. Earlier writes of unknown outcome may still take effect.
  */
 function sinceLoss(
   operations: readonly KeyOperation[],

@@ -1,28 +1,28 @@
 /**
- * The invariants: what must be true of each slot at any moment of a simulation. The file that checks each is named behind it.
+ * The invariants that hold for each slot at every moment of a run, each with the file that checks it.
  *
- *     R       the slot's entry in the ring                      e(n)    the epoch in which node n takes itself for the owner
- *     cm      how far a log is committed                        E(n)    the members that count for owner n
- *     dur     the part of a log that is on the disk             H(n)    the highest epoch that node n knows
- *     A       the records that were acknowledged or read        can(n)  node n would answer now
+ *     R       the slot's entry in the ring                e(n)    the epoch in which node n considers itself the owner
+ *     cm      the committed prefix of a log               E(n)    the replicas that owner n waits for
+ *     dur     the durable prefix of a log                 H(n)    the highest epoch that node n knows
+ *     A       the records acknowledged or read            can(n)  node n would serve a request now
  *
- *  1  Each write raises the ring's version by 1. Epoch and isrSeq never fall. Another owner (node and incarnation) comes with
- *     a higher epoch. The owner is in sync. The writer holds the lock.                                            ring.ts
- *  2  e(n) = R.epoch => R.isr within E(n)                                                                       owners.ts
- *  3  m in R.isr, not damaged => A within dur(m)                                                      this file, logs.ts
- *  4  Two logs with the same epoch at a place are the same up to there.                                           logs.ts
- *  5  Committed parts agree, and so do the states that they make. Nobody commits what no owner has.               logs.ts
- *  6  can(n) and can(m) => n = m; can(n), f in E(n), f other than n => now < notBefore(f), also when f was started again
- *     since                                                                                        this file, owners.ts
- *  7  can(n) => all members in E(n) have the log at the start of n's epoch on their disks; A within n's cm      owners.ts
- *  8  One process appends in an epoch. H(n) never falls, and no record of n is of a later epoch.        owners.ts, logs.ts
- *  9  Of each (client, sequence) one record at most is committed, and none of a client after it was forgotten.   truth.ts
- * 10  A committed record is on the disks of E; an acknowledged one was on minInSync members of R.isr.  owners.ts, this file
- * 11  Reads and writes are linearizable, key by key.                                                            core/check
- * 12  n has deleted its copy => n not in R.isr, and the slot's history has all that the copy had                 logs.ts
- * 13  After the faults: slots with a good copy in sync can be written, and their copies are equal.                 run.ts
- * 14  What was on the disk is there after a restart, and good unless the disk has rotted.                       logs.ts
- * 15  A lineage begins above all versions that were given before.                                              truth.ts
+ *  1  Each write raises the ring's version by 1. Epoch and isrSeq never fall. A new owner (node and incarnation) has a
+ *     higher epoch. The owner is in sync. The writer holds the lock. (ring.ts)
+ *  2  e(n) = R.epoch => R.isr within E(n). (owners.ts)
+ *  3  m in R.isr, not corrupt => A within dur(m). (this file, logs.ts)
+ *  4  Two logs with the same epoch at an LSN are equal up to it. (logs.ts)
+ *  5  Committed prefixes agree, and so do the resulting states. No follower commits before an owner. (logs.ts)
+ *  6  can(n) and can(m) => n = m. can(n), f in E(n), f != n => now < notBefore(f), even if f has restarted.
+ *     (this file, owners.ts)
+ *  7  can(n) => all of E(n) durably have the log up to the start of n's epoch, and A is within cm(n). (owners.ts)
+ *  8  One process appends per epoch. H(n) never falls, and no record of n has a later epoch. (owners.ts, logs.ts)
+ *  9  At most one record per (client, sequence) is committed, and none after the client's eviction. (truth.ts)
+ * 10  A committed record is durable on all of E; an acknowledged one on minInSync of R.isr. (owners.ts, this file)
+ * 11  Reads and writes are linearizable, per key. (core/check)
+ * 12  n has deleted its replica => n not in R.isr, and the slot's history has all of the replica's records. (logs.ts)
+ * 13  After the faults, slots with an intact in-sync replica accept writes, and their replicas converge. (run.ts)
+ * 14  Durable records survive a restart, and are intact unless the disk was corrupted. (logs.ts)
+ * 15  A lineage starts above all earlier versions. (truth.ts)
  */
 
 import { Copy } from "./invariants/copy.ts";
@@ -32,19 +32,21 @@ import type { RingTruth } from "./invariants/ring.ts";
 import { placeInLineage, SlotTruth } from "./invariants/truth.ts";
 
 /**
- * Looks at a node after each event of its process: nobody else can have changed. Of its slots only those are checked in
- * depth of which something has changed.
+ * Checks a node after each event of its process, since no other node can have changed. Only changed slots are
+ * checked in depth.
  */
 export class Invariants {
   readonly #truths: readonly SlotTruth[];
   readonly #copies: readonly Map<string, Copy>[];
   readonly #copiesByNode = new Map<string, readonly Copy[]>();
-  /** The nodes that were looked at, by id: the last process of each. */
+  /** The last observed process of each node, by ID. */
   readonly #nodes = new Map<string, LiveNode>();
-  /** By slot: the last node that was seen to answer. */
+  /** By slot: the last node that was seen serving. */
   readonly #answering: (LiveNode | undefined)[];
   readonly #contexts = new Map<string, readonly OwnerContext[]>();
-  /** Complete copies come back too late: owners may go on without them. What only these have must be kept. */
+  /**
+   * Complete replicas may return too late, so owners may continue without them. Their extra records must be kept.
+   */
   mayPart = false;
 
   constructor(readonly rings: RingTruth, readonly options: InvariantOptions) {
@@ -67,7 +69,7 @@ export class Invariants {
     return this.#truths[slot]!;
   }
 
-  /** To be called after each event of the node's process, and `dying` in the middle of one, when the power fails. */
+  /** Call it after each event of the node's process, and with `dying` when the power fails in the middle of one. */
   look(live: LiveNode, dying = false): void {
     if (live.node.replica(0) === undefined) return;
     const { self } = live.node;
@@ -97,46 +99,46 @@ export class Invariants {
     });
   }
 
-  /** The process of the node that was last seen, if it lives. */
+  /** The node's last observed process, if it is alive. */
   liveNode(id: string): LiveNode | undefined {
     return this.#nodes.get(id);
   }
 
-  /** The disk of the node is gone: nothing is expected of it any more. */
+  /** The node's disk is gone, so nothing more is expected of it. */
   lost(id: string): void {
     for (const copy of this.#copiesAt(id)) copy.unusable = true;
   }
 
-  /** The disk of the node comes back with less than it had, perhaps. */
+  /** The node's disk may have lost data. */
   reduced(id: string): void {
     for (const copy of this.#copiesAt(id)) copy.reduced();
   }
 
-  /** Whether the copies of all other members in sync are good as far as is known, and there is one. */
+  /** Whether the slot has other in-sync replicas, none of them known to be bad. */
   othersAreGood(slot: number, id: string): boolean {
     const others = (this.rings.ring?.slots[slot]?.isr ?? []).filter((ref) => ref.id !== id);
     return others.length > 0 && others.every((ref) => this.#copies[slot]!.get(ref.id)?.unusable === false);
   }
 
-  /** Whether the node's copy of the slot was last seen to be of no use. */
+  /** Whether the node's replica of the slot was unusable when last observed. */
   isDamaged(slot: number, nodeId: string): boolean {
     return this.#copies[slot]!.get(nodeId)?.unusable ?? false;
   }
 
-  /** Whether the slot has a member in sync, other than `without`, whose copy is good as far as is known. */
+  /** Whether the slot has an in-sync replica other than `without` that is not known to be bad. */
   hasCopy(slot: number, without?: string): boolean {
     const isr = this.rings.ring?.slots[slot]?.isr ?? [];
     return isr.some(({ id }) => id !== without && this.#copies[slot]!.get(id)?.unusable === false);
   }
 
-  /** A client was told of this version; `written`: as the result of its own write. */
+  /** A client has received this version. `written`: as the result of its own write. */
   acknowledged(slot: number, lsn: number, written: boolean): void {
     const truth = this.truth(slot);
     if (truth.isVoid(lsn)) return;
     const problem = written && truth.thin.has(lsn)
       ? "was acknowledged with fewer members in sync than minInSync"
       : lsn > truth.committed
-      ? `was answered, but owners have committed through ${truth.committed} only`
+      ? `was acknowledged, but owners have committed through ${truth.committed} only`
       : undefined;
     if (problem !== undefined) this.#violated(slot, `lsn ${lsn} ${problem}`);
     if (lsn <= truth.acknowledged) return;
@@ -144,7 +146,7 @@ export class Invariants {
     this.#checkMembers(slot);
   }
 
-  /** Invariant 3 for all members of the slot: what was acknowledged is on their disks, dead or alive. */
+  /** Invariant 3: the acknowledged records are on the disks of all in-sync replicas, dead or alive. */
   #checkMembers(slot: number): void {
     const truth = this.truth(slot);
     for (const { id } of this.rings.ring?.slots[slot]?.isr ?? []) {
@@ -158,13 +160,13 @@ export class Invariants {
     }
   }
 
-  /** Invariant 6, first half: two nodes never answer for a slot at once. */
+  /** Invariant 6, first half: two nodes never serve a slot at once. */
   #answers(slot: number, live: LiveNode): void {
     const other = this.#answering[slot];
     this.#answering[slot] = live;
     if (other === undefined || other.node === live.node || other.isMisled()) return;
     if (other.node.replica(slot)?.owner?.canAnswer) {
-      this.#violated(slot, `both ${other.name} and ${live.name} would answer`);
+      this.#violated(slot, `both ${other.name} and ${live.name} would serve`);
     }
   }
 
@@ -173,7 +175,7 @@ export class Invariants {
     else this.options.violated(`slot ${slot}: ${what}`);
   }
 
-  /** Whether the owner came back with less, and has waited for complete copies as long as it must. */
+  /** Whether the owner returned with less data, and has waited for complete replicas as long as it must. */
   #hasWaited(slot: number): boolean {
     const copy = this.#copies[slot]!.get(this.rings.ring?.slots[slot]?.owner?.id ?? "");
     const waitedMs = copy === undefined ? 0 : copy.lackedMs - copy.ownSinceMs;
@@ -181,8 +183,8 @@ export class Invariants {
   }
 
   /**
-   * Names acknowledged records that an owner went on without, and that nobody has any more: neither the present owner, nor
-   * an old copy that no ring wants, nor the files `aside`, by their names.
+   * Lists the acknowledged records that an unclean election dropped and that exist nowhere: not at the current
+   * owner, not in an orphaned replica, and not in the quarantine files named by `aside`.
    */
   lostRecords(aside: readonly string[]): string[] {
     return this.#truths.flatMap(({ parted }, slot) => {
@@ -196,7 +198,7 @@ export class Invariants {
       if (hasIt) return [];
       return isKept(aside, slot, epoch, lsn)
         ? []
-        : [`slot ${slot}: nobody has the acknowledged record (epoch ${epoch}, lsn ${lsn})`];
+        : [`slot ${slot}: no node has the acknowledged record (epoch ${epoch}, lsn ${lsn})`];
     });
   }
 
@@ -238,13 +240,13 @@ export class Invariants {
       live: (id) => this.#nodes.get(id),
       copyOf: (nodeId) => this.#copy(slot, nodeId),
       isrSize: (isrSeq) => this.rings.isrSize(slot, isrSeq),
-      isAside: (epoch, lsn) => isKept(this.options.aside(name), slot, epoch, lsn),
-      isRotten: this.options.isRotten,
+      isQuarantined: (epoch, lsn) => isKept(this.options.aside(name), slot, epoch, lsn),
+      isCorrupted: this.options.isCorrupted,
     };
   }
 }
 
-/** Whether one of the files is of a copy of the slot that has the record. */
+/** Whether one of the quarantine files holds a replica of the slot that has the record. */
 function isKept(aside: readonly string[], slot: number, epoch: number, lsn: number): boolean {
   return aside.some((path) => {
     const [of, lastEpoch, lastLsn] = path.match(/\d+/g)!.map(Number) as [number, number, number];
@@ -258,10 +260,10 @@ export interface InvariantOptions {
   readonly waitForCopiesMs: number;
   readonly violated: (what: string) => void;
   readonly count: (what: string) => void;
-  /** The files in the folder aside/ of a machine. */
+  /** The quarantine files (aside/) of a machine. */
   readonly aside: (machine: string) => readonly string[];
   /** See `CopyContext`. */
-  readonly isRotten: () => boolean;
-  /** Told when a node takes itself for an owner or no longer does, and when it begins and ends to answer. */
+  readonly isCorrupted: () => boolean;
+  /** Called when a node gains or loses ownership, and when it starts or stops serving. */
   readonly tell?: (name: string, slot: number, what: string) => void;
 }

@@ -1,3 +1,5 @@
+/** A simulated machine: its process, its clock, and a disk that outlives the process. */
+
 import { messageOf } from "../../core/platform/errors.ts";
 import type { Clock, Disk, Log, World } from "../../core/platform/ports.ts";
 import { SimClock } from "./world/clock.ts";
@@ -10,7 +12,7 @@ import type { SeededRandom } from "./world/random.ts";
 import { type Scheduler, SimProcess } from "./world/scheduler.ts";
 import { type Listening, SimTransport } from "./world/transport.ts";
 
-/** All machines of a run share this. */
+/** State shared by all machines of a run. */
 export interface Surroundings {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork<Listening>;
@@ -20,11 +22,11 @@ export interface Surroundings {
   readonly isTraced: boolean;
   readonly count: (what: string) => void;
   readonly violated: (what: string) => void;
-  /** A program has written a message for people. */
+  /** Called with each log message. */
   readonly said: (machine: string, level: string, text: string) => void;
-  /** The machine's process is about to end; what it is in the middle of will not be finished. */
+  /** The machine's process is about to die, possibly in the middle of an event. */
   readonly dying: (machine: Machine<Program>) => void;
-  /** Clocks run wrong by up to this share: 0.01 is one per cent. */
+  /** The maximum clock rate error: 0.01 is one per cent. */
   readonly clockSkew: number;
   readonly wallApartMs: number;
   readonly timerLateMsMax: number;
@@ -39,8 +41,8 @@ export interface Program {
 }
 
 /**
- * A computer with a name, a disk, a clock that is somewhat wrong, and at most one process at a time. A process that
- * ends by itself is started again, unless `mayRestart` says no.
+ * A machine with a disk, a drifting clock, and at most one process at a time. A process that exits by itself is
+ * restarted, unless `mayRestart` forbids it.
  */
 export class Machine<P extends Program> {
   process: SimProcess | undefined;
@@ -50,9 +52,9 @@ export class Machine<P extends Program> {
   /** Its last start has succeeded, and it has not ended since. */
   ready = false;
   starts = 0;
-  /** How long it stays down when its process ends next; as it likes when undefined. */
+  /** Its downtime after the next exit; random if undefined. */
   restartAfterMs: number | undefined;
-  /** Its disk is not its own, but one put into it for a while. */
+  /** It temporarily has a foreign disk. */
   borrows = false;
   /** Will not be started again. */
   retired = false;
@@ -132,7 +134,7 @@ export class Machine<P extends Program> {
     program.stopped.then((error) => this.#ended(process, error));
   }
 
-  /** Ends the process without a word. "power": what was not synced may be lost. */
+  /** Kills the process. With "power", unsynced writes may be lost. */
   kill(how: "process" | "power"): void {
     const { process } = this;
     if (process === undefined) return;
@@ -153,10 +155,7 @@ export class Machine<P extends Program> {
     });
   }
 
-  /**
-   * "suspended": the whole machine; when it goes on, its monotonic clock knows nothing of it. "hidden": nor does its wall
-   * clock.
-   */
+  /** "suspended": the monotonic clock stops too. "hidden": both clocks stop. */
   pause(how: "paused" | "suspended" | "hidden" = "paused"): void {
     if (this.process === undefined || this.process.paused) return;
     this.surroundings.trace(`${this.name}: ${how}`);
@@ -195,7 +194,7 @@ export class Machine<P extends Program> {
     if (level === "debug" && !this.surroundings.isTraced) {
       return this.surroundings.said(this.name, level, message);
     }
-    // What the program says shows which of its paths the faults have led to.
+    // Log messages show which code paths the faults have reached.
     if (level !== "debug") this.surroundings.count(`"${message.replaceAll(/\d+/g, "N")}"`);
     const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`).join("");
     this.surroundings.trace(`${this.name}: ${level}: ${message}${pairs}`);
@@ -216,7 +215,7 @@ export class MachineDisk implements DiskTrouble {
   /** The clock of the process that uses the disk at present. */
   #clock: Clock | undefined;
   readonly #sleeps: Clock;
-  /** Changes until the power fails in the middle of one. */
+  /** The number of changes until the power fails in the middle of one. */
   #changesLeft = Infinity;
   #syncFailures = 0;
   /** Set by the machine: ends its process, and calls {@link lose}. */
@@ -232,24 +231,24 @@ export class MachineDisk implements DiskTrouble {
     this.#disk = new SimDisk(this.#sleeps, random);
   }
 
-  /** A copy of all files as they are now, which nothing changes any more. */
+  /** An independent copy of all files. */
   copy(): SimDisk {
     return this.#disk.copy();
   }
 
-  /** The names of the copies of slots that were set aside for people. */
+  /** The names of the quarantined replicas. */
   aside(): string[] {
     return this.#disk.paths().flatMap((path) => /\/aside\/(.*\.jsonl)$/.exec(path)?.[1] ?? []);
   }
 
-  /** The files of the copy take the place of all that is here, while no process runs. */
+  /** Replaces all files with those of the copy. No process may be running. */
   putBack(copy: SimDisk): void {
     this.#succeed(copy.copy(this.#sleeps));
   }
 
   /**
-   * The log has lost its end, synced or not: it is cut, or one bit near its end is turned over. Not to be called while
-   * a process runs, nor are the two below. False: there is no log.
+   * Damages the end of the log, synced or not, by truncation or a bit flip. No process may be running. Returns
+   * false if there is no log.
    */
   loseLogEnd(): boolean {
     const written = this.#logs().map((path) => ({ path, end: endOf(this.#disk.content(path)) }));
@@ -264,7 +263,7 @@ export class MachineDisk implements DiskTrouble {
     return true;
   }
 
-  /** Removes all segments of the log. False: there are none. */
+  /** Removes all log segments. No process may be running. Returns false if there are none. */
   loseLogs(): boolean {
     const logs = this.#logs();
     const changed = this.#disk.copy();
@@ -285,7 +284,7 @@ export class MachineDisk implements DiskTrouble {
     return new CrashingDisk(this.#disk, process, this);
   }
 
-  /** The power is off: what was not synced is kept, lost or torn, as chance has it. */
+  /** Cuts the power: unsynced writes are randomly kept, lost or torn. */
   lose(): void {
     this.#changesLeft = Infinity;
     this.#succeed(this.#disk.crash());
@@ -296,14 +295,14 @@ export class MachineDisk implements DiskTrouble {
     this.#changesLeft = this.random.below(changes);
   }
 
-  /** Leaves so many bytes of room; undefined: as much as it likes. */
-  full(roomBytes: number | undefined): void {
-    this.#disk.faults.capacityBytes = roomBytes === undefined ? Infinity : this.#disk.usedBytes() + roomBytes;
+  /** Leaves this much free space; undefined: unlimited. */
+  full(freeBytes: number | undefined): void {
+    this.#disk.faults.capacityBytes = freeBytes === undefined ? Infinity : this.#disk.usedBytes() + freeBytes;
   }
 
   /**
-   * Turns one bit of a data file over; false: there is none. Logs are left alone: in the last group that was written,
-   * rot cannot be told from a torn write.
+   * Flips one bit of a data file; false if there is none. Logs are spared, because corruption of the last group is
+   * indistinguishable from a torn write.
    */
   rot(): boolean {
     const place = this.#placeInData();
@@ -365,7 +364,7 @@ export class MachineDisk implements DiskTrouble {
   }
 }
 
-/** Where the zeros begin by which a log is made longer ahead of what is written. */
+/** The offset at which the log's preallocated zeros begin. */
 function endOf(content: Uint8Array): number {
   return content.findLastIndex((byte) => byte !== 0) + 1;
 }

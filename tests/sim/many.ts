@@ -1,7 +1,6 @@
 /**
- * `deno task sim:many [--nodes 137]`: as many data nodes as there are labels join one simulated cluster, at once and in
- * whatever order they come to it; then all of them but one leave. Prints how long it took, and how large the ring was.
- * Exit code 1: something was lost.
+ * `deno task sim:many [--nodes 137]`: one data node per label joins a simulated cluster, all at once. Then all but
+ * one leave. Prints the durations and the size of the ring. Exit code 1: data was lost.
  */
 
 import { parseArgs } from "@std/cli";
@@ -17,7 +16,7 @@ const MSN = 137;
 const KEYS = 300;
 const WITHIN_MS = 3_600_000;
 
-/** A cluster of many data nodes, all of which come and go. */
+/** A cluster of many data nodes, all of which join and leave. */
 class Crowd {
   readonly cluster: Cluster;
   readonly #keys = Array.from({ length: KEYS }, (_, i) => `key${i}`);
@@ -25,7 +24,8 @@ class Crowd {
 
   constructor(dataNodes: number) {
     this.cluster = new Cluster(quietPlan({ dataNodes, config: { msn: MSN } }), new SeededRandom(1));
-    // To look at every slot of every node after each event would take hours; the checks of the ring and of answers stay.
+    // Checking every slot of every node after each event would take hours. The ring and the history are still
+    // checked.
     Object.assign(this.cluster.invariants, { look() {}, acknowledged() {} });
     this.cluster.rings.onWrite((ring) => {
       this.documentBytesMost = Math.max(this.documentBytesMost, ringToJson(ring).length);

@@ -1,9 +1,11 @@
+/** Draws from the seed what a run consists of: topology, settings, workload and faults. */
+
 import { type Config, defaultConfig } from "../../core/platform/config.ts";
 import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";
 import type { SeededRandom } from "./world/random.ts";
 
-/** The habits that clients of a run may have. "deadlines": some of their values go by themselves. */
+/** Features that a run's clients may use besides gets and puts. "deadlines" means TTLs. */
 const HABITS = ["adds", "deadlines", "lists", "watches", "locks"] as const;
 export type Habit = typeof HABITS[number];
 
@@ -18,26 +20,26 @@ export interface Plan {
   readonly masters: number;
   readonly dataNodes: number;
   readonly standbys: number;
-  /** Nodes are started for the first time within this time. */
+  /** All nodes first start within this time. */
   readonly startWithinMs: number;
   readonly clients: number;
-  /** Operations that one client has under way at once. */
+  /** Operations in flight per client. */
   readonly clientConcurrency: number;
   readonly keys: readonly string[];
-  /** All clients together. */
+  /** The total over all clients. */
   readonly operations: number;
   /** Mean pause of a client between two operations. */
   readonly thinkMs: number;
   /** Share of each kind of operation; they need not add up to 1. */
   readonly mix: Readonly<Record<"get" | "put" | "delete" | "conditional", number>>;
   readonly valueBytesMax: number;
-  /** Beside gets and puts. */
+  /** Features used besides gets and puts. */
   readonly habits: ReadonlySet<Habit>;
-  /** No value may go before its time. With clocks that are set, the new owner of a restarted cluster knows no better. */
+  /** No key may expire early. False if clocks are stepped: a restarted cluster can only trust the wall clock. */
   readonly strictDeadlines: boolean;
-  /** The wall clocks of two machines are at most so far apart. */
+  /** The maximum offset between the wall clocks of two machines. */
   readonly wallApartMs: number;
-  /** Clocks run wrong by up to this share, so two of them by twice that. */
+  /** The maximum rate error of one clock; two clocks differ by up to twice that. */
   readonly clockSkew: number;
   readonly timerLateMsMax: number;
   readonly slowDisks: boolean;
@@ -47,7 +49,7 @@ export interface Plan {
   readonly finalPowerLoss: boolean;
 }
 
-/** Kinds of runs: how likely each fault of a group is in them. A group that is not named has none. */
+/** For each profile, the probability that a run has a given fault of each group. Other groups are absent. */
 const PROFILES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   calm: {},
   mixed: {
@@ -86,10 +88,14 @@ const PROFILES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
 };
 
 /**
- * Kinds of their own. Where operators accept the loss of writes, less can be checked. Where copies come back with less,
- * nothing else may damage any: two bad copies of a slot may lose writes. Where nodes are only busy, none may be replaced.
- * Where wall clocks are a minute apart, nodes are not started again: owners have to hear what time it is. In "programs" clients
- * have all habits, and a few slots have all keys.
+ * Profiles with special rules.
+ *
+ * operators: forced owners may lose writes, so less can be checked.
+ * returns, late: replicas return with less data. No other fault may damage one, since two bad replicas may lose
+ * writes.
+ * busy: nodes are only slow, so none may be replaced.
+ * clocks: wall clocks are a minute apart, and no node restarts, so new owners depend on the slot clock.
+ * programs: clients use all features, and a few slots hold all keys.
  */
 const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   operators: { operator: 0.8, disk: 0.4, process: 0.3, network: 0.2 },
@@ -100,18 +106,18 @@ const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   programs: { network: 0.3, process: 0.3, membership: 0.3, aimed: 0.3, coordinator: 0.2 },
 };
 const RARE_SHARE = 0.1;
-/** A copy that came back waits for the others until they are back, also while no ring can tell where they are. */
+/** A returning replica waits until the others are back, even while no ring says where they are. */
 const WAIT_FOR_COPIES_MS = 60_000;
-/** Short enough that the others often come too late. */
+/** Short enough that the others often return too late. */
 const LATE_WAIT_MS = 2000;
 
-/** The kind of run that the seed makes. `random` draws the plan, this first. */
+/** The profile of the seed. It is the first draw from `random`, which goes on to draw the plan. */
 export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): string {
   const usual = random.pick([...Object.keys(PROFILES), "mixed", "everything", "failover"]);
   return Object.keys(RARE).find((name) => seed.fork(name).chance(RARE_SHARE)) ?? usual;
 }
 
-/** After these faults the clock of a slot differs from the wall clock, which a restarted cluster goes by. */
+/** After these faults a slot clock differs from the wall clock, which a restarted cluster relies on. */
 const SETS_CLOCKS = /clock|suspended|asked by a client/;
 
 /** Most runs are short: for the same CPU time, many short runs reach more states than a few long ones. */
@@ -151,7 +157,7 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
     faultEveryMs: drawFaults(random.fork("faults"), faults, profile),
     finalPowerLoss: random.chance(0.5),
   };
-  // Last, so that the rest of a plan stays what it was.
+  // New draws go last, so that existing seeds keep the rest of their plans.
   const reads = random.pick(["leased", "confirmed"] as const);
   for (const fault of faults) {
     if ((fault.reads ?? reads) !== reads) plan.faultEveryMs.delete(fault.name);
@@ -174,7 +180,7 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
   };
 }
 
-/** A key that begins so, in one of these slots: lists and watches then have several pages of a slot. */
+/** Extends the key until it falls into one of the slots, so that lists and watches get several pages per slot. */
 function keyIn(slots: readonly number[], msn: number, key: string): string {
   for (let i = 0;; i++) {
     if (slots.includes(slotOf(fnv1a32Binary(`${key}-${i}`), msn))) return `${key}-${i}`;
@@ -192,9 +198,9 @@ function drawFaults(
   faults: readonly FaultKind[],
   profile: string,
 ): Map<string, number> {
-  // A restore must disturb nobody, so every kind of run may have it.
+  // A restore must not disturb clients, so every profile may have it.
   const chances: Readonly<Record<string, number>> = { restore: 0.4, ...PROFILES[profile] ?? RARE[profile] };
-  // Fewer kinds at a time in most runs: what one kind shows, ten others hide.
+  // Some runs have few kinds of fault, because many at once can mask what one would expose.
   const share = random.pick([0.3, 1, 1]);
   const faultEveryMs = new Map<string, number>();
   for (const { name, group } of faults) {
@@ -214,7 +220,7 @@ function drawShape(
     startWithinMs: random.pick([1000, 4000, 4000, 20_000]),
   };
   const copies = random.pick([1, 2, 2, 3, 3, 3]);
-  // As many as can be in sync as long as all are there.
+  // No more than can be in sync when all nodes are up.
   const minInSync = Math.min(copies, shape.dataNodes + shape.standbys, random.pick([1, 1, 1, 2]));
   const promiseMs = random.pick([200, 400, 600, 600, 1000]);
   // Far below the time that a cluster has to recover.
@@ -232,7 +238,9 @@ function drawShape(
   };
 }
 
-/** Log and data files far smaller than is allowed outside, so that checkpoints and compaction never rest. */
+/**
+ * Log and data files are far smaller than the settings allow, so that checkpoints and compaction run all the time.
+ */
 function drawConfig(random: SeededRandom): Plan["config"] {
   const segmentBytes = random.pick([6_000, 20_000, 100_000]);
   const checkpointBytes = segmentBytes * random.pick([1, 2, 4]);
@@ -253,7 +261,7 @@ function drawConfig(random: SeededRandom): Plan["config"] {
     transferBytesPerSecond: random.pick([20_000, 1_000_000, 64_000_000]),
     registerLockMs: random.pick([6_000, 10_000]),
     pingPeriodMs: 300,
-    // Last, so that the rest of a plan stays what it was.
+    // New draws go last, so that existing seeds keep the rest of their plans.
     compareEveryMs: random.pick([0, 100, 100, 1000]),
     listedMax: random.pick([1, 3, 256]),
     // The small buffers wrap, so that followers and watches fall behind them.
@@ -285,7 +293,7 @@ const QUIET: Omit<Plan, "config"> = {
   finalPowerLoss: false,
 };
 
-/** A cluster without any chance trouble or load: what happens in it is for a script to say. */
+/** A plan without random faults or load, for scripted scenarios. */
 export function quietPlan(
   { config = {}, ...shape }: Partial<Omit<Plan, "config">> & { config?: Partial<Plan["config"]> },
 ): Plan {

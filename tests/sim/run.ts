@@ -1,3 +1,5 @@
+/** One simulated run: load under faults, recovery, and the final checks. */
+
 import { followersOf, placementOf } from "../../core/ring/placement.ts";
 import { membersOf, type Ring, sameRef } from "../../core/ring/ring.ts";
 import { TIMEOUTS_MS } from "./client.ts";
@@ -11,12 +13,12 @@ import { SeededRandom } from "./world/random.ts";
 export interface RunReport {
   readonly seed: number;
   readonly violations: readonly string[];
-  /** Keys whose history was too much for the checkers: neither good nor bad. */
+  /** Keys for which the checkers reached no verdict. */
   readonly gaveUp: readonly string[];
   readonly operations: number;
-  /** Answers by kind. */
+  /** Reply counts by kind. */
   readonly answers: Readonly<Record<string, number>>;
-  /** Faults and what followed from them, by kind. */
+  /** Counts of faults and their effects. */
   readonly counts: Readonly<Record<string, number>>;
   readonly virtualMs: number;
   readonly events: number;
@@ -34,7 +36,7 @@ export interface RunOptions {
 const LOAD_MS_PER_OPERATION = 90;
 const RECOVERY_MS_MAX = 120_000;
 
-/** Runs one seed: load under faults, then calm, then everything must be writable and explainable. */
+/** Runs one seed. After the faults end, every key must become writable, and the history must be linearizable. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
   const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
@@ -79,7 +81,7 @@ class Run {
     await this.#recover();
   }
 
-  /** Masters and the first data node come early, the other data nodes when they like, while clients write. */
+  /** The masters and the first data node start early. The other nodes start at random times, under load. */
   #startAll(random: SeededRandom): void {
     const { masters, nodes, clients, plan } = this.cluster;
     for (const machine of masters) machine.startIn(random.below(300));
@@ -88,8 +90,8 @@ class Run {
   }
 
   /**
-   * Every key of which a good copy is in sync can be written within the time, two clients then read what was written
-   * last, and in the end all copies are equal.
+   * Checks recovery: each key with an intact in-sync replica becomes writable in time, two clients read it, and
+   * all replicas converge.
    */
   async #recover(): Promise<void> {
     const { cluster } = this;
@@ -104,32 +106,33 @@ class Run {
     for (let left = differences(cluster); left.length > 0; left = differences(cluster)) {
       if (await this.#until(() => false, 500) || cluster.violations.length > 0) return;
       if (cluster.scheduler.nowMs > untilMs) {
-        return this.#late(`${left.length} differences between copies: ${left.slice(0, 3).join("; ")}`);
+        return this.#late(`${left.length} differences between replicas: ${left.slice(0, 3).join("; ")}`);
       }
     }
-    await this.#untilTold();
+    await this.#untilDelivered();
     const aside = cluster.nodes.flatMap(({ disk }) => disk!.aside());
     for (const lost of cluster.invariants.lostRecords(aside)) cluster.violated(lost);
-    // Answers that come after this are of no interest any more.
+    // Later replies no longer matter.
     await this.#until(() => false, 1);
   }
 
-  /** Watches that live tell the last write of each key, too. */
-  async #untilTold(): Promise<void> {
+  /** Every live watch must also deliver the last write of each key. */
+  async #untilDelivered(): Promise<void> {
     const { cluster } = this;
     const { programs } = cluster.workload;
     const keys = cluster.plan.keys.filter((key) =>
-      !isUnpromised(cluster, key) && mustBeWritable(cluster, cluster.slotOf(key))
+      !mayHaveLostWrites(cluster, key) && mustBeWritable(cluster, cluster.slotOf(key))
     );
-    // A write that began earlier would be the last one in its place.
+    // A write that is still in flight could otherwise become the last one.
     await this.#until(() => cluster.workload.history.underWay === 0, Math.max(...TIMEOUTS_MS));
     const versions = new Map<string, number>();
     for (const key of programs.watches.length > 0 ? keys : []) {
       void this.#lastVersion(key).then((version) => versions.set(key, version));
     }
-    const untold = () => keys.filter((key) => !programs.isTold(key, versions.get(key), isAliveIn(cluster)));
-    if (await this.#until(() => untold().length === 0, RECOVERY_MS_MAX)) programs.complete = versions;
-    else this.#late(`a watch had not told the last write of ${untold()[0]}`);
+    const undelivered = () =>
+      keys.filter((key) => !programs.isTold(key, versions.get(key), isAliveIn(cluster)));
+    if (await this.#until(() => undelivered().length === 0, RECOVERY_MS_MAX)) programs.complete = versions;
+    else this.#late(`a watch had not delivered the last write of ${undelivered()[0]}`);
   }
 
   async #lastVersion(key: string): Promise<number> {
@@ -177,7 +180,7 @@ async function writable({ program }: Cluster["clients"][number], key: string): P
 function report(seed: number, cluster: Cluster): RunReport {
   const truthOf = (key: string) => cluster.invariants.truth(cluster.slotOf(key));
   const programs = cluster.workload.programs.violations(
-    (key) => isUnpromised(cluster, key),
+    (key) => mayHaveLostWrites(cluster, key),
     isAliveIn(cluster),
   );
   const isVoid = (key: string, version: number) => truthOf(key).isVoid(version);
@@ -205,13 +208,13 @@ function isAliveIn({ clients }: Cluster): (by: unknown) => boolean {
   return (by) => clients.some(({ program }) => program === by);
 }
 
-/** Whether writes to the key's slot may have been lost, with or without an operator's will. */
-function isUnpromised(cluster: Cluster, key: string): boolean {
+/** Whether writes to the key's slot may have been lost, by a forced owner or an unclean election. */
+function mayHaveLostWrites(cluster: Cluster, key: string): boolean {
   const { lineage, parted, mayHaveParted } = cluster.invariants.truth(cluster.slotOf(key));
   return lineage > 0 || parted !== undefined || mayHaveParted;
 }
 
-/** Whether the slot can be expected to take writes once all trouble is over. */
+/** Whether the slot must accept writes once the faults have ended. */
 export function mustBeWritable(cluster: Cluster, slot: number): boolean {
   const { invariants, plan, rings: { ring } } = cluster;
   const owner = ring?.slots[slot]?.owner;
@@ -220,8 +223,9 @@ export function mustBeWritable(cluster: Cluster, slot: number): boolean {
 }
 
 /**
- * Counts the copies that each slot can get. A node that will never come back may still be listed for a slot that nobody
- * else has. So may one that leaves and has the only copy of another slot, which is damaged. It gets no new copies.
+ * The number of replicas that each slot can get. The ring may still list a node that will never return, for a slot
+ * that no other node has. It may also list a leaving node whose corrupt replica is a slot's only one. Neither gets
+ * new replicas.
  */
 function copiesPossible({ invariants }: Cluster, ring: Ring): number {
   const staying = membersOf(ring).filter(({ ref, leaving }) =>
@@ -230,7 +234,7 @@ function copiesPossible({ invariants }: Cluster, ring: Ring): number {
   return Math.min(ring.copies, staying.length);
 }
 
-/** Lists what still differs between the copies of the slots that are in use: invariant 13, second half. */
+/** Lists the remaining differences between the replicas of the slots in use: invariant 13, second half. */
 export function differences(cluster: Cluster): string[] {
   const { ring } = cluster.rings;
   if (ring === undefined) return ["there is no ring"];
@@ -245,7 +249,7 @@ export function differences(cluster: Cluster): string[] {
     const wanted = placement.wanted[slot]?.ref;
     const moved = wanted === undefined || !lives(wanted.id) || sameRef(wanted, entry.owner);
     return [
-      ...(living >= least ? [] : [`slot ${slot}: it has ${living} copies, not ${least}`]),
+      ...(living >= least ? [] : [`slot ${slot}: it has ${living} replicas, not ${least}`]),
       ...(moved ? [] : [`slot ${slot}: ${wanted.id} is to own it yet`]),
       ...missing.map(({ id }) => `slot ${slot}: ${id} follows and is not in sync`),
       ...differencesOf(cluster, slot, members),
@@ -255,8 +259,8 @@ export function differences(cluster: Cluster): string[] {
 }
 
 /**
- * Each process should be what it was started as. A standby may have the label of a data node that is away, or that has gone
- * for good: a new node on the same machine has a label of its own by then.
+ * Each process should have its initial role. A standby may hold the label of a data node that is down or lost; a
+ * new node on the lost one's machine has a label of its own.
  */
 function wrongRoles(cluster: Cluster, { nodes }: Ring): string[] {
   const { dataNodes, standbys } = cluster;
@@ -274,18 +278,18 @@ function wrongRoles(cluster: Cluster, { nodes }: Ring): string[] {
 
 function differencesOf(cluster: Cluster, slot: number, members: readonly string[]): string[] {
   const { invariants } = cluster;
-  // With fewer copies than minInSync, the last records may stay uncommitted for ever.
+  // With fewer replicas than minInSync, the last records may stay uncommitted for ever.
   const commits = mustBeWritable(cluster, slot);
   const found: string[] = [];
   let first: string | undefined;
   for (const id of members) {
     const log = invariants.liveNode(id)?.node.replica(slot)?.log;
     if (log === undefined) {
-      found.push(`slot ${slot}: ${id} is listed in sync and does not live`);
+      found.push(`slot ${slot}: ${id} is listed in sync but is down`);
       continue;
     }
     const { lastLsn, durableLsn, committedLsn, digest } = log;
-    if (log.damage !== undefined) found.push(`slot ${slot}: the copy of ${id} is damaged`);
+    if (log.damage !== undefined) found.push(`slot ${slot}: the replica of ${id} is corrupt`);
     const state = `last ${lastLsn}, durable ${durableLsn}, committed ${committedLsn}, digest ${digest}`;
     first ??= state;
     if (state !== first || (commits && committedLsn !== lastLsn)) {

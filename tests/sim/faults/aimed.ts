@@ -1,10 +1,12 @@
+/** Faults aimed at the busiest owner, the active master, or the moment after a ring write. */
+
 import type { Ring } from "../../../core/ring/ring.ts";
 import type { Cluster } from "../cluster.ts";
 import { downMs, type End, type Fault } from "./fault.ts";
 import type { Machine, Program } from "../machine.ts";
 import type { SeededRandom } from "../world/random.ts";
 
-/** Trouble for those who matter at the moment. Chance alone would seldom hit them. */
+/** Random choice would seldom hit these targets at these moments. */
 export const AIMED_FAULTS: readonly Fault[] = [
   {
     name: "owner of the busiest slot killed",
@@ -48,7 +50,8 @@ export const AIMED_FAULTS: readonly Fault[] = [
         cluster.network.cut(owner.name, name);
         cluster.network.cut(name, owner.name);
       }
-      // They have promised the owner, who goes on. The masters lose patience with it when the others are just back.
+      // The followers have granted leases to the owner, which keeps serving. They restart just before the masters
+      // time out on it.
       cluster.scheduler.after(2600 + 1200 * random.number(), () => {
         for (const machine of others) {
           if (!machine.alive) continue;
@@ -83,7 +86,7 @@ export const AIMED_FAULTS: readonly Fault[] = [
         const chosen = afterRingWrite(cluster, ring, before, random);
         if (chosen === undefined) return;
         cluster.scheduler.after(random.pick([0, 0, 1, 5, 50]) * random.number(), () => {
-          cluster.count("trouble within 50 ms of a ring write");
+          cluster.count("fault within 50 ms of a ring write");
           strike(cluster, random, chosen, random.pick(["killed", "killed", "paused"]));
         });
       };
@@ -98,7 +101,7 @@ export const AIMED_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** A server of the coordinator stands still; after the next write of the ring it is the only one that the writer reaches. */
+/** Freezes one ZooKeeper server. After the next ring write, it is the only one that the active master can reach. */
 function throwBack({ ensemble, rings, masters }: Cluster, random: SeededRandom): End {
   const { servers } = ensemble.settings;
   const old = random.below(servers);
@@ -122,7 +125,7 @@ function throwBack({ ensemble, rings, masters }: Cluster, random: SeededRandom):
   };
 }
 
-/** The master that wrote it, or one that won or lost a slot by it. */
+/** Picks the master that wrote the ring, or a node that gained or lost a slot by it. */
 function afterRingWrite(
   cluster: Cluster,
   ring: Ring,

@@ -1,9 +1,11 @@
+/** CPU starvation. */
+
 import type { Cluster } from "../cluster.ts";
 import type { Machine, Program } from "../machine.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { End, Fault } from "./fault.ts";
 
-/** Other programs keep the processor busy: processes run for a moment, and then wait for their next turn. */
+/** Other programs occupy the CPU: processes run briefly, then wait for their next time slice. */
 export const BUSY_FAULTS: readonly Fault[] = [
   {
     name: "machine busy",
@@ -19,7 +21,7 @@ export const BUSY_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Machines that are busy now. Twice as busy would be paused. */
+/** The machines that are starved now. Starving one twice would amount to a pause. */
 const busy = new WeakSet<Machine<Program>>();
 
 function keepBusy(

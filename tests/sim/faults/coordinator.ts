@@ -1,3 +1,5 @@
+/** ZooKeeper faults: expired sessions, lost quorum, lagging servers and lost connections. */
+
 import type { Fault } from "./fault.ts";
 
 export const COORDINATOR_FAULTS: readonly Fault[] = [

@@ -1,3 +1,5 @@
+/** Disk faults: no space, power loss, corruption, a failed fsync, and the wrong disk. */
+
 import { isBlank } from "../../../core/ring/ring.ts";
 import { downMs, type Fault } from "./fault.ts";
 
@@ -27,7 +29,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     group: "disk",
     inject: (cluster, random) => {
       if (!random.pick(cluster.nodes).disk?.rot()) return undefined;
-      cluster.workload.rotten = true;
+      cluster.workload.corrupted = true;
       return true;
     },
   },
@@ -36,7 +38,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     group: "disk",
     inject: (cluster, random) => {
       if (!random.pick(cluster.nodes).disk?.spoil()) return undefined;
-      cluster.workload.rotten = true;
+      cluster.workload.corrupted = true;
       return true;
     },
   },
@@ -54,7 +56,7 @@ export const DISK_FAULTS: readonly Fault[] = [
     inject: (cluster, random) => {
       const machine = random.pick(cluster.nodes);
       const { ring } = cluster.rings;
-      // Against a blank ring, that of another cluster counts for more.
+      // While the ring is blank, a saved ring of another cluster takes precedence.
       if (machine.retired || machine.borrows || ring === undefined || isBlank(ring)) return undefined;
       const version = random.chance(0.5) ? 1 + random.below(2 * ring.version) : undefined;
       machine.kill("process");
@@ -75,8 +77,10 @@ export const DISK_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Storage refuses writes long before such a disk is full. But it may take a slot that does not fit a second time. */
-export const ROOM_FAULTS: readonly Fault[] = [
+/**
+ * Storage refuses writes long before such a disk is full. But the node may accept a slot that does not fit twice.
+ */
+export const DISK_SPACE_FAULTS: readonly Fault[] = [
   {
     name: "node comes back with an empty disk that has little room",
     group: "disk",
@@ -87,10 +91,10 @@ export const ROOM_FAULTS: readonly Fault[] = [
       cluster.lose(machine);
       const disk = machine.disk!;
       machine.startIn(50);
-      // After the start, which takes room for the log.
-      const roomBytes = cluster.plan.config.reserveBytes + random.below(random.pick([3_000, 30_000]));
+      // The limit applies after the start, which preallocates the log.
+      const freeBytes = cluster.plan.config.reserveBytes + random.below(random.pick([3_000, 30_000]));
       let over = false;
-      cluster.scheduler.after(100, () => over || disk.full(roomBytes));
+      cluster.scheduler.after(100, () => over || disk.full(freeBytes));
       return () => {
         over = true;
         disk.full(undefined);

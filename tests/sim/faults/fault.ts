@@ -1,3 +1,5 @@
+/** The interface that every fault implements. */
+
 import type { Cluster } from "../cluster.ts";
 import type { Config } from "../../../core/platform/config.ts";
 import type { SeededRandom } from "../world/random.ts";
@@ -16,22 +18,24 @@ export type FaultGroup =
   | "late"
   | "restore";
 
-/** Ends trouble that lasts. */
+/** Ends a lasting fault. */
 export type End = () => void;
 
-/** A kind of trouble. */
+/** A kind of fault. */
 export interface Fault {
   readonly name: string;
   readonly group: FaultGroup;
-  /** Only runs with this setting have it: kv does not promise to stand it with another one. */
+  /** Limits the fault to runs with this `reads` setting. With the other, kv does not guarantee to withstand it. */
   readonly reads?: Config["reads"];
-  /** Mean length, for trouble that lasts. */
+  /** Mean duration of a lasting fault. */
   readonly lastsMs?: number;
-  /** Returns how to end it, `true` for trouble that needs no end, `undefined` when it could not begin. */
+  /**
+   * Returns the function that ends the fault, `true` if it needs no end, or `undefined` if it was not applicable.
+   */
   readonly inject: (cluster: Cluster, random: SeededRandom) => End | true | undefined;
 }
 
-/** Restarting takes from no time to longer than a session lives. */
+/** A downtime between almost nothing and more than a session timeout. */
 export function downMs(random: SeededRandom): number {
   return random.pick([50, 500, 2000, 6000]) * (0.5 + random.number());
 }

@@ -1,11 +1,13 @@
+/** Membership changes: nodes stop, leave, return and rebalance. */
+
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Cluster } from "../cluster.ts";
 import { downMs, type Fault } from "./fault.ts";
 import type { Machine } from "../machine.ts";
 import type { SeededRandom } from "../world/random.ts";
 
-/** A node that runs, and can hear what it is told. */
-function somebody({ nodes }: Cluster, random: SeededRandom): Machine<DataNode> | undefined {
+/** Picks a node that is ready and not paused. */
+function pickNode({ nodes }: Cluster, random: SeededRandom): Machine<DataNode> | undefined {
   const running = nodes.filter((machine) => machine.ready && !machine.process?.paused);
   return running.length === 0 ? undefined : random.pick(running);
 }
@@ -15,7 +17,7 @@ export const MEMBERSHIP_FAULTS: readonly Fault[] = [
     name: "node stopped in order, and back",
     group: "membership",
     inject: (cluster, random) => {
-      const machine = somebody(cluster, random);
+      const machine = pickNode(cluster, random);
       if (machine === undefined) return undefined;
       machine.restartAfterMs = downMs(random);
       void machine.program?.stop();
@@ -23,11 +25,11 @@ export const MEMBERSHIP_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // What else happens meanwhile breaks it off, at whatever step.
+    // Other faults may interrupt the departure at any step.
     name: "node leaves, and comes back",
     group: "membership",
     inject: (cluster, random) => {
-      const machine = somebody(cluster, random);
+      const machine = pickNode(cluster, random);
       if (machine === undefined) return undefined;
       machine.restartAfterMs = downMs(random);
       cluster.leaving.add(machine.program!);

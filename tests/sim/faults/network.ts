@@ -1,10 +1,12 @@
+/** Network faults: partitions, delays, and lost or duplicated messages. */
+
 import type { Cluster } from "../cluster.ts";
 import type { End, Fault } from "./fault.ts";
 import type { SeededRandom } from "../world/random.ts";
 
 type Pair = readonly [string, string];
 
-/** Cuts each way from the first of a pair to the second. */
+/** Cuts the direction from the first of each pair to the second. */
 export function cutAll({ network }: Cluster, pairs: readonly Pair[]): End {
   for (const [from, to] of pairs) network.cut(from, to);
   return () => {
@@ -16,7 +18,7 @@ export function both([a, b]: Pair): readonly Pair[] {
   return [[a, b], [b, a]];
 }
 
-/** Every pair with this probability. */
+/** Picks each pair with this probability. */
 function somePairs(names: readonly string[], random: SeededRandom, probability: number): Pair[] {
   return names.flatMap((a, i) => names.slice(i + 1).map((b): Pair => [a, b]))
     .filter(() => random.chance(probability));
@@ -121,7 +123,7 @@ export const NETWORK_FAULTS: readonly Fault[] = [
       const { name } = random.pick(cluster.nodes);
       const others = cluster.names.filter((other) => other !== name);
       const end = cutAll(cluster, others.flatMap((other) => both([name, other])));
-      // With or without the coordinator: some nodes are only alone to their peers.
+      // Some isolated nodes can still reach ZooKeeper.
       const cutToo = random.chance(0.5);
       if (cutToo) cluster.ensemble.cut(name, true);
       return () => {

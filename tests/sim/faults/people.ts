@@ -1,3 +1,5 @@
+/** What operators and applications do to a cluster: forced owners, restores and retry storms. */
+
 import { type NodeRef, sameRef, type SlotEntry } from "../../../core/ring/ring.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Fault } from "./fault.ts";
@@ -7,8 +9,8 @@ const ASK_EVERY_MS = 700;
 const ASKS_MAX = 12;
 
 /**
- * Operators force owners on slots when the cluster cannot help itself: none of the owners that they call dead runs. Clients
- * all send everything again.
+ * Operators force an owner only when the cluster cannot recover by itself, and the owners that they declare dead
+ * are down.
  */
 export const PEOPLE_FAULTS: readonly Fault[] = [
   {
@@ -47,7 +49,7 @@ export const PEOPLE_FAULTS: readonly Fault[] = [
     },
   },
   {
-    // Nobody knows what became of what all clients have under way: all of it comes again, at once, and again and again.
+    // Every request in flight loses its reply, so all clients retry at once, repeatedly.
     name: "retry storm",
     group: "network",
     lastsMs: 500,
@@ -68,7 +70,7 @@ export const PEOPLE_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** The first step of a restore, for a backup of this very moment. */
+/** The first step of a restore, as for a backup taken at this moment. */
 export const RESTORE: Fault = {
   name: "versions raised",
   group: "restore",
@@ -81,7 +83,7 @@ export const RESTORE: Fault = {
   },
 };
 
-/** Asks the master again and again, until the slot has changed hands, or needs it no more. */
+/** Repeats the request to the master until the slot has a new owner or no longer needs one. */
 function ask(
   cluster: Cluster,
   random: SeededRandom,
@@ -112,7 +114,7 @@ function areDead(cluster: Cluster, refs: readonly NodeRef[]): boolean {
   return refs.every(({ id }) => cluster.invariants.liveNode(id) === undefined);
 }
 
-/** Picks a node that lives and is not in sync. */
+/** Picks a live node that is not in sync. */
 function another(cluster: Cluster, random: SeededRandom, { isr }: SlotEntry): NodeRef | undefined {
   const { nodes, standbys } = cluster.rings.ring!;
   const living = [...nodes, ...standbys].map(({ ref }) => ref).filter((ref) =>

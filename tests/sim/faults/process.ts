@@ -1,3 +1,5 @@
+/** Process faults: crashes, pauses, suspended machines and clock steps. */
+
 import type { Cluster } from "../cluster.ts";
 import { hotKey } from "../client.ts";
 import { downMs, type End, type Fault } from "./fault.ts";
@@ -21,7 +23,7 @@ function killAndRestart(
   };
 }
 
-/** The machines whose process runs and does not stand still. */
+/** The machines whose process is alive and not paused. */
 function running<P extends Program>(machines: readonly Machine<P>[]): Machine<P>[] {
   return machines.filter((machine) => machine.alive && !machine.process?.paused);
 }
@@ -32,7 +34,7 @@ function pause(how: "paused" | "suspended" | "hidden", someMs: (random: SeededRa
     if (machines.length === 0) return undefined;
     const machine = random.pick(machines);
     machine.pause(how);
-    // A length of its own, so that short and very long ones come in one run.
+    // Each pause draws its own scale, so that one run has both short and very long ones.
     cluster.scheduler.after(someMs(random), () => machine.resume());
     return true;
   };
@@ -42,8 +44,8 @@ const LATE_READS = 6;
 const LATE_READ_EVERY_MS = 30;
 
 /**
- * Pauses an owner, and cuts it off, so that it hears of its successor late. A client that has not heard of it either asks
- * it at once when it goes on.
+ * Pauses and isolates an owner, so that it learns of its successor late. When it resumes, a client with a stale
+ * ring reads from it at once.
  */
 function pauseAndAsk(
   cluster: Cluster,
@@ -59,7 +61,7 @@ function pauseAndAsk(
   cluster.ensemble.cut(owner.name, true);
   owner.pause(how);
   return () => {
-    // Some already wait for it then.
+    // Some reads are already queued when it resumes.
     cluster.scheduler.after(random.pick([0, 2]) * LATE_READ_EVERY_MS, () => owner.resume());
     const reader = random.pick(cluster.clients).program;
     for (let i = 0; i < LATE_READS; i++) {
@@ -72,7 +74,7 @@ function pauseAndAsk(
   };
 }
 
-/** Clocks see these pauses. So the owner knows that the promises that it got have run out. */
+/** The clocks advance during these pauses, so the owner knows that its leases have lapsed. */
 export const SEEN_PAUSES: readonly Fault[] = [
   {
     name: "owner paused, and asked by a client with an old ring",
@@ -82,7 +84,7 @@ export const SEEN_PAUSES: readonly Fault[] = [
   },
 ];
 
-/** The hosts of virtual machines pause them, and take the time off both their clocks. */
+/** A hypervisor pauses the virtual machine, and neither of its clocks advances. */
 export const HIDDEN_PAUSES: readonly Fault[] = [
   {
     name: "pause that no clock sees",
@@ -148,7 +150,7 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     group: "clock",
     inject: ({ machines }, random) => {
       const { clock, process } = random.pick(machines);
-      // Nobody sets the clock of a machine that sleeps: nothing could tell it from a shorter sleep.
+      // Do not step the clock of a suspended machine: that would be indistinguishable from a shorter suspension.
       if (process?.paused) return undefined;
       clock?.wallJumps(random.pick([-3_600_000, -1000, 1000, 3_600_000]) * random.number());
       return clock && true;

@@ -1,3 +1,5 @@
+/** Nodes that return with less data than they acknowledged, and nodes started on cloned directories. */
+
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { membersOf, type RingNode, sameRef } from "../../../core/ring/ring.ts";
 import type { Cluster } from "../cluster.ts";
@@ -5,16 +7,16 @@ import type { Machine } from "../machine.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { End, Fault } from "./fault.ts";
 
-/** Below `waitForCopiesMs`: a copy that waits for the others must see them come back. */
+/** Below `waitForCopiesMs`, so that a replica that waits for the others sees them return. */
 function awayMs(random: SeededRandom): number {
   return random.pick([50, 500, 2000, 5000]) * (0.5 + random.number());
 }
 
-/** Between two of these faults, so many writes are answered: each could be lost. */
+/** Acknowledged writes between two of these faults, so that there is something to lose. */
 const WRITES_BETWEEN = 20;
 
-/** Picks a node whose disk may come back with less. */
-function somebody(cluster: Cluster, random: SeededRandom): Machine<DataNode> | undefined {
+/** Picks a node whose disk may lose data. */
+function pickNode(cluster: Cluster, random: SeededRandom): Machine<DataNode> | undefined {
   const written = cluster.history.answers.get("written") ?? 0;
   if (written < cluster.writtenBefore + WRITES_BETWEEN) return undefined;
   const machines = cluster.nodes.filter((machine) => machine.ready && cluster.mayReduce(machine));
@@ -23,7 +25,7 @@ function somebody(cluster: Cluster, random: SeededRandom): Machine<DataNode> | u
   return random.pick(machines);
 }
 
-/** Ends a node, and often all others too: then nobody who went on can say who has everything. */
+/** Kills a node, and often all others too. Then no survivor knows which replica is complete. */
 function endSome(cluster: Cluster, random: SeededRandom, machine: Machine<DataNode>): void {
   const others = random.chance(0.5) ? cluster.nodes.filter((each) => each !== machine && each.alive) : [];
   for (const each of [machine, ...others]) {
@@ -33,8 +35,8 @@ function endSome(cluster: Cluster, random: SeededRandom, machine: Machine<DataNo
 }
 
 /**
- * The node comes back with less than it had. `harm` does that to its disk right before it starts, as late as possible: what
- * the earlier process has asked of the master is decided by then.
+ * The node returns with less data. `harm` damages its disk right before the start, when the master has decided all
+ * requests of the earlier process.
  */
 function returnsWithLess(
   cluster: Cluster,
@@ -57,7 +59,7 @@ export const RETURN_FAULTS: readonly Fault[] = [
     name: "log lost its end",
     group: "returns",
     inject: (cluster, random) => {
-      const machine = somebody(cluster, random);
+      const machine = pickNode(cluster, random);
       if (machine === undefined) return undefined;
       const harm = () => machine.disk!.loseLogEnd();
       returnsWithLess(cluster, random, machine, "came back without the end of its log", harm);
@@ -68,7 +70,7 @@ export const RETURN_FAULTS: readonly Fault[] = [
     name: "log files missing",
     group: "returns",
     inject: (cluster, random) => {
-      const machine = somebody(cluster, random);
+      const machine = pickNode(cluster, random);
       if (machine === undefined) return undefined;
       const harm = () => machine.disk!.loseLogs();
       returnsWithLess(cluster, random, machine, "came back without its log", harm);
@@ -79,13 +81,13 @@ export const RETURN_FAULTS: readonly Fault[] = [
     name: "older folder put back",
     group: "returns",
     inject: (cluster, random) => {
-      const machine = somebody(cluster, random);
+      const machine = pickNode(cluster, random);
       if (machine === undefined) return undefined;
       const disk = machine.disk!;
       const copy = disk.copy();
       cluster.scheduler.after(random.pick([50, 1000, 5000, 20_000]) * random.number(), () => {
         const harm = () => {
-          // It may have got another disk meanwhile, on which another node lives.
+          // The machine may have a new disk by now, and so be another node.
           if (machine.disk !== disk) return false;
           disk.putBack(copy);
           return true;
@@ -98,7 +100,7 @@ export const RETURN_FAULTS: readonly Fault[] = [
   { name: "copy of a folder started", group: "returns", lastsMs: 3000, inject: startCopy },
 ];
 
-/** Once in a run: another copy with less could be the last one that has what the first one lacks. */
+/** At most once per run: a second loss could hit the last replica that has what the first one lacks. */
 export const LATE_FAULTS: readonly Fault[] = [
   {
     name: "owner back on an older folder, the complete copies late",
@@ -108,8 +110,8 @@ export const LATE_FAULTS: readonly Fault[] = [
 ];
 
 /**
- * All nodes fail. The owner comes back with less, and the copies that have everything come when it has gone on without
- * them, or is about to. The masters are away for a while.
+ * All nodes fail, and the masters are down for a while. The owner returns with less data. The complete replicas
+ * return after it has continued without them, or just before.
  */
 function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | undefined {
   const { invariants, scheduler, masters, nodes, plan: { config } } = cluster;
@@ -124,7 +126,7 @@ function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | unde
     const before = owner.program!.self;
     for (const machine of nodes) {
       machine.kill("process");
-      // Now and then one of them comes in time.
+      // Sometimes one of them returns in time.
       machine.startIn((random.chance(0.9) ? config.waitForCopiesMs : 100) * (1 + 3 * random.number()));
     }
     invariants.mayPart = true;
@@ -132,7 +134,7 @@ function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | unde
     cluster.reduced(owner);
     owner.startIn(50);
     cluster.count("came back with an older folder before the complete copies");
-    // It waits for the other copies from when it is listed. Only a master can strike off those that do not come.
+    // The owner's wait starts when the ring lists it. Only a master can remove the replicas that do not return.
     const stopListening = cluster.rings.onWrite((ring) => {
       if (!membersOf(ring).some(({ ref }) => ref.id === before.id && !sameRef(ref, before))) return;
       stopListening();
@@ -152,7 +154,7 @@ function returnBeforeOthers(cluster: Cluster, random: SeededRandom): true | unde
   return true;
 }
 
-/** A further machine runs on a copy of a node's disk. As long as the node lives, no ring may list the copy. */
+/** Starts a machine on a clone of a node's disk. While the original is alive, no ring may list the clone. */
 function startCopy(cluster: Cluster, random: SeededRandom): End | undefined {
   const running = cluster.nodes.filter(({ ready, borrows }) => ready && !borrows);
   if (running.length === 0) return undefined;
@@ -172,10 +174,11 @@ function startCopy(cluster: Cluster, random: SeededRandom): End | undefined {
     if (
       isSame && before !== undefined && membersOf(before).some(wasListed)
     ) {
-      cluster.violated(`${machine.name} is listed, and the node that it is a copy of lives`);
+      cluster.violated(`${machine.name} is listed, although the node that it clones is alive`);
     }
-    // Who is silent for long may be replaced. The copy ends before it hears of that, and the node comes back.
-    cluster.count("copy of a folder took the place of a silent node");
+    // The clone may replace a node that is silent for long. It exits before it learns of that, and the original
+    // returns.
+    cluster.count("a clone replaced a silent node");
     end();
   });
   machine.start();

@@ -1,8 +1,10 @@
+/** The checkers' record of one replica, and the views through which they observe a node. */
+
 import type { NodeRef } from "../../../core/ring/ring.ts";
 import type { LogRecord } from "../../../core/storage/log/record.ts";
 import { placeInLineage } from "./truth.ts";
 
-/** The state that was last seen of one slot's copy at one node; it outlives the node's processes, as the disk does. */
+/** The last observed state of one replica. Like the disk, it outlives the node's processes. */
 export class Copy {
   incarnation = 0;
   lastLsn = 0;
@@ -10,44 +12,44 @@ export class Copy {
   durableLsn = 0;
   committedLsn = 0;
   highestEpoch = 0;
-  /** Damaged, or another copy takes its place: nothing is expected of it. */
+  /** Corrupt or being replaced, so nothing is expected of it. */
   unusable = false;
   busy = false;
   /**
-   * Where its log ended before the disk came back with less, perhaps. Nothing is expected of the copy until it has all of
-   * that again, or the log of a later owner.
+   * The end of its log before the disk may have lost data. Nothing is expected of the replica until it has
+   * recovered all of that, or has the log of a later owner.
    */
   had: { readonly epoch: number; readonly lsn: number } | undefined;
-  /** By place of the LSN in its lineage, above the committed ones at least. */
+  /** Indexed by the LSN's place in its lineage. Valid at least above the commit LSN. */
   readonly epochs: (number | undefined)[] = [0];
-  /** When the node last deleted it, it had all through here of the slot's history, and the ring was in that epoch. */
+  /** How much of the slot's history it had when the node last deleted it, and the ring's epoch then. */
   deleted = { durableLsn: 0, inEpoch: 0 };
-  /** The record at `lastLsn`. Another object there is another record. */
+  /** The record at `lastLsn`, compared by identity. */
   lastRecord: LogRecord | undefined;
-  /** The epoch that the node took itself for the owner of; 0: none. */
+  /** The epoch in which the node considered itself the owner; 0: none. */
   ownEpoch = 0;
   /** Since when, by the node's monotonic clock. */
   ownSinceMs = 0;
   /**
-   * Until when it lacked something that it {@link had}, by the same clock, if that was after `ownSinceMs`. The records of its
-   * own epoch end that, too.
+   * By the same clock, until when it lacked records that it {@link had}, if that was after `ownSinceMs`. Records
+   * of its own epoch also end that state.
    */
   lackedMs = 0;
-  /** Whether it would have answered at the last look. */
+  /** Whether it would have served a request when last observed. */
   answers = false;
-  /** The commit mark when that epoch began. */
+  /** The commit LSN when that epoch began. */
   committedAtStart = 0;
-  /** The epoch in which it went on although the ring had a later one. */
+  /** The epoch in which it continued although the ring had a later one. */
   replacedInEpoch = 0;
-  /** The epoch in which it was first seen to answer. */
+  /** The epoch in which it was first seen serving. */
   answeredInEpoch = 0;
-  /** These were last compared with each other. */
+  /** The in-sync sets that were last compared, to skip an unchanged pair. */
   checkedIsr: unknown;
   checkedEntry: unknown;
 
   constructor(readonly nodeId: string, readonly slot: number) {}
 
-  /** Whether nothing has happened to the log since the last look. */
+  /** Whether the log is unchanged since it was last observed. */
   isAt(incarnation: number, { log, highestEpoch }: ReplicaView): boolean {
     return log.lastLsn === this.lastLsn && log.tail.at(-1) === this.lastRecord &&
       log.durableLsn === this.durableLsn &&
@@ -56,7 +58,7 @@ export class Copy {
       isUnusable(log) === this.unusable && !this.busy;
   }
 
-  /** The log goes on in another lineage: nothing that was seen of it says anything about what is there now. */
+  /** The log continues in another lineage, so earlier observations no longer apply. */
   jumped({ committedLsn }: LogView): void {
     this.lastLsn = this.durableLsn = this.committedLsn = committedLsn - 1;
     this.lastEpoch = 0;
@@ -64,14 +66,14 @@ export class Copy {
     this.epochs.length = 0;
   }
 
-  /** The disk comes back with less than it had, perhaps. */
+  /** The disk may have lost data. */
   reduced(): void {
     const epoch = this.epochs[placeInLineage(this.durableLsn)] ?? this.lastEpoch;
     this.had ??= { epoch, lsn: this.durableLsn };
     this.unusable = true;
   }
 
-  /** Looks whether a copy that came back with less has everything again. */
+  /** Checks whether a replica that lost data is complete again. */
   recovers(log: LogView, acknowledgedLsn: number): void {
     const { durableLsn } = log;
     if (this.had === undefined || isUnusable(log) || durableLsn < acknowledgedLsn) return;
@@ -103,24 +105,24 @@ export function isUnusable(log: LogView): boolean {
   return log.damage !== undefined;
 }
 
-/** A data node or a standby, as the checkers see it. They look after every event of its process, so looking must be cheap. */
+/** A data node or standby as the checkers see it. They observe it after every event, so that must be cheap. */
 export interface ReplicaNode {
   readonly self: NodeRef;
-  /** Undefined as long as the node's storage is not open; then a view of each slot, the same object every time or not. */
+  /** Undefined until the node's storage is open. The view need not be the same object each time. */
   replica(slot: number): ReplicaView | undefined;
 }
 
-/** A slot at a node, as it is at the moment of each look. */
+/** The current state of a slot at a node. */
 export interface ReplicaView {
-  /** `engine.slot(slot)` is one. */
+  /** `engine.slot(slot)` implements it. */
   readonly log: LogView;
-  /** The node's storage takes nothing any more. What it was doing then is half done, and the node ends. */
+  /** The node's storage has failed, possibly in the middle of a change, and the node is exiting. */
   readonly hasFailed: boolean;
-  /** The highest epoch of the slot that the node knows: it refuses what is below. */
+  /** The highest epoch of the slot that the node knows. It refuses lower ones. */
   readonly highestEpoch: number;
-  /** By the node's own monotonic clock: until then it has promised not to serve the slot. */
+  /** The end of the last lease that it granted, by its own monotonic clock. It must not serve the slot before. */
   readonly notBeforeMs: number;
-  /** There while this process takes itself for the owner of the slot. */
+  /** Defined while this process considers itself the slot's owner. */
   readonly owner: OwnerView | undefined;
 }
 
@@ -134,7 +136,7 @@ export interface LogView {
   readonly digest: number;
   readonly blurredThroughLsn: number;
   readonly damage: { readonly reason: string } | undefined;
-  /** Something is being done to the copy as a whole. */
+  /** Names an operation in progress on the replica as a whole. */
   readonly busy?: string | undefined;
   /** The records above committedLsn. */
   readonly tail: readonly LogRecord[];
@@ -142,12 +144,12 @@ export interface LogView {
 
 export interface OwnerView {
   readonly epoch: number;
-  /** The owner goes by the ring's entry with this number. */
+  /** The version of the ring's in-sync set that the owner uses. */
   readonly isrSeq: number;
-  /** The members that count for a commit, the owner included. A new array whenever it changes. */
+  /** The replicas that a commit waits for, the owner included. A new array whenever it changes. */
   readonly effectiveIsr: readonly NodeRef[];
   /** Where its log ended when its epoch began. */
   readonly startLsn: number;
-  /** Whether it would answer a read or acknowledge a write at this moment; has no side effects. */
+  /** Whether it would serve a read or acknowledge a write now. Has no side effects. */
   readonly canAnswer: boolean;
 }

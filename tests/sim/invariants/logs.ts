@@ -1,27 +1,29 @@
+/** The invariants of replica logs: 3, 4, 5, 8, 12 and 14 in tests/sim/invariants.ts. */
+
 import type { NodeRef, SlotEntry } from "../../../core/ring/ring.ts";
 import { RecordKind } from "../../../core/storage/log/record.ts";
 import { type Copy, isUnusable, type LogView, recordAt, type ReplicaView } from "./copy.ts";
 import { placeInLineage, placesBetween, type SlotTruth } from "./truth.ts";
 
-/** The checks of a copy need this besides the copy. */
+/** What the checks need besides the replica. */
 export interface CopyContext {
   readonly truth: SlotTruth;
-  /** The slot's entry in the ring as it really is. */
+  /** The slot's entry in the committed ring. */
   readonly entry: () => SlotEntry | undefined;
   readonly violated: (what: string) => void;
   readonly count: (what: string) => void;
-  /** Whether the node has a copy of the slot in its folder aside/ that goes so far. */
-  readonly isAside: (epoch: number, lsn: number) => boolean;
-  /** Whether bits of some disk were turned over, or files are missing: only then may copies be damaged. */
-  readonly isRotten: () => boolean;
+  /** Whether the node has a quarantined replica of the slot that reaches this record. */
+  readonly isQuarantined: (epoch: number, lsn: number) => boolean;
+  /** Whether a fault has corrupted or removed files. Only then may a replica be corrupt. */
+  readonly isCorrupted: () => boolean;
 }
 
-/** No log gets so far ahead by writes. */
+/** Writes alone never advance a log this far. */
 const JUMP_LSNS = 100_000_000;
 
 /**
- * Compares a copy with what was last seen of it and with all other copies, and takes note of it. `dying`: in the middle
- * of an event, so that what is committed may not have been applied yet.
+ * Compares a replica with its last observed state and with all other replicas, and records the new state. `dying`:
+ * in the middle of an event, so committed records may not have been applied yet.
  */
 export function checkLog(
   copy: Copy,
@@ -34,7 +36,7 @@ export function checkLog(
   const { lineage } = context.truth;
   if (log.busy !== undefined) {
     checkListed(copy, log, context);
-    // What the copy becomes counts when that is done. After a crash it may be either.
+    // The replica counts again when the operation is done. After a crash it may be in either state.
     copy.busy = copy.unusable = true;
     return;
   }
@@ -42,7 +44,7 @@ export function checkLog(
     context.truth.isVoid(copy.committedLsn) && !isUnusable(log) &&
     log.committedLsn - copy.committedLsn > JUMP_LSNS
   ) {
-    context.count("copy of another lineage");
+    context.count("replica of another lineage");
     copy.jumped(log);
   }
   copy.recovers(log, context.truth.acknowledged);
@@ -50,7 +52,7 @@ export function checkLog(
   else checkEpochs(copy, view, context);
   if (!isUnusable(log)) {
     readTail(copy, log, context);
-    // What the copy has of an earlier lineage is not comparable any more.
+    // Its records of an earlier lineage are no longer comparable.
     if ((log.committedEpoch ?? 0) >= lineage) readCommits(copy, view, context, dying || view.hasFailed);
   }
   checkListed(copy, log, context);
@@ -58,7 +60,7 @@ export function checkLog(
   copy.epochs.length = Math.min(copy.epochs.length, placeInLineage(log.lastLsn) + 1);
 }
 
-/** Checks that a restart finds all that was reported as durable, but for what is known to be damaged. */
+/** A restart must find all that was reported durable, unless the replica is known to be corrupt. */
 function checkRestart(copy: Copy, log: LogView, context: CopyContext): void {
   const { truth, entry, violated, count } = context;
   copy.ownEpoch = 0;
@@ -69,8 +71,8 @@ function checkRestart(copy: Copy, log: LogView, context: CopyContext): void {
     if (isListed) count("in sync by the ring, came back without acknowledged writes");
   }
   if (copy.incarnation === 0 || copy.unusable) return;
-  if (log.damage !== undefined && !context.isRotten()) {
-    violated(`restarted with a damaged copy on a good disk: ${log.damage.reason}`);
+  if (log.damage !== undefined && !context.isCorrupted()) {
+    violated(`restarted with a corrupt replica on an intact disk: ${log.damage.reason}`);
   }
   if (isUnusable(log)) return;
   if (log.durableLsn < copy.durableLsn) {
@@ -84,7 +86,7 @@ function checkRestart(copy: Copy, log: LogView, context: CopyContext): void {
   if (log.lastLsn > log.committedLsn) count("restarted with an uncommitted tail");
 }
 
-/** Invariant 8: the highest epoch known never falls, and nothing above it stands in the log. */
+/** Invariant 8: the highest known epoch never falls, and no record has a higher one. */
 function checkEpochs(copy: Copy, { log, highestEpoch }: ReplicaView, context: CopyContext): void {
   const { violated, count } = context;
   if (highestEpoch < copy.highestEpoch) {
@@ -93,25 +95,25 @@ function checkEpochs(copy: Copy, { log, highestEpoch }: ReplicaView, context: Co
   if (log.lastEpoch > highestEpoch) {
     violated(`its log has epoch ${log.lastEpoch}, above its highest epoch ${highestEpoch}`);
   }
-  // One that had something and has nothing was deleted: whether that was right, the ring says.
+  // A replica that has become empty was deleted. The ring decides whether that was allowed.
   const isDropped = !isUnusable(log) && log.lastLsn === 0 && copy.committedLsn > 0;
   if (isDropped) checkDropped(copy, context);
   if (log.committedLsn < copy.committedLsn && !isUnusable(log) && !isDropped) {
     violated(`committed through ${log.committedLsn}, before through ${copy.committedLsn}`);
   }
   if (log.lastLsn < copy.lastLsn && !isDropped) count("log cut");
-  if (copy.busy && !isDropped) count("copy replaced");
+  if (copy.busy && !isDropped) count("replica replaced");
 }
 
 /**
- * Invariant 12, for copies that no ring lists: all that one had, committed there or not, is in the slot's history, or lies
- * aside.
+ * Invariant 12, for orphaned replicas: each of their records, committed or not, is in the slot's history or
+ * quarantined.
  */
-function checkDropped(copy: Copy, { truth, entry, violated, count, isAside }: CopyContext): void {
+function checkDropped(copy: Copy, { truth, entry, violated, count, isQuarantined }: CopyContext): void {
   const { epochs, committedLsn, lastEpoch, lastLsn, durableLsn } = copy;
-  count("copy dropped");
+  count("replica dropped");
   copy.deleted = { durableLsn, inEpoch: entry()?.epoch ?? 0 };
-  if (truth.lineage > 0 || isAside(lastEpoch, lastLsn)) return;
+  if (truth.lineage > 0 || isQuarantined(lastEpoch, lastLsn)) return;
   for (const place of placesBetween(committedLsn, lastLsn)) {
     const [epoch, committed] = [epochs[place], truth.epochs[place]];
     const agree = epoch === undefined || committed === undefined || epoch === committed;
@@ -120,7 +122,7 @@ function checkDropped(copy: Copy, { truth, entry, violated, count, isAside }: Co
   }
 }
 
-/** Invariant 4: two logs with the same epoch at one LSN are the same through there. */
+/** Invariant 4: two logs with the same epoch at one LSN are equal up to it. */
 function readTail(copy: Copy, log: LogView, { truth, violated, count }: CopyContext): void {
   const { tail, committedLsn } = log;
   const { epochs } = copy;
@@ -136,7 +138,7 @@ function readTail(copy: Copy, log: LogView, { truth, violated, count }: CopyCont
     const previous = tail[i - 1]?.epoch ?? log.committedEpoch ?? truth.epochs[placeInLineage(lsn - 1)];
     const place = placeInLineage(lsn);
     if (epochs[place] !== undefined && lsn <= copy.lastLsn && epochs[place] !== record.epoch) {
-      count("log parted from another and was brought back");
+      count("diverged log repaired");
     }
     const problem = truth.sees(record, previous, copy.nodeId);
     if (problem !== undefined) violated(`the record (epoch ${record.epoch}, lsn ${lsn}) ${problem}`);
@@ -146,7 +148,10 @@ function readTail(copy: Copy, log: LogView, { truth, violated, count }: CopyCont
   }
 }
 
-/** Invariant 5: the committed prefixes of all copies agree, and so do the states they make. Followers commit last. */
+/**
+ * Invariant 5: the committed prefixes of all replicas agree, and so do the resulting states. Followers commit
+ * last.
+ */
 function readCommits(
   copy: Copy,
   { log, owner }: ReplicaView,
@@ -156,7 +161,7 @@ function readCommits(
   const { committedLsn, committedEpoch, digest } = log;
   if (committedLsn === copy.committedLsn && copy.incarnation !== 0) return;
   const { epochs } = copy;
-  // A log that was cut, continued and committed within one event shows only where it stands now.
+  // If a log was truncated, extended and committed within one event, only its final state is visible.
   const known = committedEpoch === undefined || epochs[placeInLineage(committedLsn)] === committedEpoch;
   if (!known && copy.lastLsn < truth.acknowledged) truth.mayHaveParted = true;
   if (committedEpoch !== undefined) epochs[placeInLineage(committedLsn)] = committedEpoch;
@@ -167,7 +172,7 @@ function readCommits(
     );
     if (problem !== undefined) violated(`the committed record at place ${place} ${problem}`);
   }
-  // A copy that becomes the first state of a lineage is committed before its owner begins.
+  // A replica that starts a lineage is committed before its owner begins.
   const isOwner = owner !== undefined || copy.ownEpoch > 0 ||
     (truth.lineage > 0 && entry()?.owner?.id === copy.nodeId);
   if (isOwner) truth.committed = Math.max(truth.committed, committedLsn);
@@ -179,13 +184,16 @@ function readCommits(
   if (problem !== undefined) violated(`committed through lsn ${committedLsn}, it ${problem}`);
 }
 
-/** Invariants 3 and 12: a member in sync keeps its copy, damaged or not, and has on its disk all that was acknowledged. */
+/**
+ * Invariants 3 and 12: an in-sync node keeps its replica, corrupt or not, and has all acknowledged records on
+ * disk.
+ */
 function checkListed(copy: Copy, log: LogView, { truth, entry, violated }: CopyContext): void {
   if (!entry()?.isr.some(({ id }) => id === copy.nodeId)) return;
-  // One that an owner was forced on becomes the first state of its lineage.
+  // The replica of a forced owner becomes the initial state of its lineage.
   const isBecoming = truth.lineage > 0 && (log.committedEpoch ?? 0) <= truth.lineage;
   if (log.busy !== undefined && !isBecoming) {
-    violated("its copy was given up while the ring lists it as in sync");
+    violated("its replica was dropped while the ring lists it as in sync");
   }
   if (log.damage === undefined && copy.had === undefined && log.durableLsn < truth.acknowledged) {
     violated(

@@ -1,14 +1,18 @@
+/** The invariants of owners: 2, 6, 7, 8 and 10 in tests/sim/invariants.ts. */
+
 import { type NodeRef, sameRef } from "../../../core/ring/ring.ts";
 import type { Copy, OwnerView, ReplicaNode, ReplicaView } from "./copy.ts";
 import type { CopyContext } from "./logs.ts";
 
-/** A node whose process lives, paused or not. */
+/** A node whose process is alive, paused or not. */
 export interface LiveNode {
   readonly name: string;
   readonly node: ReplicaNode;
   /** The node's monotonic clock, now. */
   nowMs(): number;
-  /** It was suspended, and cannot know. It takes promises for good that are not: only what it answers counts. */
+  /**
+   * It was suspended without its clocks noticing, so it trusts lapsed leases. Only its actual replies are checked.
+   */
   isMisled(): boolean;
 }
 
@@ -16,15 +20,15 @@ export interface OwnerContext extends CopyContext {
   readonly slot: number;
   readonly minInSync: number;
   readonly tell: (what: string) => void;
-  /** The present process of this node, if it lives and its storage is open. */
+  /** The node's current process, if it is alive and its storage is open. */
   readonly live: (nodeId: string) => LiveNode | undefined;
-  /** The copy of this node, whether it lives or not. */
+  /** The node's replica, whether the node is alive or not. */
   readonly copyOf: (nodeId: string) => Copy;
-  /** Members in sync that the ring had in this state of the slot's entry. */
+  /** The size of the ring's in-sync set at this `isrSeq`. */
   readonly isrSize: (isrSeq: number) => number | undefined;
 }
 
-/** Checks what an owner may think and do. `committedBefore` is the commit mark of the last look. */
+/** Checks what an owner believes and does. `committedBefore` is the previously observed commit LSN. */
 export function checkOwner(
   copy: Copy,
   live: LiveNode,
@@ -55,13 +59,13 @@ export function checkOwner(
   if (view.log.committedLsn < context.truth.acknowledged) {
     const { acknowledged } = context.truth;
     context.violated(
-      `would answer, committed through ${view.log.committedLsn}; ${acknowledged} was answered`,
+      `would serve, committed through ${view.log.committedLsn}; ${acknowledged} was acknowledged`,
     );
   }
-  checkPromises(live.node.self, owner, context);
+  checkLeases(live.node.self, owner, context);
 }
 
-/** The process does not take itself for the owner any more. */
+/** The process no longer considers itself the owner. */
 export function leaveOwnership(copy: Copy, { tell }: OwnerContext): void {
   if (copy.ownEpoch === 0) return;
   tell(`is not the owner any more, since epoch ${copy.ownEpoch}`);
@@ -86,7 +90,7 @@ function checkEpoch(
   }
 }
 
-/** Invariant 2: an owner counts at least the members that the ring has. */
+/** Invariant 2: an owner waits for at least the ring's in-sync set. */
 function checkMembers(copy: Copy, owner: OwnerView, { entry, violated }: OwnerContext): void {
   const { epoch, effectiveIsr } = owner;
   const listed = entry();
@@ -95,21 +99,21 @@ function checkMembers(copy: Copy, owner: OwnerView, { entry, violated }: OwnerCo
   copy.checkedEntry = listed;
   if (listed === undefined || listed.epoch !== epoch) return;
   for (const ref of listed.isr) {
-    // Until it hears that a member has been started again, it counts the earlier process: that one can acknowledge
-    // nothing any more, and what it did acknowledge is in the folder.
+    // Until the owner learns that a follower has restarted, it counts the earlier incarnation. That one can
+    // acknowledge nothing more, and what it did acknowledge is on disk.
     if (effectiveIsr.some(({ id, incarnation }) => id === ref.id && incarnation <= ref.incarnation)) continue;
     violated(`the owner in epoch ${epoch} does not count ${ref.id} ${ref.incarnation}, which the ring lists`);
   }
 }
 
-/** Invariant 10: what is committed is on the disks of all members that count. */
+/** Invariant 10: a committed record is on the disks of all replicas that the owner waits for. */
 function checkCommit({ log }: ReplicaView, owner: OwnerView, context: OwnerContext): void {
   const { truth, violated, copyOf, isrSize, minInSync } = context;
   const { committedLsn } = log;
   for (const { id } of owner.effectiveIsr) {
     const copy = copyOf(id);
     if (copy.unusable || copy.durableLsn >= committedLsn) continue;
-    // One that was replaced, and has not heard of it, still counts a copy that has had its day.
+    // An owner that does not know yet that it was replaced may still count a deleted replica.
     const { durableLsn, inEpoch } = copy.deleted;
     if (owner.epoch < inEpoch && durableLsn >= committedLsn) continue;
     violated(`the owner committed through ${committedLsn}, ${id} is durable through ${copy.durableLsn}`);
@@ -119,38 +123,38 @@ function checkCommit({ log }: ReplicaView, owner: OwnerView, context: OwnerConte
   truth.thin.add(committedLsn);
 }
 
-/** Invariant 7: before it answers, its log as it stood at the start of its epoch is on all members. */
+/** Invariant 7: before an owner serves, all members have its log up to the start of its epoch. */
 function checkStart(
   { log }: ReplicaView,
   owner: OwnerView,
   committedAtStart: number,
   { violated, count, copyOf }: OwnerContext,
 ): void {
-  count("owner began to answer");
+  count("owner began to serve");
   const { startLsn, effectiveIsr, epoch } = owner;
   if (effectiveIsr.length > 1 && startLsn > committedAtStart) {
-    count("owner began to answer after bringing a tail to its members");
+    count("owner began to serve after replicating its uncommitted tail");
   }
   if (log.committedLsn < startLsn) {
-    violated(`would answer in epoch ${epoch}, committed through ${log.committedLsn}, begun at ${startLsn}`);
+    violated(`would serve in epoch ${epoch}, committed through ${log.committedLsn}, begun at ${startLsn}`);
   }
   for (const { id } of effectiveIsr) {
     const copy = copyOf(id);
     if (copy.unusable || copy.durableLsn >= startLsn) continue;
     violated(
-      `would answer in epoch ${epoch} while ${id} has its log through ${copy.durableLsn} of ${startLsn}`,
+      `would serve in epoch ${epoch} while ${id} has its log through ${copy.durableLsn} of ${startLsn}`,
     );
   }
 }
 
-/** Invariant 6, second half: all other members have promised not to serve, and keep it over a restart. */
-function checkPromises(self: NodeRef, owner: OwnerView, { slot, live, violated }: OwnerContext): void {
+/** Invariant 6, second half: all followers have granted a lease, and honour it across a restart. */
+function checkLeases(self: NodeRef, owner: OwnerView, { slot, live, violated }: OwnerContext): void {
   for (const ref of owner.effectiveIsr) {
     if (sameRef(ref, self)) continue;
     const member = live(ref.id);
     const view = member?.node.replica(slot);
     if (member === undefined || view === undefined || member.nowMs() < view.notBeforeMs) continue;
     const lateMs = (member.nowMs() - view.notBeforeMs).toFixed(1);
-    violated(`would answer, but the promise of ${member.name} ran out ${lateMs} ms ago`);
+    violated(`would serve, but the lease from ${member.name} lapsed ${lateMs} ms ago`);
   }
 }

@@ -1,15 +1,17 @@
+/** The invariant of the ring: 1 in tests/sim/invariants.ts. */
+
 import { ringFromJson } from "../../../core/ring/document.ts";
 import { addressOf, type Ring, sameRef, type SlotEntry } from "../../../core/ring/ring.ts";
 import type { CommittedWrite, SimEnsemble } from "../world/ensemble.ts";
 
-/** Invariant 1: checks the ring at every commit, and keeps it as it really is. */
+/** Holds the committed ring, and checks every write of it. */
 export class RingTruth {
   ring: Ring | undefined;
   writes = 0;
   /** Called with the slots whose entries have changed. */
   onChange: (slots: readonly number[]) => void = () => {};
   readonly #listeners = new Set<(ring: Ring, before: Ring | undefined) => void>();
-  /** Ring versions that last promoted somebody, and that had another writer than the one before. */
+  /** The last ring versions with a promotion, and with a change of writer. */
   #promotedIn = -Infinity;
   #newWriterIn = -Infinity;
   readonly #isrSizes = new Map<number, number>();
@@ -25,19 +27,19 @@ export class RingTruth {
     });
   }
 
-  /** `listener` gets each ring as it is committed, and the one before. Returns how to end it. */
+  /** `listener` gets each committed ring and its predecessor. Returns the function that unsubscribes. */
   onWrite(listener: (ring: Ring, before: Ring | undefined) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Members in sync that the slot had at this `isrSeq`. */
+  /** The size of the slot's in-sync set at this `isrSeq`. */
   isrSize(slot: number, isrSeq: number): number | undefined {
     return this.#isrSizes.get(isrSeq * 2048 + slot);
   }
 
   #written(write: CommittedWrite): void {
-    // Only a stranger writes this.
+    // No master writes this.
     if (write.data === "{}") return;
     this.writes++;
     const before = this.ring;
@@ -70,7 +72,7 @@ export class RingTruth {
       if (old.owner !== undefined && left) count("member left the in-sync set");
       if (old.owner !== undefined && came) count("member entered the in-sync set");
       if (now.lineage !== old.lineage) {
-        count(now.owner?.id === old.owner?.id ? "copy salvaged" : "owner forced");
+        count(now.owner?.id === old.owner?.id ? "replica salvaged" : "owner forced");
         continue;
       }
       if (old.owner === undefined || sameRef(old.owner, now.owner)) continue;
@@ -117,7 +119,7 @@ export function ringProblems(before: Ring | undefined, after: Ring): string[] {
   return problems;
 }
 
-/** An assignment gives the nodes that stay at most one slot more than each other, and the others nothing. */
+/** An assignment gives the remaining nodes shares that differ by at most one slot, and the others none. */
 function unevenShares({ assigned, nodes }: Ring): string[] {
   const staying = nodes.filter(({ leaving }) => !leaving);
   if (assigned.length === 0 || staying.length === 0) return [];
@@ -132,7 +134,7 @@ function entryProblems(after: Ring, before: Ring | undefined, slot: number, entr
   if (owner === undefined) return [];
   const problems: string[] = [];
   if (!isr.some((ref) => sameRef(ref, owner))) problems.push(`owner of slot ${slot} not in its ISR`);
-  // One that is dead keeps the slots of which nobody else has a copy, whoever got its label.
+  // A dead node keeps the slots that have no other replica, even if another node has its label.
   const changed = before === undefined || !sameRef(before.slots[slot]?.owner, owner);
   if (changed && addressOf(after, owner) === undefined) problems.push(`owner of slot ${slot} has no label`);
   return problems;

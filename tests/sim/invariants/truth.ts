@@ -1,3 +1,5 @@
+/** The global history of a slot, against which every replica is checked. */
+
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { NodeRef } from "../../../core/ring/ring.ts";
@@ -9,23 +11,23 @@ export interface Seen {
   /** Epoch of the record before it; undefined: not known, as after a snapshot. */
   previousEpoch: number | undefined;
   readonly hash: number;
-  /** The one node that had it so far; "" for several. */
+  /** The only node that has had it so far; "" for several. */
   node: string;
-  /** The client that wrote it, and under which number; "" for records without. */
+  /** The client ID and sequence number; "" for records without them. */
   readonly write: string;
-  /** The ids of the clients that it drops, one after the other. */
+  /** The concatenated IDs of the clients that it evicts. */
   readonly forgets: string;
 }
 
-/** By how much the LSNs of one lineage go on above those of the one before. */
+/** The LSN distance between successive lineages. */
 const LINEAGE_LSNS = 1_000_000_000;
 
-/** Place of the LSN among those of its lineage. Places have no gaps, even where a write has skipped LSNs. */
+/** The LSN's place within its lineage. Places have no gaps, even where a write has skipped LSNs. */
 export function placeInLineage(lsn: number): number {
   return lsn % LINEAGE_LSNS;
 }
 
-/** The places of the records behind `afterLsn` through `throughLsn`. */
+/** The places of the records after `afterLsn`, through `throughLsn`. */
 export function* placesBetween(afterLsn: number, throughLsn: number): Generator<number> {
   const last = afterLsn < throughLsn ? placeInLineage(throughLsn) : 0;
   for (let place = placeInLineage(afterLsn) + 1; place <= last; place++) yield place;
@@ -35,31 +37,31 @@ export function* placesBetween(afterLsn: number, throughLsn: number): Generator<
 export class SlotTruth {
   /** The epoch in which an operator last forced an owner on it. */
   lineage = 0;
-  /** The highest LSN that a client was told of: it must never be lost. */
+  /** The highest LSN that a client has received. It must never be lost. */
   acknowledged = 0;
   /** The highest LSN that an owner committed. */
   committed = 0;
   /** By place of the LSN: the epoch of the committed record; undefined where nobody could look. */
   readonly epochs: (number | undefined)[] = [0];
-  /** By place of the LSN: the digest of the state that the committed records through it make. */
+  /** By place of the LSN: the digest of the state after the committed records up to it. */
   readonly digests: (number | undefined)[] = [];
   /** LSNs committed while fewer members than `minInSync` were in sync: they must not be acknowledged. */
   readonly thin = new Set<number>();
   /** The process that appends in each epoch. */
   readonly appenders = new Map<number, NodeRef>();
   /**
-   * The last acknowledged record when an owner went on without it, because no copy that has it came back in time. From then
-   * on nothing is promised but that the record is kept.
+   * The last acknowledged record at an unclean election, when no replica that had it returned in time. From then
+   * on the only guarantee is that the record is kept somewhere.
    */
   parted: { readonly epoch: number; readonly lsn: number } | undefined;
-  /** A copy that lacked acknowledged records went on within one event: nobody could see with which ones. */
+  /** An incomplete replica continued within one event, so the checker could not see which records it lacked. */
   mayHaveParted = false;
   readonly #seen = new Map<number, Seen>();
   readonly #writes = new Map<string, number>();
-  /** By client: the place of the committed record that dropped it. */
+  /** By client: the place of the committed record that evicted it. */
   readonly #forgotten = new Map<string, number>();
 
-  /** An operator forced an owner on the slot: what was promised before is void. Returns what is wrong. */
+  /** An operator has forced an owner, which voids the earlier guarantees. Returns the violation, if any. */
   forced(lineage: number): string | undefined {
     const { committed } = this;
     this.lineage = lineage;
@@ -76,14 +78,14 @@ export class SlotTruth {
     this.parted ??= { epoch: this.epochs[placeInLineage(lsn)] ?? 0, lsn };
   }
 
-  /** Whether the LSN was given in an earlier lineage. */
+  /** Whether the LSN belongs to an earlier lineage. */
   isVoid(lsn: number): boolean {
     return lsn < this.lineage * LINEAGE_LSNS;
   }
 
   /**
-   * Notes a record of some log. Two records of the same (lsn, epoch) must be equal, and so must those before them: by
-   * induction, logs that agree at one place agree up to there. Returns what is wrong.
+   * Notes a record of some log. Two records with the same (lsn, epoch) must be equal, and so must their
+   * predecessors: by induction, logs that agree at one place agree up to it. Returns the violation, if any.
    */
   sees(record: LogRecord, previousEpoch: number | undefined, node: string): string | undefined {
     const place = placeOf(record.lsn, record.epoch);
@@ -101,14 +103,19 @@ export class SlotTruth {
     return `follows epoch ${previousEpoch}, in another log epoch ${seen.previousEpoch}`;
   }
 
-  /** The node took its append back, as a full disk makes it do: as long as nobody else has the record, it never was. */
+  /**
+   * The node has rolled an append back, as on a full disk. Unless another node has the record, it never existed.
+   */
   withdraw(place: number, epoch: number | undefined, node: string): void {
     if (epoch === undefined) return;
     const at = placeOf(place, epoch);
     if (this.#seen.get(at)?.node === node) this.#seen.delete(at);
   }
 
-  /** Notes that the record is committed; returns what is wrong. `epoch` undefined: nobody could look. */
+  /**
+   * Notes that the record is committed; `epoch` is undefined if it was not observed. Returns the violation, if
+   * any.
+   */
   commits(place: number, epoch: number | undefined): string | undefined {
     const known = this.epochs[place];
     if (epoch === undefined) return undefined;
@@ -130,12 +137,14 @@ export class SlotTruth {
       : `repeats what was committed at place ${other} for the same client and sequence`;
   }
 
-  /** Notes the state at a committed LSN; returns what is wrong. */
+  /** Notes the state at a committed LSN. Returns the violation, if any. */
   digestAt(lsn: number, digest: number): string | undefined {
     const place = placeInLineage(lsn);
     const known = this.digests[place];
     this.digests[place] = digest;
-    return known === undefined || known === digest ? undefined : `makes another state than in another copy`;
+    return known === undefined || known === digest
+      ? undefined
+      : `gives a different state than in another replica`;
   }
 }
 
@@ -148,7 +157,7 @@ function writeOf({ kind, clientId, sequence }: LogRecord): string {
   return `${clientId}${sequence}`;
 }
 
-/** Values are unique and begin with what makes them so. */
+/** Values are unique within their first bytes. */
 const VALUE_BYTES = 24;
 
 function hashOf({ kind, lsn, key, clientId, sequence, outcome, value, dueMs }: LogRecord): number {

@@ -1,6 +1,6 @@
 /**
- * `deno task stories [--update] [--only TEXT]`: plays the stories and compares what they tell with the texts beside this
- * file. `--update` writes the texts anew, to be read as a diff. Exit code 1: one differs.
+ * `deno task stories [--update] [--only TEXT]`: plays scripted failures, and compares the protocol traces with the
+ * text files in this directory. `--update` rewrites those files; review the diff. Exit code 1: a trace differs.
  */
 
 import { parseArgs } from "@std/cli";

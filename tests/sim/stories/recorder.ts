@@ -1,3 +1,5 @@
+/** Renders the messages, ring changes and logs of a story as text. */
+
 import { type NodeRef, type Ring, sameRef, type SlotEntry } from "../../../core/ring/ring.ts";
 import {
   type InspectReply,
@@ -14,11 +16,11 @@ import type { Sent } from "../world/network.ts";
 
 const RELEASED = "serves no more";
 
-/** Writes down what happens in a cluster, without moments: only the order is told, which changes less. */
+/** Records the order of events but not their times, which would change with every small edit. */
 export class Recorder {
   readonly names: Names;
   readonly #lines: { readonly text: string; readonly slots: Set<number> }[] = [];
-  /** Each heartbeat repeats what was released: it is told once. */
+  /** Each heartbeat repeats the released slots. They are recorded once. */
   readonly #released = new Set<string>();
 
   constructor(readonly cluster: Cluster) {
@@ -28,7 +30,7 @@ export class Recorder {
       for (const line of ringLines(before, ring, writer ?? ring.writer, this.names)) this.write(line);
     });
     cluster.network.onMessage = (sent) => {
-      // If nobody listens at an address, a stream there ends on the machine itself.
+      // A stream to an address without a listener ends on the sending machine.
       if (sent.from === sent.to) return;
       for (const [text, slot] of messageLines(sent, this.names)) this.write(text, slot);
     };
@@ -60,10 +62,10 @@ export class Recorder {
   }
 }
 
-/** A line about one slot, to be told together with others of the same text; `slot` undefined: about none. */
+/** A line about a slot, to be merged with others of the same text. `slot` is undefined for other lines. */
 type Told = readonly [text: string, slot: number | undefined];
 
-/** Tells a message between servers, if it is worth it. */
+/** Renders a message between servers, unless it is routine. */
 function messageLines({ from, to, path, reply, message }: Sent, names: Names): Told[] {
   const method = path.slice(path.lastIndexOf("/") + 1);
   const about = `${from} -> ${to}: `;
@@ -123,7 +125,7 @@ function replyLines({ heartbeat, positions, refusals }: ReplicateReply): Told[] 
   return lines;
 }
 
-/** Says nothing about a node that is well: the master asks all the time. */
+/** Omits healthy nodes, because the master polls all the time. */
 function inspected({ stuck, unusable }: InspectReply): Told[] {
   const parts = [
     stuck ? "stuck" : "",
@@ -132,7 +134,7 @@ function inspected({ stuck, unusable }: InspectReply): Told[] {
   return parts.length === 0 ? [] : [[`inspected: ${parts.join(", ")}`, undefined]];
 }
 
-/** Tells what a write of the ring has changed. */
+/** Renders the changes of a ring write. */
 function ringLines(before: Ring | undefined, after: Ring, writer: string, names: Names): string[] {
   const lines = [`ring ${after.version} by ${writer}`];
   const labels = (ring: Ring | undefined) =>
@@ -164,7 +166,7 @@ function entryChange(before: SlotEntry | undefined, after: SlotEntry, names: Nam
   return `${owner}${epoch}${lineage}in sync: ${names.all(after.isr)}`;
 }
 
-/** Names for the nodes of a story: ids are random, and nobody reads them. */
+/** Readable names for the random node IDs. */
 class Names {
   readonly #byId = new Map<string, string>();
   /** By id: the processes of the node, in the order in which they were named. */

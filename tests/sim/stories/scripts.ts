@@ -1,9 +1,11 @@
+/** The stories: scripted failures whose protocol traces are kept as text files. */
+
 import type { Stage, Story } from "./stage.ts";
 
 /** Its slot, 4, is one of those that the second data node gets. */
 const KEY = "b";
 
-/** The masters, the data nodes one after the other, the standbys, and a first write. */
+/** Starts the masters, the data nodes in order, and the standbys, and writes the key once. */
 async function standing(stage: Stage): Promise<void> {
   const { masters, dataNodes, standbys, rings } = stage.cluster;
   stage.scene("the cluster starts");
@@ -86,7 +88,7 @@ const masterChanged: Story = {
       if (before?.slots[slot]?.epoch === ring.slots[slot]?.epoch) return;
       end();
       const writer = masters.find(({ program }) => program?.active)!;
-      // Not from within the write: the process that is killed is the one that the event belongs to.
+      // Deferred, because the current event belongs to the process that is killed.
       scheduler.after(0, () => {
         stage.scene(`${writer.name}, which wrote ring ${ring.version}, is killed at once`);
         writer.kill("process");

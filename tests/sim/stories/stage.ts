@@ -1,3 +1,5 @@
+/** The small cluster on which a story runs, and the actions that its script can take. */
+
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
 import type { WorkloadClient } from "../client.ts";
@@ -10,11 +12,11 @@ import { SeededRandom } from "../world/random.ts";
 type Request = Parameters<WorkloadClient["operate"]>[1];
 type Answer = Awaited<ReturnType<WorkloadClient["operate"]>>;
 
-/** A script over a small cluster without any chance trouble, whose protocol events are told as text. */
+/** A script for a small cluster without random faults. */
 export interface Story {
   /** Names its text file, too. */
   readonly name: string;
-  /** Tells the reader in one sentence what to see. */
+  /** One sentence on what the story shows. */
   readonly about: string;
   readonly masters?: number;
   readonly dataNodes?: number;
@@ -25,7 +27,7 @@ export interface Story {
 
 const SEED = 1;
 
-/** Does what a script says. */
+/** Carries out a script's actions. */
 export class Stage {
   readonly cluster: Cluster;
   readonly recorder: Recorder;
@@ -52,7 +54,7 @@ export class Stage {
     for (const name of names) this.machine(name).start();
   }
 
-  /** The machine that owns the key's slot by the ring. */
+  /** The machine that the ring lists as the owner of the key's slot. */
   ownerOf(key: string): Machine<Program> {
     const owner = this.cluster.rings.ring?.slots[this.cluster.slotOf(key)]?.owner;
     const machine = this.cluster.machineOf(owner?.id);
@@ -60,7 +62,7 @@ export class Stage {
     return machine;
   }
 
-  /** Machines whose copy of the slot is in sync by the ring. */
+  /** The machines in the slot's in-sync set. */
   inSync(slot: number): string[] {
     return (this.cluster.rings.ring?.slots[slot]?.isr ?? []).map(({ id }) =>
       this.cluster.machineOf(id)?.name ?? "?"
@@ -90,7 +92,7 @@ export class Stage {
     return this.#operate(key, { kind: "delete" });
   }
 
-  /** As an operator who knows that all owners are dead: every slot goes to the machine. */
+  /** Forces the machine as the owner of every slot, like an operator who knows that all owners are dead. */
   async force(name: string): Promise<void> {
     const { ring } = this.cluster.rings;
     const { program } = this.machine(name) as Machine<DataNode>;
@@ -102,7 +104,7 @@ export class Stage {
     await forced;
   }
 
-  /** Asks and waits for the answer. */
+  /** Sends a request and waits for the reply. */
   async #operate(key: string, request: Request): Promise<Answer> {
     const answer = this.ask(key, request);
     let given: Answer | undefined;
@@ -111,7 +113,7 @@ export class Stage {
     return given!;
   }
 
-  /** Asks, and goes on at once; the answer is told when it comes. */
+  /** Sends a request without advancing time. The reply is recorded when it arrives. */
   async ask(key: string, request: Request): Promise<Answer> {
     const { program } = this.cluster.clients[0]!;
     if (program === undefined) throw new Error("the client does not run");
@@ -134,7 +136,7 @@ function answerText(answer: Answer): string {
   }
 }
 
-/** Plays a story; its text, or an error when it broke an invariant or did not come to its end. */
+/** Plays a story and returns its text. Throws if it violates an invariant or does not finish. */
 export async function tell(story: Story): Promise<string> {
   const stage = new Stage(story);
   for (const line of [story.name, "=".repeat(story.name.length), story.about]) stage.recorder.write(line);

@@ -42,14 +42,14 @@ interface Cell {
   readonly kind: Kind;
   readonly step: Step;
   readonly participant: Participant;
-  /** How long, in virtual time, the longest operation of a client took; or what went wrong. */
+  /** The maximum client latency in virtual time, or what went wrong. */
   readonly outcome: { readonly longestMs: number } | { readonly error: string };
 }
 
-/** The same for all transfers, so that only what is struck differs. */
+/** The same for all cells, so that only the fault differs. */
 const SEED = 1;
 
-/** Strikes the participant at the step, lets it come back, and waits until all is in its place. */
+/** Injects the fault at the step, lets the participant return, and waits until the cluster has settled. */
 async function play(
   kind: Kind,
   step: Step,

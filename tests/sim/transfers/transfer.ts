@@ -1,3 +1,5 @@
+/** One slot transfer in a simulated cluster, and the steps at which a fault can be injected. */
+
 import { pathsBelow } from "../../../core/cluster/registry.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { NodeRef, Ring, SlotEntry } from "../../../core/ring/ring.ts";
@@ -14,12 +16,12 @@ export type Kind = keyof typeof FIRST_STEPS;
 
 export type Participant = "source" | "target" | "standby" | "active master" | "ZooKeeper";
 
-/** Ended as by a crash and started again, held up as by SIGSTOP, or out of everybody's reach. */
+/** A crash and restart, a pause as by SIGSTOP, or a full partition. */
 export type Blow = "killed" | "stopped" | "cut off";
 
-/** For each kind: the data nodes, those among them that a slot goes from and to, and which slot. With 13 slots. */
+/** For each kind, with 13 slots: the number of data nodes, the source, the target, and a slot that moves. */
 const CASTS = {
-  // Label 6 comes to label 0, and gets the slots 4 to 9.
+  // Label 6 joins label 0, and gets the slots 4 to 9.
   join: { dataNodes: 2, source: 0, target: 1, slot: 6 },
   leave: { dataNodes: 2, source: 1, target: 0, slot: 6 },
   // The labels 0, 6 and 9 have 6, 4 and 3 slots: one moves.
@@ -35,18 +37,18 @@ const OPERATION_MS_MAX = 30_000;
 const THINK_MS = 20;
 const ASK_AGAIN_MS = 200;
 
-/** A transfer in a small cluster under load. Nothing goes wrong by chance, but somebody may be struck at a step. */
+/** A transfer in a small cluster under load, without random faults. */
 export class Transfer {
   readonly cluster: Cluster;
   readonly source: Machine<DataNode>;
   readonly target: Machine<DataNode>;
   readonly slot: number;
-  readonly sendings: Sendings;
-  /** The longest operation of the load took so long. */
+  readonly sentMessages: SentMessages;
+  /** The maximum latency of the load's operations. */
   longestMs = 0;
   readonly #keys: readonly string[];
   #loaded = true;
-  /** They survive their processes. */
+  /** Node IDs, which outlive the processes. */
   #sourceId: string | undefined;
   #targetId: string | undefined;
 
@@ -59,8 +61,8 @@ export class Transfer {
     this.source = this.cluster.dataNodes[source]!;
     this.target = this.cluster.dataNodes[target]!;
     this.slot = slot;
-    this.sendings = new Sendings(slot, this.source.name, this.target.name);
-    this.cluster.network.onMessage = (sent) => this.sendings.note(sent, this.targetId);
+    this.sentMessages = new SentMessages(slot, this.source.name, this.target.name);
+    this.cluster.network.onMessage = (sent) => this.sentMessages.note(sent, this.targetId);
     const names = Array.from({ length: 200 }, (_, i) => `key${i}`);
     const inSlot = names.filter((key) => this.cluster.slotOf(key) === slot).slice(0, LARGE_KEYS + 1);
     const elsewhere = names.filter((key) => this.cluster.slotOf(key) !== slot).slice(0, 20);
@@ -107,12 +109,12 @@ export class Transfer {
       await this.#operate(key, "put", i < LARGE_KEYS ? VALUE_BYTES : 0);
     }
     if (this.kind === "leave") {
-      // The target owned the slot once, and would get what it lacks from the source's memory. A stop empties that.
+      // The target once owned the slot, and would catch up from the source's memory. A restart empties that.
       void this.source.program!.stop();
       await this.#until("the source has stopped", () => !this.source.alive);
       await this.#startOne(this.source);
     }
-    // The standby has the second copy of each slot: a data node has to fetch what it gets.
+    // The standby has the second replica of each slot, so a data node must fetch the slots that it gains.
     Object.assign(this.cluster.plan.config, { copies: 2 });
     await this.#until("the ring says so", () => this.ring.copies === 2);
     for (const machine of standbys) await this.#startOne(machine);
@@ -134,7 +136,7 @@ export class Transfer {
     if (this.kind === "rebalance") void this.#askForEvenShares();
   }
 
-  /** Again, as an operator would, until a master has taken it. */
+  /** Retries, as an operator would, until a master accepts. */
   async #askForEvenShares(): Promise<void> {
     const { client, world } = this.#client;
     while (await client.admin.rebalance(false).catch(() => undefined) === undefined) {
@@ -146,7 +148,7 @@ export class Transfer {
     return this.#until(`step "${name}"`, () => reached(this));
   }
 
-  /** Strikes the participant, and lets it come back. An ensemble that answers nobody is all the same to everybody. */
+  /** Injects the fault, and lets the participant return. For ZooKeeper, every kind of fault is an outage. */
   strike(participant: Participant, blow: Blow, backAfterMs: number): void {
     const { ensemble, scheduler } = this.cluster;
     if (participant === "ZooKeeper") {
@@ -191,7 +193,7 @@ export class Transfer {
     }
   }
 
-  /** Resolves when all is in its place again; rejects with what is wrong. */
+  /** Resolves when the cluster has settled; rejects with the violation. */
   async end(): Promise<void> {
     const { cluster } = this;
     await this.#inPlace();
@@ -267,7 +269,7 @@ function idOf({ program }: Machine<DataNode>): string | undefined {
   return program?.replica(0) === undefined ? undefined : program.self.id;
 }
 
-/** A moment of a transfer, and how it is seen. */
+/** A step of a transfer, and how to detect it. */
 export interface Step {
   readonly name: string;
   readonly reached: (transfer: Transfer) => boolean;
@@ -295,19 +297,19 @@ const FIRST_STEPS = {
     },
   ],
   rebalance: [
-    { name: "asked for", reached: ({ sendings }) => sendings.has("asked to rebalance") },
+    { name: "asked for", reached: ({ sentMessages }) => sentMessages.has("asked to rebalance") },
     { name: "assigned", reached: ({ ring }) => ring.assigned.length > 0 },
   ],
 } satisfies Record<string, readonly Step[]>;
 
 /** The further steps, the same for all. */
 const FURTHER_STEPS: readonly Step[] = [
-  { name: "following", reached: ({ sendings }) => sendings.has("follow") },
-  { name: "snapshot running", reached: ({ sendings }) => sendings.has("snapshot") },
+  { name: "following", reached: ({ sentMessages }) => sentMessages.has("follow") },
+  { name: "snapshot running", reached: ({ sentMessages }) => sentMessages.has("snapshot") },
   { name: "caught up", reached: hasAll },
-  { name: "proposed", reached: ({ sendings }) => sendings.has("add") },
+  { name: "proposed", reached: ({ sentMessages }) => sentMessages.has("add") },
   { name: "in sync", reached: ({ entry, targetId }) => isIn(entry, targetId) },
-  { name: "hand-over asked", reached: ({ sendings }) => sendings.has("hand over") },
+  { name: "hand-over asked", reached: ({ sentMessages }) => sentMessages.has("hand over") },
   { name: "ring written", reached: ({ entry, targetId }) => entry.owner?.id === targetId },
   {
     name: "new owner serving",
@@ -329,8 +331,8 @@ function isIn({ isr }: SlotEntry, id: NodeRef["id"] | undefined): boolean {
   return isr.some((ref) => ref.id === id);
 }
 
-/** Notes what is sent about the slot that moves, from its owner to the one that gets it, or to the master. */
-class Sendings {
+/** Tracks the messages about the moving slot, from its owner to the target or the master. */
+class SentMessages {
   readonly #seen = new Set<string>();
 
   constructor(readonly slot: number, readonly source: string, readonly target: string) {}

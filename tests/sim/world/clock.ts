@@ -1,3 +1,5 @@
+/** The simulated monotonic and wall clocks. */
+
 import type { Cancel, Clock } from "../../../core/platform/ports.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimProcess } from "./scheduler.ts";
@@ -15,19 +17,19 @@ export interface ClockSettings {
 
 /** 2026-01-01T00:00:00Z */
 const WALL_START_MS = 1_767_225_600_000;
-/** Above the rounding error of the conversions, so that a timer never finds its time not yet come. */
+/** Exceeds the rounding error of the conversions, so that no timer fires early. */
 const ROUNDING_MS = 1e-6;
 
-/** The clock of one process: it runs at its own rate, and its timers wait with the process. */
+/** The clock of one process. It runs at its own rate, and its timers pause with the process. */
 export class SimClock implements Clock {
   readonly #startMs: number;
   /** True time that the monotonic clock has not seen. */
   #sleptMs = 0;
   #suspendedAtMs: number | undefined;
   #wallJumpedMs = 0;
-  /** Neither clock sees the present suspension. */
+  /** The current suspension stops both clocks. */
   #isHidden = false;
-  /** There was a suspension that neither clock has seen. */
+  /** A suspension has stopped both clocks at some time. */
   isMisled = false;
 
   constructor(
@@ -44,8 +46,7 @@ export class SimClock implements Clock {
   }
 
   /**
-   * The machine is suspended: the monotonic clock stands still until {@link wake}, the wall clock goes on. `hidden`: by its
-   * host, which takes the time off the wall clock, too.
+   * Stops the monotonic clock until {@link wake}. With `hidden`, the wall clock stops too, as a hypervisor can do.
    */
   suspend(hidden = false): void {
     this.#suspendedAtMs ??= this.#trueMs();
@@ -61,7 +62,7 @@ export class SimClock implements Clock {
     this.#suspendedAtMs = undefined;
   }
 
-  /** Somebody sets the wall clock. */
+  /** Steps the wall clock. */
   wallJumps(byMs: number): void {
     this.#wallJumpedMs += byMs;
   }
@@ -109,7 +110,7 @@ export class SimClock implements Clock {
     return new Promise((resolve) => this.after(delayMs, resolve));
   }
 
-  /** True time as the process lives it: a blocking call takes its time. */
+  /** True time for this process, including the time spent in a blocking call. */
   #trueMs(): number {
     return Math.max(this.process.scheduler.nowMs, this.process.busyUntilMs);
   }

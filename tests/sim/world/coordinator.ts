@@ -1,3 +1,5 @@
+/** The simulated ZooKeeper client. The servers are in ensemble.ts. */
+
 import {
   type Coordinator,
   CoordinatorError,
@@ -11,7 +13,7 @@ import type { Log } from "../../../core/platform/ports.ts";
 import { expiredError, type Replica, type ServerSession, type SimEnsemble } from "./ensemble.ts";
 import type { SimProcess } from "./scheduler.ts";
 
-/** The pause between two attempts to connect again is up to this long. */
+/** The maximum backoff between two reconnection attempts. */
 const RECONNECT_MS_MAX = 200;
 
 /** The coordinator as one process sees it: over a network, by sessions that the ensemble may end. */
@@ -54,7 +56,7 @@ export class SimCoordinator implements Coordinator {
   }
 }
 
-/** A call on its way. */
+/** A call in flight. */
 interface Pending {
   reject(error: CoordinatorError): void;
 }
@@ -128,7 +130,7 @@ class SimSession extends SessionBase {
     });
   }
 
-  /** Sends a call, has it carried out by `handle` at the server, and brings the answer, unless something is lost. */
+  /** Sends a call, runs `handle` at the server, and delivers the reply, unless a message is lost. */
   #call<T>(path: string, kind: "read" | "write", handle: () => T): Promise<T> {
     const { settings, random } = this.#ensemble;
     const connection = this.#connection;
@@ -136,7 +138,7 @@ class SimSession extends SessionBase {
       const pending: Pending = { reject };
       this.#pending.add(pending);
       const stopLimit = this.#after(settings.callTimeoutMs, () => {
-        if (this.#pending.has(pending)) this.#disconnected("time limit passed");
+        if (this.#pending.has(pending)) this.#disconnected("timeout");
       }, "zk call limit");
       const answer = (deliver: () => void) =>
         this.#reply(() => {
@@ -177,7 +179,7 @@ class SimSession extends SessionBase {
     }, "zk loss");
   }
 
-  /** Everything under way is in doubt from now on; then tries until the servers answer. */
+  /** Fails all calls in flight with an unknown outcome, then reconnects until a server responds. */
   #disconnected(why: string): void {
     if (this.state !== "connected") return;
     this.become("suspended");

@@ -1,27 +1,29 @@
+/** A process's view of a simulated disk, whose power may fail within any call. */
+
 import type { Cancel, Disk, DiskFile } from "../../../core/platform/ports.ts";
 import type { SimProcess } from "./scheduler.ts";
 
-/** How a disk is at present; shared by all processes that use it one after the other. */
+/** The disk's current faults, shared by the successive processes that use it. */
 export interface DiskTrouble {
-  /** How long a blocking sync holds its process up. */
+  /** The duration of a blocking fsync. */
   syncNowMs(): number;
-  /** Whether the power fails in the middle of this call, which then never returns to anybody who still counts. */
+  /** Whether the power fails during this call. */
   powerFails(): boolean;
   /** Ends the process and loses what was not synced. */
   losePower(): void;
-  /** Told of what was done, to be counted. */
+  /** Reports a change, for the counters. */
   renamed(to: string): void;
   removed(path: string): void;
 }
 
-/** Thrown out of a call during which the power failed: the process that sees it does not exist any more. */
+/** Thrown by a call during which the power failed. The process that catches it is already dead. */
 class PowerFailed extends Error {
   override name = "PowerFailed";
 }
 
 /**
- * A disk as one process sees it: blocking syncs take time, and the power may fail within any call that changes
- * something, before or after the change. What code of the dead process does from there on has no effect.
+ * Blocking fsyncs take time, and the power may fail before or after any change. From then on, the dead process's
+ * calls have no effect.
  */
 export class CrashingDisk implements Disk {
   constructor(readonly disk: Disk, readonly process: SimProcess, readonly trouble: DiskTrouble) {}

@@ -1,3 +1,5 @@
+/** A simulated file system with the crash semantics of POSIX. */
+
 import {
   type Cancel,
   type Clock,
@@ -15,12 +17,12 @@ export interface DiskFaults {
   /** A sync takes a time drawn uniformly from this range. */
   syncMsMin: number;
   syncMsMax: number;
-  /** The page cache lacks what is read, and to fetch it takes as long as a sync. */
+  /** Reads miss the page cache, and take as long as an fsync. */
   isCold: boolean;
   capacityBytes: number;
-  /** When the power fails, so many bytes are written as a whole or not at all. */
+  /** The unit of atomic writes in a power loss. */
   sectorBytes: number;
-  /** Whether too many files are open to open, read or write this one. */
+  /** Whether opening, reading or writing this file fails with "too many open files". */
   isBusy: (path: string) => boolean;
   /** Whether the sync of this file that is about to end fails. */
   syncFails: (path: string) => boolean;
@@ -28,15 +30,15 @@ export interface DiskFaults {
   changesLeft: number;
 }
 
-/** A change of a folder that is not on stable storage yet; undefined: the name is gone. */
+/** A directory change that is not durable yet; undefined: the name was removed. */
 interface Entry {
   readonly folder: string;
   readonly names: readonly (readonly [path: string, inode: SimInode | undefined])[];
 }
 
 /**
- * A disk of one machine. What was written and not synced is lost, kept or torn when the power fails, in any
- * combination; created, renamed and removed names are durable only after `syncFolder`.
+ * The disk of one machine. In a power loss, unsynced writes are lost, kept or torn, in any combination. Created,
+ * renamed and removed names are durable only after `syncFolder`.
  */
 export class SimDisk implements Disk {
   readonly faults: DiskFaults = {
@@ -111,12 +113,12 @@ export class SimDisk implements Disk {
     return this.#find(path).shown;
   }
 
-  /** Turns one bit over, as rot does. */
+  /** Flips one bit. */
   flip(path: string, offset: number, bit: number): void {
     this.#find(path).flip(offset, bit);
   }
 
-  /** Makes the sector with this byte unreadable, until it is written anew. */
+  /** Makes the sector with this byte unreadable until it is rewritten. */
   spoil(path: string, offset: number): void {
     this.#find(path).spoil(offset);
   }
@@ -127,7 +129,7 @@ export class SimDisk implements Disk {
     if (inode !== undefined && create === "new") throw new DiskError("exists", path, "the file exists");
     if (inode === undefined) {
       if (create === "never") throw new DiskError("not-found", path, "no such file");
-      if (!this.#folders.has(parentOf(path))) throw new DiskError("not-found", path, "no such folder");
+      if (!this.#folders.has(parentOf(path))) throw new DiskError("not-found", path, "no such directory");
       inode = new SimInode();
       this.#enter(path, [[path, inode]]);
     }
@@ -136,7 +138,7 @@ export class SimDisk implements Disk {
 
   list(path: string): string[] {
     this.#alive(path);
-    if (!this.#folders.has(path)) throw new DiskError("not-found", path, "no such folder");
+    if (!this.#folders.has(path)) throw new DiskError("not-found", path, "no such directory");
     const names = [...this.#shown.keys(), ...this.#folders].filter((each) =>
       parentOf(each) === path && each !== path
     );
@@ -161,7 +163,7 @@ export class SimDisk implements Disk {
     return [...this.#shown.values()].filter((each) => each === inode).length > 1;
   }
 
-  /** Folders are durable at once: an empty one that is gone would only be made again. */
+  /** Directories are durable at once: a lost empty one would only be created again. */
   makeFolder(path: string): void {
     this.change(path);
     for (let each = path; !this.#folders.has(each); each = parentOf(each)) this.#folders.add(each);
@@ -333,7 +335,10 @@ class SimFile implements DiskFile {
   }
 }
 
-/** All, nothing, or more or less of what was not synced: drawn one by one, many sectors would never be all the same. */
+/**
+ * Keeps all, none, or a random share of the unsynced sectors. Independent draws would almost never give all or
+ * none.
+ */
 function byChance(random: Random): Choose {
   const kept = [0, 1, random.number(), random.number()][random.below(4)]!;
   return (count) => {

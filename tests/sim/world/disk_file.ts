@@ -1,3 +1,5 @@
+/** One simulated file: its page cache, its durable content, and its unreadable pages. */
+
 import { type Choose, Sectors } from "./sectors.ts";
 
 /** A change of a file that may not be on stable storage yet. */
@@ -9,14 +11,14 @@ export type Change =
 const PAGE_BYTES = 4096;
 
 /**
- * A file as the page cache shows it, and as it is on stable storage. After a failed sync the two differ for good:
- * what was to be written is neither on the disk nor dirty any more.
+ * A file in the page cache and on stable storage. After a failed fsync the two differ for good: the data is
+ * neither on the disk nor dirty any more.
  */
 export class SimInode {
   #shown = new Uint8Array(0);
   #stable = new Uint8Array(0);
   #changes: Change[] = [];
-  /** Nothing was ever written behind this, so that it takes no room. */
+  /** Nothing was ever written past this offset, so the rest takes no disk space. */
   #usedBytes = 0;
   /** Numbers of the pages, within the file, that cannot be read until they are written as a whole. */
   #unreadable = new Set<number>();
@@ -57,7 +59,7 @@ export class SimInode {
     return ![...this.#unreadable].some((page) => page * PAGE_BYTES < end && (page + 1) * PAGE_BYTES > offset);
   }
 
-  /** False: the rest of a page cannot be read that so much would be written of. */
+  /** False if the write covers only part of an unreadable page. */
   isWritable(offset: number, length: number): boolean {
     const end = offset + length;
     for (const page of this.#unreadable) {
@@ -95,7 +97,7 @@ export class SimInode {
     this.#changes.push(change);
   }
 
-  /** Begins a sync: the call returned brings what was changed so far to stable storage, or loses it. */
+  /** Begins an fsync. The returned function makes the changes so far durable, or loses them. */
   startSync(): (fails: boolean) => void {
     const covered = new Set(this.#changes);
     return (fails) => {
@@ -105,7 +107,7 @@ export class SimInode {
     };
   }
 
-  /** Turns a bit over, wherever the byte is kept. */
+  /** Flips a bit in every place where the byte is kept. */
   flip(offset: number, bit: number): void {
     for (const content of [this.#shown, this.#stable]) {
       if (offset < content.length) content[offset]! ^= 1 << bit;
@@ -131,7 +133,7 @@ function applied(content: Uint8Array<ArrayBuffer>, change: Change): Uint8Array<A
   }
   const end = change.offset + change.bytes.length;
   if (end > content.length) {
-    // Room to spare, or appending byte by byte would take quadratic time.
+    // Spare capacity, or appending byte by byte would take quadratic time.
     const room = content.buffer.byteLength >= end && content.byteOffset === 0
       ? content.buffer
       : new ArrayBuffer(Math.max(end, 2 * content.length));

@@ -1,16 +1,18 @@
+/** The simulated ZooKeeper servers: sessions, replication lag and outages. */
+
 import { CoordinatorError, type TreeOperation } from "../../../core/coordination/coordinator.ts";
 import { type Change, type OperationResult, Tree } from "../../../core/coordination/tree.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** How bad the coordinator and the way to it are at present; may be changed at any time. */
+/** The current faults of ZooKeeper and the network to it. They may change at any time. */
 export interface CoordinatorSettings {
   /** Number of servers; clients are spread over them. Read at construction. */
   readonly servers: number;
   sessionTimeoutMs: number;
-  /** A client's time limit for one call, and for connecting. */
+  /** A client's timeout for one call, and for connecting. */
   callTimeoutMs: number;
-  /** Least time of a message; an exponential tail with the mean `latencyTailMs` is added. */
+  /** The minimum latency of a message. An exponential tail with the mean `latencyTailMs` is added. */
   latencyMsMin: number;
   latencyTailMs: number;
   /** A server shows a change up to this long after it was committed. */
@@ -44,16 +46,16 @@ export interface CommittedWrite {
   readonly session: string;
 }
 
-/** A server: its own copy of the tree, that follows the log in its own time. */
+/** A server with its own copy of the tree, which follows the log with a lag. */
 export interface Replica {
   readonly index: number;
   readonly tree: Tree;
   /** Entries of the log that the tree shows. */
   applied: number;
   frozen: boolean;
-  /** Cut off from the leader: goes on answering what it can by itself, reads and signs of life. */
+  /** Partitioned from the leader. It still serves reads and keepalives. */
   isolated: boolean;
-  /** Has noticed that it is, and answers nobody. */
+  /** It has noticed the partition, and serves nothing. */
   down: boolean;
 }
 
@@ -79,8 +81,8 @@ interface LogEntry {
 }
 
 /**
- * The servers of the simulated coordinator. Changes are made in one order, by a leader's tree that is always right;
- * each server's tree follows it with a lag, and reads are answered from there. Clients are in `coordinator.ts`.
+ * Changes are totally ordered by the leader's tree. Each server's tree follows it with a lag, and serves the
+ * reads. The client is in `coordinator.ts`.
  */
 export class SimEnsemble {
   readonly settings: CoordinatorSettings;
@@ -107,12 +109,12 @@ export class SimEnsemble {
     );
   }
 
-  /** The tree as it really is, for checkers. */
+  /** The leader's tree, for checkers. */
   get truth(): Pick<Tree, "read" | "children"> {
     return this.#leader;
   }
 
-  /** The sessions that live: id and name of the process. */
+  /** The live sessions: ID and process name. */
   get sessions(): readonly { readonly id: string; readonly client: string }[] {
     return [...this.#sessions.values()].map(({ id, client }) => ({ id, client }));
   }
@@ -126,14 +128,16 @@ export class SimEnsemble {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
-  /** No quorum: nobody is answered. No session ends meanwhile, and afterwards each has its whole time again. */
+  /**
+   * Without a quorum no call gets a reply. No session expires meanwhile, and afterwards each timeout starts again.
+   */
   outage(on: boolean): void {
     if (on && !this.#outage) this.count("coordinator outage");
     this.#outage = on;
     if (!on) { for (const session of this.#sessions.values()) session.lastHeardMs = this.scheduler.nowMs; }
   }
 
-  /** Nothing goes between the servers and the processes of this name. */
+  /** Partitions the processes of this name from all servers. */
   cut(client: string, on: boolean): void {
     if (on && !this.#cuts.has(client)) this.count("coordinator cut off");
     if (on) this.#cuts.add(client);
@@ -149,8 +153,8 @@ export class SimEnsemble {
   }
 
   /**
-   * Server number `index` cannot reach the leader: it shows its clients what it last knew and tells them that they live,
-   * while the leader hears nothing of them. After a while it notices and lets them go.
+   * Partitions a server from the leader. It serves stale reads and answers keepalives, which the leader never
+   * hears of. After a while it notices, and closes its connections.
    */
   isolate(index: number, on: boolean): void {
     const replica = this.#replicas[index % this.#replicas.length]!;
@@ -183,7 +187,7 @@ export class SimEnsemble {
       !this.#cuts.has(`${client}>${server.index}`);
   }
 
-  /** Nothing goes between this server and the processes of this name. */
+  /** Partitions the processes of this name from one server. */
   cutServer(client: string, index: number, on: boolean): void {
     const cut = `${client}>${index % this.#replicas.length}`;
     if (on && !this.#cuts.has(cut)) this.count("coordinator server out of reach");
@@ -227,7 +231,7 @@ export class SimEnsemble {
     return session;
   }
 
-  /** A new connection of a session that lives, to a server that may lag behind what the last one showed. */
+  /** Reconnects a live session, possibly to a server that lags behind the previous one. */
   reconnect(session: ServerSession, server: Replica): number {
     session.replica = server;
     session.lastHeardMs = this.scheduler.nowMs;
@@ -242,7 +246,7 @@ export class SimEnsemble {
     this.#append({ session: session.id, operations: undefined });
   }
 
-  /** Commits, and shows the result at the session's own server, as ZooKeeper does before it answers. */
+  /** Commits, and applies the result at the session's own server, as ZooKeeper does before it replies. */
   commit(session: ServerSession, operations: readonly TreeOperation[]): readonly OperationResult[] {
     try {
       const { results } = this.#leader.apply(session.id, operations);
@@ -307,7 +311,7 @@ export class SimEnsemble {
       () => {
         if (session.ended) return;
         const silentMs = this.scheduler.nowMs - session.lastHeardMs;
-        // A little short of the limit is the rounding of adding and subtracting.
+        // The margin covers floating-point rounding.
         if (this.#outage || silentMs < this.settings.sessionTimeoutMs - 1e-3) this.#expireInTime(session);
         else this.expire(session.id);
       },
@@ -317,7 +321,7 @@ export class SimEnsemble {
   }
 }
 
-/** The answer of a session that has ended, to everything. */
+/** The reply to every call of an expired session. */
 export function expiredError(path: string): CoordinatorError {
   return new CoordinatorError("session-expired", path);
 }

@@ -1,26 +1,28 @@
+/** The simulated network: latency, loss, partitions and keepalives. */
+
 import { UnreachableError } from "../../../core/platform/errors.ts";
 import type { Address } from "../../../core/platform/ports.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Scheduler, SimProcess } from "./scheduler.ts";
 
-/** How bad the network is at present. Probabilities are per message. */
+/** The network's current faults. Probabilities are per message. */
 export interface NetworkSettings {
-  /** Least time that a message is on its way; an exponential tail with the mean `latencyTailMs` is added. */
+  /** The minimum latency of a message. An exponential tail with the mean `latencyTailMs` is added. */
   latencyMsMin: number;
   latencyTailMs: number;
   /** Probability and length of an additional delay. */
   spike: number;
   spikeMs: number;
-  /** A lost request or reply of a call: the caller waits until its time limit. */
+  /** A call's request or reply is lost, so the caller waits until its timeout. */
   callLoss: number;
   /** A call arrives a second time, up to `callAgainMs` later, as a retry of an impatient caller would. */
   callAgain: number;
   callAgainMs: number;
-  /** The connection breaks: the message, or only the answer to it, is lost and both ends are told. */
+  /** The connection is reset: the message or its reply is lost, and both ends are notified. */
   reset: number;
-  /** `send` says that too much is waiting. */
+  /** `send` reports backpressure. */
   backPressure: number;
-  /** A side of a silent connection gives it up after this time, or up to twice as much. */
+  /** Each end closes a silent connection after this time, or up to twice as long. */
   keepaliveMs: number;
 }
 
@@ -37,24 +39,24 @@ export const CALM: NetworkSettings = {
   keepaliveMs: 2000,
 };
 
-/** A process whose network is well again is found by all others within this time. */
+/** After its network heals, all others reach a process again within this time. */
 const FOUND_AGAIN_MS = 2000;
 
-/** Something open between two processes: a stream or a call under way. */
+/** A stream, or a call in flight, between two processes. */
 export interface Link {
   readonly processes: readonly [SimProcess, SimProcess | undefined];
   /** `survivor` learns that the other process is gone. */
   breakAt(survivor: SimProcess, error: UnreachableError): void;
   /** The connection breaks, and both ends learn of it. */
   reset(error: UnreachableError): void;
-  /** The machine of one end is off: what it could not send yet is gone. */
+  /** The machine of one end has lost power, and with it all unsent messages. */
   lost(process: SimProcess): void;
-  /** Messages that waited for a partition to end may go on. */
+  /** Releases the messages that a partition held back. */
   resume(): void;
   readonly open: boolean;
 }
 
-/** A message as it is sent, for those who listen. */
+/** A sent message, for listeners. */
 export interface Sent {
   readonly from: string;
   readonly to: string;
@@ -72,8 +74,8 @@ export interface Server<L> {
 }
 
 /**
- * The network between all simulated processes. Partitions are between names of processes and one-way: what is sent in a
- * stream waits until the partition ends or the connection is given up, what belongs to a call is lost.
+ * The network between all simulated processes. Partitions are one-way, between process names. A partition holds
+ * back a stream's messages until it heals or the connection times out; it drops the messages of a call.
  */
 export class SimNetwork<L> {
   readonly settings: NetworkSettings = structuredClone(CALM);
@@ -84,9 +86,9 @@ export class SimNetwork<L> {
   /** How often each thing happened, by name. */
   readonly counts = new Map<string, number>();
   readonly #cuts = new Set<string>();
-  /** Further milliseconds on the way between two names. */
+  /** Extra latency between two names. */
   readonly #slow = new Map<string, number>();
-  /** By the name of a process: when a way from or to it was last as good as others again. */
+  /** By process name: when a link from or to it last healed. */
   readonly #mendedMs = new Map<string, number>();
   #nextPort = 40_000;
 
@@ -108,7 +110,7 @@ export class SimNetwork<L> {
       (spiked ? this.random.number() * spikeMs : 0);
   }
 
-  /** The time of one message between the two. */
+  /** The latency of one message between the two. */
   delayMs(from: SimProcess, to: SimProcess): number {
     const slowMs = this.#slow.size === 0 ? 0 : this.#slow.get(`${from.name}>${to.name}`) ?? 0;
     return this.latencyMs() + slowMs;
@@ -118,7 +120,7 @@ export class SimNetwork<L> {
     return this.#cuts.size > 0 && from.name !== to.name && this.#cuts.has(`${from.name}>${to.name}`);
   }
 
-  /** Each message from `from` to `to` takes so much longer; 0: no longer. */
+  /** Adds latency to each message from `from` to `to`; 0 removes it. */
   slow(from: string, to: string, moreMs: number): void {
     if (moreMs > 0) this.#slow.set(`${from}>${to}`, moreMs);
     else if (this.#slow.delete(`${from}>${to}`)) this.#mended(from, to);
@@ -156,8 +158,8 @@ export class SimNetwork<L> {
   }
 
   /**
-   * The process has ended: its addresses are free, and its peers learn of it, soon when the machine lives on and
-   * says so, only by the missing keepalive when the power is off.
+   * The process has exited, which frees its addresses. Its peers get a reset soon, or after a power loss only a
+   * keepalive timeout.
    */
   killed(process: SimProcess, how: "process" | "power"): void {
     for (const [address, server] of this.servers) {
@@ -176,7 +178,7 @@ export class SimNetwork<L> {
     }
   }
 
-  /** The process stands still: its peers give their connections up, unless it goes on before. */
+  /** The process is paused. Its peers time their connections out, unless it resumes first. */
   paused(process: SimProcess): void {
     for (const link of this.links) if (link.processes.includes(process)) this.#giveUp(link);
   }
@@ -188,7 +190,7 @@ export class SimNetwork<L> {
     }
   }
 
-  /** To be called for a new link: one into a partition, or to a process that stands still, is given up in time. */
+  /** Call it for each new link, which must time out if it leads into a partition or to a paused process. */
   watch(link: Link): void {
     if (this.#blocked(link)) this.#giveUp(link);
   }
@@ -197,7 +199,7 @@ export class SimNetwork<L> {
     return this.random.between(this.settings.keepaliveMs, 2 * this.settings.keepaliveMs);
   }
 
-  /** Each end gives the connection up in its own time, if the trouble is still there then. */
+  /** Each end times the connection out by itself, if the fault still lasts then. */
   #giveUp(link: Link): void {
     for (const side of link.processes) {
       if (side === undefined) continue;

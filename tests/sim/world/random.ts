@@ -1,3 +1,5 @@
+/** The seeded random numbers that make a run repeatable. */
+
 import type { Random } from "../../../core/platform/ports.ts";
 
 /**
@@ -19,7 +21,9 @@ export class SeededRandom implements Random {
     for (let i = 0; i < 12; i++) this.#next();
   }
 
-  /** Numbers that depend on the seed and the name alone: one more draw here moves nothing there. */
+  /**
+   * An independent generator that depends only on the seed and the name, so that extra draws here do not shift it.
+   */
   fork(name: string): SeededRandom {
     return new SeededRandom(`${this.seed}/${name}`);
   }

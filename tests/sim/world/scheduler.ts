@@ -1,18 +1,20 @@
+/** The discrete-event scheduler: virtual time, the event queue, and simulated processes. */
+
 import { setImmediate } from "node:timers";
 import type { Cancel } from "../../../core/platform/ports.ts";
 import type { SeededRandom } from "./random.ts";
 
 /**
- * A process of the simulation, from its start to its end. Everything that can make its code run (timers, deliveries,
- * finished syncs, answers of the coordinator) is an event that names it: a killed process gets none any more, a paused
- * one gets its events when it goes on, in the order in which they came.
+ * A simulated process. Everything that can run its code (timers, deliveries, completed fsyncs, ZooKeeper replies)
+ * is an event that names it. A killed process gets no more events. A paused one gets them in order when it
+ * resumes.
  */
 export class SimProcess {
   #state: "running" | "paused" | "killed" = "running";
   #held: ScheduledEvent[] = [];
   /** True time until which a blocking call keeps the process from handling anything else. */
   busyUntilMs = 0;
-  /** True time until which other programs have the processor. Unlike in a blocking call, nothing of the process runs. */
+  /** True time until which other programs have the CPU. Unlike in a blocking call, no part of the process runs. */
   heldUntilMs = 0;
 
   constructor(readonly scheduler: Scheduler, readonly name: string) {}
@@ -60,7 +62,7 @@ export class SimProcess {
 export interface ScheduledEvent {
   timeMs: number;
   tie: number;
-  /** Undefined: an event of the world itself, which nobody can pause or kill. */
+  /** Undefined for an event of the world itself, which cannot be paused or killed. */
   readonly process: SimProcess | undefined;
   readonly label: string;
   /** Undefined once cancelled. */
@@ -78,7 +80,7 @@ export class Scheduler {
   #requeued = 0;
   #heap: ScheduledEvent[] = [];
   /** When the heap has grown to so many events, the next step takes the cancelled ones out. */
-  #weedAt = 0;
+  #pruneAt = 0;
   /** Called after each event and its microtasks, with the process that it belonged to. */
   afterStep: (process: SimProcess | undefined) => void = () => {};
   /** Called with what an event threw: in a real process an uncaught exception. */
@@ -100,7 +102,7 @@ export class Scheduler {
     return this.#fired;
   }
 
-  /** Hash of all events so far, their moments included: equal for two runs that went alike. */
+  /** A hash of the times of all events so far. It is equal for identical runs. */
   get traceHash(): string {
     return (this.#hash >>> 0).toString(16).padStart(8, "0");
   }
@@ -119,7 +121,7 @@ export class Scheduler {
     return this.at(this.#nowMs + delayMs, fire, process, label);
   }
 
-  /** Puts an event back that its process could not take, behind those put back before it for the same moment. */
+  /** Requeues an event that its process could not take, after those requeued earlier for the same time. */
   requeue(event: ScheduledEvent, timeMs = this.#nowMs): void {
     event.timeMs = timeMs;
     event.tie = ++this.#requeued;
@@ -148,7 +150,7 @@ export class Scheduler {
   }
 
   #step(): boolean {
-    if (this.#heap.length >= this.#weedAt) this.#weed();
+    if (this.#heap.length >= this.#pruneAt) this.#prune();
     for (;;) {
       const event = this.#pop();
       if (event === undefined) return false;
@@ -189,12 +191,12 @@ export class Scheduler {
     }
   }
 
-  /** Most time limits are cancelled long before their time. They would make the heap deep. */
-  #weed(): void {
+  /** Most timeouts are cancelled long before they are due, and would make the heap deep. */
+  #prune(): void {
     const events = this.#heap;
     this.#heap = [];
     for (const event of events) if (event.fire !== undefined) this.#push(event);
-    this.#weedAt = 2 * this.#heap.length;
+    this.#pruneAt = 2 * this.#heap.length;
   }
 
   #push(event: ScheduledEvent): void {
@@ -237,7 +239,7 @@ const { runMicrotasks } = ((Deno as unknown as Record<symbol, unknown>)[
   (Deno as unknown as { readonly internal: symbol }).internal
 ] as { readonly core: { runMicrotasks(): void } }).core;
 
-/** Between two turns of the real event loop, in which rejections that nobody handled are reported. */
+/** Steps between two turns of the real event loop, which reports unhandled rejections. */
 const STEPS_PER_TURN = 1000;
 
 function outsideMicrotasks<T>(action: () => T): Promise<T> {

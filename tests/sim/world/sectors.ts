@@ -6,14 +6,14 @@ interface Version {
   /** Number of the change that made it, from 1; 0: it is on stable storage. */
   readonly change: number;
   readonly bytes: Uint8Array;
-  /** Made by a cut, which left so many of its bytes. */
+  /** For a truncation: how many of the sector's bytes it kept. */
   readonly kept: number | undefined;
 }
 
 /**
- * A file whose last changes are not synced. Disks write sectors in any order and each as a whole; the size of a file is
- * written apart from them. So each sector may be as any of the changes left it, whatever the others are, and the size
- * too; but once a cut shows in the size, nothing from before it comes back behind it.
+ * A file with unsynced changes. Disks write sectors atomically but in any order, and the file size separately. So
+ * each sector, and the size, may be as any of the changes left it. But once the size shows a truncation, no older
+ * data reappears past it.
  */
 export class Sectors {
   #change = 0;
@@ -109,7 +109,7 @@ export class Sectors {
 function possibleOf(versions: readonly Version[], change: number): Uint8Array[] {
   const possible: Uint8Array[] = [];
   for (const [i, { bytes, kept, change: made }] of versions.entries()) {
-    // Without the size that it made, a cut leaves what it cut off as a whole.
+    // Unless its new size is durable, a truncation leaves whole sectors untouched.
     if (kept === 0 && made > change) continue;
     const content = bytes.slice();
     for (const later of versions.slice(i + 1)) {

@@ -1,20 +1,22 @@
+/** Simulated bidirectional streams. */
+
 import { KvError, messageOf, UnreachableError } from "../../../core/platform/errors.ts";
 import type { Incoming, Outgoing } from "../../../core/platform/ports.ts";
 import type { Link, SimNetwork } from "./network.ts";
 import type { SimProcess } from "./scheduler.ts";
 
-/** An end of a simulated stream. It carries bytes alone, so that the two ends never share an object. */
+/** One end of a stream. Only bytes cross it, so the two ends never share an object. */
 class End {
   /** Set once the stream has reached this process. */
   incoming:
     | { message(bytes: Uint8Array): void; ended(): void; drained(): void; closed(e?: Error): void }
     | undefined;
   closed = false;
-  /** The event that closes this end is on its way; a process that stands still gets it later. */
+  /** The event that closes this end is scheduled. A paused process gets it later. */
   closing = false;
   /** This end has ended its sending half. */
   ended = false;
-  /** This end has broken the stream off: nothing but `closed` may come any more. */
+  /** This end has cancelled the stream, so it receives nothing more but `closed`. */
   cancelled = false;
   /** Sent, and held back by a partition. */
   readonly waiting: (() => void)[] = [];
@@ -22,7 +24,7 @@ class End {
   readonly inFlight: (() => void)[] = [];
   lastArrivalMs = 0;
   drainPending = false;
-  /** It wants no messages now; those that come are held. */
+  /** The receiver has paused the stream, and arriving messages are held. */
   paused = false;
   readonly held: (() => void)[] = [];
 
@@ -104,7 +106,7 @@ export class SimStream implements Link {
     };
   }
 
-  /** Brings `action` to the other end, behind all that went before it. */
+  /** Runs `action` at the other end, after everything sent before it. */
   transmit(from: End, action: () => void): void {
     if (this.#broken || !from.process.alive) return;
     from.waiting.push(action);
@@ -135,13 +137,13 @@ export class SimStream implements Link {
     this.#closeSoon(end, error);
     const other = this.#other(end);
     if (!other.process.alive) other.closed = true;
-    // It may have missed the trouble that this end gave up for; its own keepalive goes unanswered now.
+    // The other end may have missed the fault. Now its own keepalive times out.
     else this.network.scheduler.after(this.network.keepaliveMs(), () => this.#closeSoon(other, error));
   }
 
   /**
-   * Both ends learn of it, each in its own time; what is on the way may still come before. The server's end may learn
-   * late, and then takes what the client has long sent again elsewhere: `last`, which hung in the network.
+   * Each end learns of the reset at its own time, and messages in flight may still arrive first. The server may
+   * learn late, and then process `last`, a delayed message that the client has long since retried elsewhere.
    */
   reset(error: UnreachableError, last: () => void = () => {}): void {
     const { network } = this;
@@ -185,7 +187,7 @@ export class SimStream implements Link {
     return false;
   }
 
-  /** A receiver that throws breaks the stream off, as the real transport does. */
+  /** A receiver that throws cancels the stream, as in the real transport. */
   #receive(to: End, bytes: Uint8Array): void {
     if (to.cancelled) return;
     try {
@@ -211,7 +213,7 @@ export class SimStream implements Link {
     }
   }
 
-  /** Brings `action` to the other end in this time, but behind all that went before it. */
+  /** Runs `action` at the other end after this delay, and after everything sent before it. */
   #fly(from: End, action: () => void, delayMs: number): void {
     const to = this.#other(from);
     const { scheduler } = this.network;
@@ -240,7 +242,7 @@ export class SimStream implements Link {
   }
 }
 
-/** The reason of a cancellation as it arrives: without what only this process may hold. */
+/** The reason for a cancellation as the peer receives it, without process-local data. */
 function asArrived(error: Error | undefined): KvError {
   if (error instanceof KvError && error.code !== "unreachable") {
     return new KvError(error.code, error.message, { ...error.fields });

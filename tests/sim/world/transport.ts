@@ -1,3 +1,5 @@
+/** The `Transport` port on the simulated network. */
+
 import { KvError, messageOf, UnreachableError } from "../../../core/platform/errors.ts";
 import {
   type Address,
@@ -56,7 +58,7 @@ function accept<Q, A>(
   }
 }
 
-/** A call under way. */
+/** A call in flight. */
 class Call implements Link {
   open = true;
   server: SimProcess | undefined;
@@ -94,7 +96,7 @@ class Call implements Link {
 
   resume(): void {}
 
-  /** Sends one of the call's two messages; a lost one is never heard of again. */
+  /** Sends the request or the reply. A lost one is not retransmitted. */
   transmit(from: SimProcess, to: SimProcess, arrive: () => void): void {
     const { network } = this;
     if (!from.alive) return;
@@ -244,7 +246,7 @@ function splitAddress(address: Address): [string, string] {
 /** By address. Dead servers are called so often that new errors would take a twentieth of the time. */
 const refusals = new Map<Address, UnreachableError>();
 
-/** As the real transport says it. */
+/** The same error as in the real transport. */
 function refused(by: Address): UnreachableError {
   let error = refusals.get(by);
   if (error === undefined) {

@@ -1,6 +1,7 @@
 /** The simulation itself: it can be replayed, its checks find what they are for, and its stories go as they did. */
 
 import { assert, assertEquals } from "@std/assert";
+import { readdirSync } from "node:fs";
 import type { ServerStatus } from "../../../core/client/api.ts";
 import { known } from "../../../core/platform/assert.ts";
 import { cluster as methods } from "../../../core/rpc/server_messages.ts";
@@ -8,7 +9,8 @@ import { encoded, joined, RecordKind, recordsOf } from "../../../core/storage/lo
 import { createRing, type Ring, type SlotEntry } from "../../../core/ring/ring.ts";
 import type { ReplicateBatch } from "../../../proto/gen/kv/v1/cluster.ts";
 import type { MismatchStatus } from "../../../proto/gen/kv/v1/kv.ts";
-import type { Cluster } from "../../sim/cluster.ts";
+import { type Cluster, MESSAGES } from "../../sim/cluster.ts";
+import { COUNTED_MESSAGES } from "../../sim/faults.ts";
 import { Copy, type LogView } from "../../sim/invariants/copy.ts";
 import { checkLog } from "../../sim/invariants/logs.ts";
 import { ringProblems } from "../../sim/invariants/ring.ts";
@@ -107,8 +109,8 @@ Deno.test("invariants: a copy of a later lineage that the power loss takes back 
           throw new Error(what);
         },
         count: () => {},
-        isAside: () => false,
-        isRotten: () => false,
+        isQuarantined: () => false,
+        isCorrupted: () => false,
       },
       false,
     );
@@ -135,7 +137,7 @@ Deno.test("invariants: a copy of a later lineage that the power loss takes back 
 const KEY = "b";
 
 /** The checkers say this of a copy that was made to differ, until it is removed. */
-const EXPECTED = /not the record that another log has there|makes another state than in another copy/;
+const EXPECTED = /not the record that another log has there|gives a different state than in another replica/;
 
 /** A cluster of one data node and standbys in sync, and what its nodes say above the level info. */
 async function standing(standbys: number): Promise<{ stage: Stage; said: string[] }> {
@@ -206,7 +208,7 @@ Deno.test("comparison: copies that are the same stay, while writes go on", async
     await stage.pass(300);
   }
   assertEquals([said, stage.cluster.violations], [[], []]);
-  assert(stage.cluster.counts.get("copies compared")! > 13);
+  assert(stage.cluster.counts.get("replicas compared")! > 13);
 });
 
 Deno.test("comparison: of two copies the follower's goes, and is fetched from the owner", async () => {
@@ -249,6 +251,17 @@ Deno.test("mutants: the text that each one replaces occurs exactly once", () => 
     })
   );
   assertEquals(gone, []);
+});
+
+Deno.test("simulation: every server message that a check looks for exists in the source", () => {
+  const core = new URL("core/", ROOT);
+  const files = readdirSync(core, { recursive: true, encoding: "utf8" }).filter((name) =>
+    name.endsWith(".ts")
+  );
+  const source = files.map((name) => Deno.readTextFileSync(new URL(name, core))).join("\n");
+  const patterns = Object.values(MESSAGES).flatMap((pattern) => pattern.source.split("|"));
+  const missing = [...patterns, ...COUNTED_MESSAGES].filter((text) => !new RegExp(text).test(source));
+  assertEquals(missing, [], "a message was reworded: change it in tests/sim too, or its check is off");
 });
 
 for (const story of STORIES) {
