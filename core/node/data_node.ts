@@ -37,7 +37,7 @@ import {
 } from "../ring/ring.ts";
 import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import { Health } from "../rpc/server.ts";
+import { Health } from "../rpc/health.ts";
 import { Engine } from "../storage/engine.ts";
 import { RecentRecords } from "../storage/log/recent.ts";
 import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";

@@ -48,8 +48,6 @@ import {
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
 
-export { Health } from "./health.ts";
-
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
 
