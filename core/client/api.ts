@@ -1,13 +1,8 @@
 /**
- * The client as a program sees it. `connect` in `connect.ts` makes a {@link Client}.
+ * The internal client API, for kv's own commands, tests and npm package. It may change in any release.
  *
- * @example
- * ```ts
- * const kv = connect("127.0.0.1:9666,127.0.0.1:9667");
- * await kv.put("a", "1"); // { outcome: "created", version: 1, epoch: 1 }
- * const found = await kv.get("a"); // { value: Uint8Array [49], version: 1 }
- * kv.close();
- * ```
+ * Applications use the package, which `package.d.ts` declares. That has other result types, and checks the types of its
+ * arguments. `connect` in `connect.ts` creates a {@link Client}.
  */
 
 import type { KvError } from "../platform/errors.ts";
@@ -16,24 +11,24 @@ import type { NodeRef, Ring, RingNode } from "../ring/ring.ts";
 import type { ChangeUserRequest, CopyState, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** 1 to 4096 bytes (the servers may allow another maximum); a string means its UTF-8 bytes. */
+/** 1 to 4096 bytes, or less if the cluster is configured so. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
 export type Value = string | Uint8Array;
 
 export interface CallOptions {
-  /** How long the call may take with all its retries; default: `timeoutMs` of the client. */
+  /** The timeout of the call, retries included. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
   /** Ends the call. A write that was already sent rejects with "outcome-unknown"; a watch ends without an error. */
   readonly signal?: AbortSignal;
 }
 
 export interface GetOptions extends CallOptions {
-  /** Asks the owner that this old ring names, once. It refuses if it has lost the key. */
+  /** For checks: asks the owner that this old ring names, once. That node refuses if it has lost the slot. */
   readonly ring?: Ring;
 }
 
 export interface TtlOptions extends CallOptions {
-  /** The value goes by itself after this time. */
+  /** The key expires after this duration. */
   readonly ttlMs?: number;
 }
 
@@ -47,9 +42,9 @@ export interface WriteOptions extends CallOptions {
 
 export interface Versioned {
   readonly value: Uint8Array;
-  /** Position (LSN) in the slot's log of the write that made the value; rises with every write of the key. */
+  /** The LSN of the write that made the value. It increases with every write of the key. */
   readonly version: number;
-  /** After this time the value goes by itself; absent: it stays. */
+  /** The remaining TTL; absent if the key does not expire. */
   readonly ttlMs?: number;
 }
 
@@ -57,11 +52,11 @@ export type WriteOutcome = "created" | "updated" | "deleted" | "not-found" | "co
 
 export interface WriteResult {
   readonly outcome: WriteOutcome;
-  /** The version of this write. If nothing changed, that of the present value, or 0 if there is none. */
+  /** The version of this write. If nothing changed, the current version, or 0 if the key has no value. */
   readonly version: number;
-  /** Epoch of the slot in which the write was answered. */
+  /** The epoch of the slot in which the write was acknowledged. */
   readonly epoch: number;
-  /** The present value if the condition did not hold. A value of more than 4096 bytes is left out, and one after a retry. */
+  /** The current value if the condition failed. It is left out above 4096 bytes, and in the reply to a retry. */
   readonly present?: Versioned;
 }
 
@@ -76,9 +71,9 @@ export interface Listed extends Versioned {
 }
 
 export interface LockOptions extends CallOptions {
-  /** If the holder is silent for so long, the next one gets the lock; default 10,000. */
+  /** The lock expires if its holder has not renewed it for this long. Default: 10,000. */
   readonly ttlMs?: number;
-  /** The call fails if others hold the lock for so long; default: it waits for ever. */
+  /** The call fails after waiting this long for other holders. Default: no limit. */
   readonly waitMs?: number;
   /** Receives a promise for the call's cleanup, which may outlast it. A client that is closed earlier leaves that to TTLs. */
   readonly onBackgroundWork?: (work: Promise<void>) => void;
@@ -86,16 +81,16 @@ export interface LockOptions extends CallOptions {
 
 /** A lock that is held until `release`, or the end of an `await using`. */
 export interface Lock extends AsyncDisposable {
-  /** Rises with every holder. What the lock protects should refuse lower ones: a paused holder does not know that it lost. */
+  /** Fencing token: increases with every acquisition. */
   readonly token: number;
-  /** Aborted when the lock is lost, or when nobody can know any more that it is held. */
+  /** Aborts when the lock is lost or could not be renewed in time, and when the client is closed. */
   readonly lost: AbortSignal;
   release(): Promise<void>;
 }
 
 /**
- * News of a watch. `ready`: it has told all that was there, and changes follow. `gap`: it could not go on where it was, so
- * changes may be missing. Of each key that has changed meanwhile, the last one follows.
+ * An event of a watch. `ready`: all existing entries have been reported, and changes follow. `gap`: changes may be
+ * missing; for each key that changed meanwhile, its latest state follows.
  */
 export type Change =
   | { readonly type: "ready" }
@@ -105,30 +100,30 @@ export type Change =
     readonly type: "delete";
     readonly key: Uint8Array;
     readonly version: number;
-    /** Nobody deleted it: its time was over. */
+    /** The key's TTL ran out. */
     readonly expired: boolean;
   };
 
-/** `timeoutMs`: how long nothing may come. */
+/** `timeoutMs` applies to each page. */
 export interface ListOptions extends CallOptions {
-  /** Only keys behind this one. */
+  /** Start after this key. */
   readonly after?: Key;
-  /** At most so many. */
+  /** The maximum number of entries. */
   readonly limit?: number;
-  /** Leave the values out. */
+  /** Leave the values empty. */
   readonly keysOnly?: boolean;
-  /** If some slots cannot be read, give all other keys before the error. */
+  /** If some slots cannot be read, yield all other keys before throwing. */
   readonly partial?: boolean;
 }
 
-/** The copies of a server, by the ring. */
+/** A server's replicas, according to the ring. */
 export interface SyncSummary {
   /** Slots that it owns. */
   readonly owned: number;
-  /** The fewest and the most copies in sync of a slot that it owns, its own included. 0 when it owns none. */
+  /** The smallest and largest in-sync set among the slots that it owns; 0 if it owns none. */
   readonly copiesLeast: number;
   readonly copiesMost: number;
-  /** Slots of others with which it is in sync. */
+  /** Other owners' slots in whose in-sync set it is. */
   readonly followed: number;
 }
 
@@ -145,52 +140,52 @@ export interface ServerStatus {
   readonly error?: KvError;
 }
 
-/** The servers of a cluster, and the ring that told who they are. Judge them by no other ring: it may list more. */
+/**
+ * The servers of a cluster, and the ring that listed them. Evaluate them against this ring only: a newer one may list
+ * more.
+ */
 export interface ClusterStatus {
-  /** Undefined if nobody could tell it. */
+  /** Undefined if no server returned it. */
   readonly ring: Ring | undefined;
   readonly servers: readonly ServerStatus[];
 }
 
 /**
- * Each call asks the server that can carry it out, and rejects with that server's reason. It rejects with
- * "outcome-unknown" if no answer tells whether a change was made.
+ * Each call goes to the server that can carry it out, and rejects with that server's error. Without a reply it rejects
+ * with "outcome-unknown".
  */
 export interface Admin {
-  /**
-   * Lets a data node or standby leave the cluster in order. Resolves when it has begun; the ring tells how far it is.
-   */
+  /** Starts the graceful removal of a data node or standby. The ring shows its progress. */
   drain(ref: NodeRef): Promise<void>;
   /**
-   * Assigns even shares of the slots to the data nodes; `undo`: the rule says again who is to own what. Resolves with
-   * the ring that says so; what has to move then moves.
+   * Assigns equal shares of the slots to the data nodes; `undo` returns to placement by label. Resolves with the new
+   * ring, before the slots have moved.
    */
   rebalance(undo: boolean): Promise<Ring>;
-  /** The node's copies of these slots, in this order. */
+  /** The state of the node's replicas of these slots, in this order. */
   copies(ref: NodeRef, slots: readonly number[]): Promise<CopyState[]>;
   /**
-   * Gives slots without a complete living copy to a node that may lack acknowledged writes. Can also give a damaged
-   * copy back to its owner. Resolves with the ring that says so; {@link copies} tells when it is done.
+   * Makes a node the owner of slots that have no live in-sync replica, although it may lack acknowledged writes. It can
+   * also return a corrupt replica to service. Resolves with the new ring; {@link copies} shows when it has taken effect.
    */
   forceOwner(request: ForceOwnerRequest): Promise<Ring>;
-  /** Adds or removes a user, or changes its rights. Resolves with the ring that says so. */
+  /** Adds or removes a user, or changes its rights. Resolves with the new ring. */
   changeUser(request: ChangeUserRequest): Promise<Ring>;
-  /** Resolves with a ring. Owners who know it give all writes higher versions than this one. */
+  /** Resolves with a ring. An owner that has this ring gives every write a version greater than `above`. */
   raiseVersions(above: number): Promise<Ring>;
   /**
-   * For a coordinator that was restored from an old copy. Replaces its ring by that of `from`, or by the newest that
-   * any node knows. Resolves with the ring that says so.
+   * For a coordinator that was restored from a backup: replaces its ring by that of `from`, or by the newest that any
+   * node has. Resolves with the new ring.
    */
   acceptRing(from: NodeRef | undefined): Promise<Ring>;
 }
 
 /**
- * A connection to a cluster, for any number of calls at once. Operations that are issued in the same turn of the
- * event loop travel together, one message for each owner.
+ * A connection to a cluster, for any number of concurrent calls. Operations that are issued in one turn of the event
+ * loop share one message per owner.
  *
- * Calls reject with a `KvError`. After "outcome-unknown", the write may have taken effect, or may do so a moment later.
- * After every other code it has not, and never will. "overloaded": 10,000 operations or 64 MiB of this client are under
- * way. So wait for answers before you ask for more.
+ * Calls reject with a `KvError`. After "outcome-unknown" a write may have taken effect, or still may. After any other
+ * code it has not, and never will. "overloaded" means that this client has 10,000 operations or 64 MiB in flight.
  */
 export interface Client {
   /** Undefined: the key has no value. */
@@ -198,61 +193,64 @@ export interface Client {
   put(key: Key, value: Value, options?: WriteOptions & TtlOptions): Promise<WriteResult>;
   delete(key: Key, options?: WriteOptions): Promise<WriteResult>;
   /**
-   * Adds to a number in one step, at its owner. The value is decimal text. A key without a value counts as 0. "invalid": it
-   * holds something else, or the sum is beyond `Number.MAX_SAFE_INTEGER`. `ttlMs` counts from the first add.
+   * Atomically adds to a decimal integer. A key without a value counts as 0. Rejects with "invalid" if the value is not
+   * an integer, or the sum is beyond `Number.MAX_SAFE_INTEGER`. `ttlMs` runs from the first add.
    */
   add(key: Key, by?: number, options?: TtlOptions): Promise<Sum>;
 
-  /** Gets each key by itself: the answers have no common moment. Waits for all, then rejects if one failed. */
+  /** Each read is linearizable; together they are not a snapshot. Waits for all, then rejects if one failed. */
   getMany(keys: readonly Key[], options?: CallOptions): Promise<(Versioned | undefined)[]>;
-  /** Each write by itself, all at once: no transaction. Waits for all, then rejects if one failed. Others may be written. */
+  /**
+   * Concurrent puts, not a transaction. Waits for all, then rejects if one failed: with a `PartialFailure` if others
+   * were written.
+   */
   putMany(entries: readonly (readonly [Key, Value])[], options?: WriteOptions): Promise<WriteResult[]>;
 
   /**
-   * The keys that begin so, in the order of their bytes; "": all. They come page by page, so there is no common moment. A
-   * key that is there all the time comes once.
+   * The entries under a prefix, in byte order. A list is not a snapshot, but a key that exists throughout appears
+   * exactly once.
    */
   list(prefix: Key, options?: ListOptions): AsyncIterable<Listed>;
-  /** How many keys begin so. */
+  /** The number of keys under a prefix, including the tickets of lock waiters. */
   count(prefix: Key, options?: CallOptions): Promise<number>;
-  /** Deletes each key that begins so: no transaction. Resolves with how many there were. */
+  /** Deletes key by key, and resolves with the number deleted. Halfway, it rejects with a `PartialFailure`. */
   deleteAll(prefix: Key, options?: CallOptions): Promise<number>;
 
   /**
-   * First what there is of a key, or of all that begin so, then each change. For each key they come in order, and none is
-   * left out unless it says so. Ends when you leave the loop.
+   * Reports the current entries of a key or prefix, then every change: in order for each key, and complete unless it
+   * reports a gap. See `watch.ts` for when it throws.
    */
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
 
-  /** All keys of a slot as they were at one moment, in order. `timeoutMs`: how long nothing may come. */
+  /** A consistent snapshot of one slot, in byte order. `timeoutMs` bounds the time without progress. */
   snapshot(slot: number, options?: CallOptions): Promise<Listed[]>;
 
-  /** Waits for the lock, and holds it. It is the key of this name. */
+  /** Waits for the lock, which is the key `name`, and renews it until the release. See `lock.ts`. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
 
   /** The newest ring known; waits for the first. */
   ring(options?: CallOptions): Promise<Ring>;
   /**
-   * Asks the given servers, all masters that they know, and all members of the ring. Never rejects because of one of
-   * them.
+   * Asks the given servers, the masters that those know, and all members of the ring. A server that fails is reported,
+   * not thrown.
    */
   status(): Promise<ClusterStatus>;
 
-  /** Requests of operators. */
+  /** Administrative requests. */
   readonly admin: Admin;
 
-  /** Rejects the calls that are under way, and leaves no timers or connections. */
+  /** Rejects the calls in flight, and leaves no timer or connection behind. */
   close(): void;
 }
 
-/** The parts that a client is made of. Programs need not know them: `connect` gives the real ones. */
+/** The ports and settings of a client. `connect` supplies the real ports. */
 export interface ClientOptions extends Pick<World, "clock" | "random" | "transport" | "log"> {
-  /** Asked for the ring, in this order. A data node will do too, while no master lives. */
+  /** The servers that are asked for the ring, in this order. A data node will do while no master is up. */
   readonly masters: readonly Address[];
-  /** Default time limit of a call; default 5000. */
+  /** The default timeout of a call. Default: 5000. */
   readonly timeoutMs?: number;
-  /** How often it is looked whether the followed server lives, while operations wait for a new owner; default 300. */
+  /** How often the client checks that the server that sends it the ring is alive. Default: 300. */
   readonly pingPeriodMs?: number;
-  /** Called when the client has been closed. The transport stays open: others may use it. */
+  /** Called when the client has been closed. The client does not close the transport, which may be shared. */
   readonly closed?: () => void;
 }

@@ -1,3 +1,5 @@
+/** Opens an internal client on the real network. */
+
 import type { Client } from "./api.ts";
 import { openClient, type OpenOptions } from "./open.ts";
 import { certificatesIn } from "../platform/certificates.ts";
@@ -6,18 +8,15 @@ import { environment, stderrLog, systemClock } from "../platform/system.ts";
 import { clientTransport } from "../rpc/client.ts";
 
 export interface ConnectOptions extends Omit<OpenOptions, "log" | "certificates"> {
-  /** The least important messages that the client writes to standard error; default "warn". */
+  /** The least severe messages that the client writes to standard error; default "warn". */
   readonly logLevel?: LogLevel;
-  /** A folder with certificates, or "off"; default: the environment variable KV_TLS. */
+  /** A directory with certificates, or "off"; default: the environment variable KV_TLS. */
   readonly tls?: string;
 }
 
 /**
- * Opens a client of a cluster.
- *
- * `addresses` names one or more of its servers, as in "10.0.0.1:9666,10.0.0.2:9666"; ":9666" is a port of this machine.
- * Without it the environment variable KV_ADDR counts, and without that 127.0.0.1:9666. The program ends only after
- * `close`.
+ * `addresses` names one or more servers, as in "10.0.0.1:9666,10.0.0.2:9666"; ":9666" is a port of this machine. The
+ * default is the environment variable KV_ADDR, or 127.0.0.1:9666. The process can exit only after `close`.
  */
 export function connect(addresses?: string, options: ConnectOptions = {}): Client {
   const { tls = environment("KV_TLS"), logLevel = "warn", ...others } = options;

@@ -1,9 +1,9 @@
 /**
- * The way to one node: a queue, and the stream that empties it.
+ * The connection to one node: a queue, and the stream that drains it.
  *
- * A node tells its name first, and the client sends nothing before. So a write for a node that is down was never sent,
- * and its outcome is known. While nobody can reach the node, operations stay in the queue. They leave it when their time
- * limit passes, or when a ring names another owner.
+ * The node sends its ID first, and the client sends nothing before that. So a write for a node that is down was never
+ * sent, and its outcome is known. While the node is unreachable, operations stay in the queue, until they time out or a
+ * ring names another owner.
  */
 
 import type { Carrier, Operation, WriteIds } from "./operation.ts";
@@ -16,41 +16,38 @@ import type { RingNode } from "../ring/ring.ts";
 import { kv, routing } from "../rpc/messages.ts";
 import type { OperationBatch, Reply, ReplyBatch } from "../../proto/gen/kv/v1/kv.ts";
 
-/** A message takes more operations only up to this size; a larger operation goes alone. */
+/** A batch grows up to this size. A larger operation is sent alone. */
 const BATCH_BYTES_MAX = 1024 * 1024;
-/** Shorter messages overlap better: the node works on one while the client takes the answers of the one before. */
+/** Small batches pipeline better: the node works on one while the client reads the replies to the one before. */
 const BATCH_OPERATIONS_MAX = 128;
-/**
- * Operations that may be sent and not answered. The others wait here. If the time limit of one passes here, nothing was
- * done.
- */
-const UNANSWERED_MAX = 1024;
-/** A few operations behind many unanswered ones wait so long for others to share their message. */
-const GATHER_MS = 1;
-/** A node that owes answers and says nothing for so long is pinged. */
+/** The most operations in flight. The others wait in the queue, where a timeout means that nothing was done. */
+const IN_FLIGHT_MAX = 1024;
+/** A few operations behind many in flight wait this long for others to share their batch. */
+const LINGER_MS = 1;
+/** A node that owes replies and is silent for this long is pinged. */
 const SILENCE_MS = 500;
 const PING_TIMEOUT_MS = 1000;
-/** Sending ids start again at 1 after this one: above it V8 no longer keeps numbers as small integers. */
-const SENDING_ID_MAX = 2 ** 30 - 1;
+/** Attempt IDs wrap after this one: above it, V8 no longer stores numbers as small integers. */
+const ATTEMPT_ID_MAX = 2 ** 30 - 1;
 
 const NO_CLIENT_ID = new Uint8Array(0);
 
 export interface ConnectionListener {
-  /** `latest`: the reply is to the operation's latest sending. The operation may be done already. */
+  /** `latest`: the reply is to the operation's latest attempt. The operation may be done already. */
   replied(operation: Operation, reply: Reply, latest: boolean): void;
-  /** The stream broke before the operation's latest sending was answered. */
+  /** The stream broke before the operation's latest attempt was answered. */
   lost(operation: Operation, error: KvError): void;
 }
 
 export type ConnectionPorts = Pick<World, "clock" | "random" | "transport">;
 
-/** Idle: opens when there is work, or when told to. Resting: after a failure, before the next try. */
-type Phase = "idle" | "opening" | "open" | "resting" | "closed";
+/** Idle: opens when there is work, or on request. Backoff: after a failure, before the next try. */
+type Phase = "idle" | "opening" | "open" | "backoff" | "closed";
 
-/** The way to one data node or standby. */
+/** The connection to one data node or standby. */
 export class Connection implements Carrier {
   #phase: Phase = "idle";
-  /** Rises with each stream that is opened or left, so that late callbacks of an earlier one are recognised. */
+  /** Increases whenever a stream is opened or left, so that late callbacks of an earlier one are recognized. */
   #generation = 0;
   #queue: Operation[] = [];
   #flushScheduled = false;
@@ -58,13 +55,13 @@ export class Connection implements Carrier {
   #stream: Outgoing<OperationBatch> | undefined = undefined;
   /** The transport has asked to wait for `drained`. */
   #blocked = false;
-  /** Sendings on this stream without an answer, by their ids. */
-  #unanswered = new NumberMap<Operation>();
-  #lastSendingId = 0;
-  #gathering: Cancel | undefined = undefined;
+  /** The attempts on this stream that have no reply yet, by ID. */
+  #inFlight = new NumberMap<Operation>();
+  #lastAttemptId = 0;
+  #linger: Cancel | undefined = undefined;
   #heard = false;
   #probe: Cancel | undefined = undefined;
-  #rest: Cancel | undefined = undefined;
+  #backoff: Cancel | undefined = undefined;
   #failures = 0;
   #lastError: KvError | undefined = undefined;
 
@@ -93,7 +90,7 @@ export class Connection implements Carrier {
     queueMicrotask(this.#flush);
   }
 
-  /** Does nothing to its operations: the caller has given them to others, or ends them. */
+  /** Leaves the operations alone: the caller has rerouted them, or ends them. */
   close(): void {
     this.#leaveStream();
     this.#enter("closed");
@@ -105,9 +102,9 @@ export class Connection implements Carrier {
     if (this.#queue.length === 0) return;
     if (this.#phase === "idle") this.#open();
     if (this.#phase !== "open") return;
-    if (2 * this.#queue.length >= this.#unanswered.size) return this.#send();
-    this.#gathering ??= this.ports.clock.after(GATHER_MS, () => {
-      this.#gathering = undefined;
+    if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
+    this.#linger ??= this.ports.clock.after(LINGER_MS, () => {
+      this.#linger = undefined;
       this.#send();
     });
   };
@@ -123,7 +120,7 @@ export class Connection implements Carrier {
   }
 
   get #maySend(): boolean {
-    return !this.#blocked && this.#unanswered.size < UNANSWERED_MAX;
+    return !this.#blocked && this.#inFlight.size < IN_FLIGHT_MAX;
   }
 
   /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
@@ -142,23 +139,23 @@ export class Connection implements Carrier {
       if (operations.length === BATCH_OPERATIONS_MAX) break;
       if (operation.ids !== undefined && operation.ids !== (ids ??= operation.ids)) break;
       bytes += operation.bytes;
-      const id = this.#takeSendingId();
-      this.#unanswered.set(id, operation);
-      operations.push(operation.sending(id, nowMs));
+      const id = this.#takeAttemptId();
+      this.#inFlight.set(id, operation);
+      operations.push(operation.attempt(id, nowMs));
     }
     if (operations.length === 0) return next;
-    this.#watch();
+    this.#startProbe();
     const clientId = ids?.clientId ?? NO_CLIENT_ID;
     const lowestUnfinished = ids?.lowestUnfinished ?? 0;
     if (!stream.send({ operations, clientId, lowestUnfinished })) this.#blocked = this.#stream === stream;
     return next;
   }
 
-  #takeSendingId(): number {
+  #takeAttemptId(): number {
     do {
-      this.#lastSendingId = this.#lastSendingId === SENDING_ID_MAX ? 1 : this.#lastSendingId + 1;
-    } while (this.#unanswered.get(this.#lastSendingId) !== undefined);
-    return this.#lastSendingId;
+      this.#lastAttemptId = this.#lastAttemptId === ATTEMPT_ID_MAX ? 1 : this.#lastAttemptId + 1;
+    } while (this.#inFlight.get(this.#lastAttemptId) !== undefined);
+    return this.#lastAttemptId;
   }
 
   #open(): void {
@@ -185,9 +182,9 @@ export class Connection implements Carrier {
     this.#stream = stream;
   }
 
-  /** The node has told its name: operations may be sent. */
+  /** The node has sent its ID, so operations may be sent. */
   #opened(nodeId: string): void {
-    const fault = this.#faultOf(nodeId);
+    const fault = this.#checkId(nodeId);
     if (fault !== undefined) return this.#failed(fault);
     this.#phase = "open";
     this.#lastError = undefined;
@@ -195,7 +192,7 @@ export class Connection implements Carrier {
   }
 
   /** Another node may have taken over the port. */
-  #faultOf(nodeId: string): UnreachableError | undefined {
+  #checkId(nodeId: string): UnreachableError | undefined {
     const { address, ref } = this.node;
     if (nodeId === ref.id) return undefined;
     return new UnreachableError(`${address} does not answer (another node has its address now)`);
@@ -204,7 +201,7 @@ export class Connection implements Carrier {
   /** Rejects unless the node that is meant answers. */
   async #ping(): Promise<void> {
     const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
-    const fault = node && this.#faultOf(node.id);
+    const fault = node && this.#checkId(node.id);
     if (fault !== undefined) throw fault;
   }
 
@@ -214,7 +211,7 @@ export class Connection implements Carrier {
     this.#failures = 0;
     this.#lastError = undefined;
     for (const reply of replies) {
-      const operation = this.#unanswered.take(reply.id);
+      const operation = this.#inFlight.take(reply.id);
       if (operation === undefined) continue;
       this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
     }
@@ -226,48 +223,48 @@ export class Connection implements Carrier {
     this.#flush();
   }
 
-  #isLatest(operation: Operation, sendingId: number): boolean {
-    return operation.state === "sent" && operation.carrier === this && operation.sendingId === sendingId;
+  #isLatest(operation: Operation, attemptId: number): boolean {
+    return operation.state === "sent" && operation.carrier === this && operation.attemptId === attemptId;
   }
 
-  /** The stream broke, or could not be opened: rests for a moment, then tries again if there is work. */
+  /** The stream broke, or could not be opened. Backs off, then tries again if there is work. */
   #failed(cause: unknown): void {
     const { address } = this.node;
     const error = cause instanceof KvError
       ? cause
       : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, { cause });
     this.#lastError = error;
-    const unanswered = this.#leaveStream();
-    this.#enter("resting");
+    const inFlight = this.#leaveStream();
+    this.#enter("backoff");
     this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
-    this.#rest = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+    this.#backoff = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
       this.#enter("idle");
       this.#flush();
     });
-    // Who has no right here will have none a moment later.
-    const hopeless = error.code === "forbidden" ? this.#queue.splice(0) : [];
-    for (const operation of hopeless) this.listener.lost(operation, error);
-    for (const [id, operation] of unanswered.entries()) {
+    // A retry would be refused too.
+    const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
+    for (const operation of refused) this.listener.lost(operation, error);
+    for (const [id, operation] of inFlight.entries()) {
       if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
     }
   }
 
-  /** Cancels what belongs to the present phase; returns the sendings that will not be answered any more. */
+  /** Cancels the stream and timers of the current phase. Returns the attempts that will get no reply. */
   #leaveStream(): NumberMap<Operation> {
-    const unanswered = this.#unanswered;
+    const inFlight = this.#inFlight;
     const stream = this.#stream;
-    this.#unanswered = new NumberMap();
+    this.#inFlight = new NumberMap();
     this.#stream = undefined;
     this.#blocked = false;
     this.#generation++;
-    this.#gathering?.();
-    this.#gathering = undefined;
+    this.#linger?.();
+    this.#linger = undefined;
     this.#probe?.();
     this.#probe = undefined;
-    this.#rest?.();
-    this.#rest = undefined;
+    this.#backoff?.();
+    this.#backoff = undefined;
     stream?.cancel();
-    return unanswered;
+    return inFlight;
   }
 
   #enter(phase: Phase): number {
@@ -276,14 +273,14 @@ export class Connection implements Carrier {
     return ++this.#generation;
   }
 
-  /** While answers are owed, looks every now and then whether any came, and pings the node if none did. */
-  #watch(): void {
+  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
+  #startProbe(): void {
     if (this.#probe !== undefined) return;
     this.#heard = false;
     this.#probe = this.ports.clock.after(SILENCE_MS, () => {
-      if (this.#heard || this.#unanswered.size === 0) {
+      if (this.#heard || this.#inFlight.size === 0) {
         this.#probe = undefined;
-        if (this.#unanswered.size > 0) this.#watch();
+        if (this.#inFlight.size > 0) this.#startProbe();
         return;
       }
       void this.#probeNode();
@@ -299,6 +296,6 @@ export class Connection implements Carrier {
     }
     if (generation !== this.#generation) return;
     this.#probe = undefined;
-    this.#watch();
+    this.#startProbe();
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Brings operations to the owners of their slots. An operation stays here until it has an answer or its time limit
- * passes. Until then it is sent again wherever that makes sense.
- */
+/** Routes operations to the owners of their slots, and retries them until they have a result, time out or are aborted. */
 
 import { closedError } from "./abort.ts";
 import { Connection, type ConnectionListener, type ConnectionPorts } from "./connection.ts";
@@ -14,29 +11,29 @@ import { backoffMs, uuidV7 } from "../platform/system.ts";
 import { keyOf, membersOf, type Ring } from "../ring/ring.ts";
 import type { Reply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** While there are operations, their time limits and those that wait are looked at so often. */
+/** While there are operations, the dispatcher checks their deadlines and backoffs this often. */
 const SWEEP_PERIOD_MS = 20;
-/** With so many operations, or bytes of them, no more are taken: they would only wait for each other. */
+/** At this many operations or bytes in flight, new calls are refused: they would only wait for each other. */
 const OPERATIONS_MAX = 10_000;
 const BYTES_MAX = 64 * 1024 * 1024;
-/** An operation that waits for a ring is sent again after this time even without. */
+/** An operation that waits for a ring is retried after this time even if none has come. */
 const RING_WAIT_MS = 250;
 
 /** The operations of a client, from their start to their end. */
 export class Dispatcher implements ConnectionListener, RingListener {
-  /** All that are not done, by their numbers. */
+  /** All operations that are not done, by number. */
   readonly #operations = new NumberMap<Operation>();
-  /** Sum over them. */
+  /** The sum of their sizes. */
   #bytes = 0;
   #started = 0;
   /** The operations in state "waiting". */
   readonly #waiting = new Set<Operation>();
-  /** No operation's deadline lies before; so most sweeps need not look at each of them. */
+  /** No deadline is earlier than this, so most sweeps need not scan the operations. */
   #nextDeadlineMs = Infinity;
   #sweeper: Cancel | undefined = undefined;
-  /** By slot the way to its owner; undefined where the ring names none. Empty before the first ring. */
+  /** The connection to each slot's owner; undefined where the ring names none. Empty before the first ring. */
   #owners: readonly (Connection | undefined)[] = [];
-  /** Every process of the ring has one. So do standbys: any of them may become an owner. */
+  /** One for each data node and standby of the ring: any of them may become an owner. */
   #connections = new Map<string, Connection>();
   #ids: WriteIds;
 
@@ -62,13 +59,13 @@ export class Dispatcher implements ConnectionListener, RingListener {
     this.#route(operation);
   }
 
-  /** An operation cannot be done with the present ring, as it seems. */
+  /** Whether some operation seems to be stuck with the current ring. */
   get needsRing(): boolean {
     return this.#waiting.size > 0 ||
       this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== undefined);
   }
 
-  /** Operations on their way to a node that is no longer the owner go to the new owner at once. */
+  /** Operations in flight to a former owner go to the new owner at once. */
   ringChanged(ring: Ring): void {
     const before = this.#connections;
     this.#connections = new Map(
@@ -105,7 +102,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
       return;
     }
     const next = operation.refused(answer);
-    // An earlier sending's error changes what is known of the outcome; the latest one decides how to go on.
+    // An earlier attempt's error changes what is known of the outcome. Only the latest one decides the next step.
     if (!latest) return;
     switch (next) {
       case "fail":
@@ -141,8 +138,8 @@ export class Dispatcher implements ConnectionListener, RingListener {
     this.#sweeper = undefined;
   }
 
-  /** Opens the ways to the other copies of the slot. One of them takes over, unless the owner is back soon. */
-  #openHeirs({ hash }: Operation): void {
+  /** Connects to the slot's other in-sync replicas. One of them takes over, unless the owner is back soon. */
+  #openSuccessors({ hash }: Operation): void {
     const slots = this.source.current?.slots ?? [];
     for (const ref of slots[hash % slots.length]?.isr ?? []) this.#connections.get(keyOf(ref))?.open();
   }
@@ -155,7 +152,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
   #route(operation: Operation): void {
     const connection = this.#ownerOf(operation);
     if (connection === undefined) return this.#wait(operation, Infinity, 0);
-    if (connection.lastError !== undefined) this.#openHeirs(operation);
+    if (connection.lastError !== undefined) this.#openSuccessors(operation);
     if (operation.state === "waiting") this.#waiting.delete(operation);
     connection.add(operation);
   }
@@ -179,7 +176,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
     void this.source.ask(refusedBy);
   }
 
-  /** Our clock may be behind those of the clients that were forgotten. */
+  /** This client's clock may be behind those of the clients that the server has forgotten. */
   #renewId(operation: Operation, aboveMs: number): void {
     if (operation.ids === this.#ids) this.#ids = this.#newIds(aboveMs + 1);
     operation.renewId(this.#ids);
@@ -217,13 +214,13 @@ export class Dispatcher implements ConnectionListener, RingListener {
   #expire(nowMs: number): void {
     let next = Infinity;
     for (const operation of this.#operations.values()) {
-      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#tooLate(operation));
+      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#timeoutError(operation));
       else if (operation.deadlineMs < next) next = operation.deadlineMs;
     }
     this.#nextDeadlineMs = next;
   }
 
-  #tooLate(operation: Operation): KvError {
+  #timeoutError(operation: Operation): KvError {
     const ring = this.source.current;
     if (ring === undefined) return new KvError("unavailable", this.source.trouble);
     const undone = operation.ids !== undefined && !operation.outcomeUnknown ? ". Nothing was written" : "";
@@ -236,6 +233,6 @@ export class Dispatcher implements ConnectionListener, RingListener {
     const what = `gave up on slot ${slot} after ${operation.timeoutMs} ms: ${error?.message ?? silence}`;
     const code = error?.code === "damaged" ? "damaged" : "unavailable";
     const fields = { slot, ringVersion: ring.version };
-    return new KvError(code, `${what}${this.source.stranger}${undone}`, fields);
+    return new KvError(code, `${what}${this.source.otherCluster}${undone}`, fields);
   }
 }

@@ -1,3 +1,5 @@
+/** Opens an internal client on the real clock, with a transport of the caller's choice. */
+
 import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
 import { clusterAddresses } from "../platform/address.ts";
@@ -9,7 +11,7 @@ import type { TransportOptions } from "../rpc/options.ts";
 export interface OpenOptions
   extends Pick<ClientOptions, "timeoutMs" | "pingPeriodMs" | "log">, Pick<TransportOptions, "certificates"> {
   readonly clock?: Clock;
-  /** Shown in place of a certificate; default: the environment variable KV_TOKEN. */
+  /** Authenticates in place of a certificate. Default: the environment variable KV_TOKEN. */
   readonly token?: string | undefined;
 }
 
@@ -23,7 +25,7 @@ export function openClient(
   if (token !== undefined && certificates === undefined) {
     throw new KvError(
       "invalid",
-      "a token needs encryption: name the folder of ca.crt in KV_TLS, or leave KV_TOKEN out",
+      "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN",
     );
   }
   const transport = transportWith({ clock, log, certificates, token });

@@ -1,33 +1,33 @@
 /**
- * An operation, from the call of a program to its answer, and what is known of its outcome meanwhile.
+ * An operation from the call to its reply, and what is known of its outcome meanwhile.
  *
- * A write may have to be sent several times. All its *sendings* carry the same client id and sequence, so at most one of
- * them takes effect. A sending is *unsettled* until an answer to this very sending says that it did nothing. After a lost
- * stream, a passed time limit, OUTCOME_UNKNOWN, UNREACHABLE or INTERNAL it stays unsettled for ever: it may have taken
- * effect, or may still be on its way.
+ * A write may take several *attempts*. All carry the same client ID and sequence, so at most one takes effect. An
+ * attempt is *unsettled* until a reply to this very attempt says that it did nothing. After a lost stream, a timeout,
+ * OUTCOME_UNKNOWN, UNREACHABLE or INTERNAL it stays unsettled for ever: it may have taken effect, or may still be in
+ * flight.
  *
- *   the answer                                      unsettled sendings    what the client does
- *   a result that changed something, of any sending  any                   takes it: it is the write's only result
- *   "nothing changed", of the latest sending        any                   takes it: the owner keeps it for retries
- *   "nothing changed", of an earlier sending        the others            ignores it: a later one may still be executed
- *   WRONG_OWNER, UNAVAILABLE, DAMAGED               the others            sends again: another copy may take over from a
- *                                                                         damaged one
+ *   the reply                                        unsettled attempts    what the client does
+ *   a result that changed something, of any attempt  any                   takes it: it is the write's only result
+ *   "nothing changed", of the latest attempt         any                   takes it: the owner keeps it for retries
+ *   "nothing changed", of an earlier attempt         the others            ignores it: a later one may still be executed
+ *   WRONG_OWNER, UNAVAILABLE, DAMAGED                the others            retries: another replica may take over from a
+ *                                                                          corrupt one
  *   OUTCOME_UNKNOWN, UNREACHABLE,
- *   stream lost, owner changed                      + this one            sends again: the owner tells the result, or
- *                                                                         executes now what it never got
- *   CLIENT_FORGOTTEN, or INVALID since another
- *   process writes under the same client id         0 others              sends under a new client id: nothing was done
- *   the same                                        1 or more others      "outcome-unknown": a new id could repeat it
- *   DISK_FULL, TOO_LARGE, INVALID, REFUSED          0 others              this error: nothing was done
- *   the same                                        1 or more others      "outcome-unknown"
- *   INTERNAL                                        + this one            "outcome-unknown"
- *   time limit, or the client is closed             0                     "unavailable", or "damaged" if that was the
- *                                                                         last answer: nothing was done
- *   the same                                        1 or more             "outcome-unknown"
+ *   stream lost, owner changed                       + this one            retries: the owner returns the result, or now
+ *                                                                          executes what it never received
+ *   CLIENT_FORGOTTEN, or INVALID because another
+ *   process writes under the same client ID          0 others              retries under a new client ID: nothing was done
+ *   the same                                         1 or more others      "outcome-unknown": a new ID could repeat it
+ *   DISK_FULL, TOO_LARGE, INVALID, REFUSED           0 others              this error: nothing was done
+ *   the same                                         1 or more others      "outcome-unknown"
+ *   INTERNAL                                         + this one            "outcome-unknown"
+ *   timeout, abort, or the client is closed          0                     "unavailable", or "damaged" if that was the
+ *                                                                          last reply: nothing was done
+ *   the same                                         1 or more             "outcome-unknown"
  *
- * A sending has the retry flag only while another one is unsettled. Without the flag an owner that has
- * forgotten the client may answer CLIENT_FORGOTTEN instead of OUTCOME_UNKNOWN. Then the write can go on. A
- * get has no effect: the client sends it as often as needed, and its outcome is never unknown.
+ * An attempt has the retry flag only while another one is unsettled. Without the flag, an owner that has forgotten the
+ * client may reply CLIENT_FORGOTTEN instead of OUTCOME_UNKNOWN, which lets the write proceed. A get has no effect: the
+ * client retries it as often as needed, and its outcome is never unknown.
  */
 
 import type { Versioned, WriteOutcome, WriteResult } from "./api.ts";
@@ -45,7 +45,7 @@ import {
   type Reply,
 } from "../../proto/gen/kv/v1/kv.ts";
 
-/** Waiting: for a ring, or for a later moment. Queued: at a carrier. Sent: by its carrier, without an answer so far. */
+/** Waiting: for a ring, or for the end of a backoff. Queued: at a carrier. Sent: by its carrier, with no reply so far. */
 type OperationState = "waiting" | "queued" | "sent" | "done";
 
 /** The connection that an operation was given to. */
@@ -53,11 +53,16 @@ export interface Carrier {
   readonly node: RingNode;
 }
 
-/** The step after an error reply. "ring": sent again when a newer ring is here. "new-id": under another client id. */
+/** The step after an error reply. "ring": retry when a newer ring has arrived. "new-id": retry under another client ID. */
 type NextStep = "fail" | "ring" | "backoff" | "new-id";
 
-/** After these errors the same owner, or the next one, may answer otherwise. */
-const PASSING: ReadonlySet<ErrorCode> = new Set(["unavailable", "unreachable", "outcome-unknown", "damaged"]);
+/** After these errors a retry may succeed, at the same owner or the next. */
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
+  "unavailable",
+  "unreachable",
+  "outcome-unknown",
+  "damaged",
+]);
 
 const PERMANENT = ["forbidden", "invalid", "too-large"] as const;
 
@@ -69,27 +74,27 @@ export function isPermanent(error: unknown): error is KvError & { code: typeof P
 /** By `OperationKind`. */
 const NAMES: readonly string[] = ["", "get", "put", "delete", "add"];
 
-/** Bytes of a message that an operation takes besides key and value, at most. */
+/** The most bytes that an operation adds to a message beside its key and value. */
 const OVERHEAD_BYTES = 64;
 
 export class Operation {
-  /** Counts the operations of a client in the order of their start. */
+  /** Numbers the operations of a client in the order of their start. */
   number = 0;
   state: OperationState = "waiting";
   /** Defined <=> state is "queued" or "sent". */
   carrier: Carrier | undefined = undefined;
-  /** The id of the latest sending on its carrier's stream. */
-  sendingId = 0;
-  /** Sendings that no answer has settled, see above. Those of gets are not counted. */
+  /** The id of the latest attempt on its carrier's stream. */
+  attemptId = 0;
+  /** The number of attempts that no reply has settled, see above. Always 0 for a get. */
   unsettled = 0;
-  /** Error replies of the same carrier in a row. After a change of owner it starts anew: the new one may serve soon. */
+  /** Consecutive error replies from the same carrier. A new owner restarts the backoff: it may be about to serve. */
   failures = 0;
   #refusedBy: Carrier | undefined = undefined;
-  /** While waiting: sent again at this time ... */
+  /** While waiting: the operation is retried at this time ... */
   resendAtMs = Infinity;
   /** ... or as soon as there is a ring of this version. */
   ringVersionMin = 0;
-  /** The last thing that went wrong. */
+  /** The most recent error. */
   lastError: KvError | undefined = undefined;
   readonly hash: number;
   /** 0 for gets. */
@@ -132,19 +137,19 @@ export class Operation {
     this.carrier = carrier;
   }
 
-  /** The next sending, under `sendingId`. From here on it counts as handed to the transport. */
-  sending(sendingId: number, nowMs: number): WireOperation {
+  /** Builds the next attempt. From here on it counts as sent. */
+  attempt(attemptId: number, nowMs: number): WireOperation {
     assert(this.state === "queued", "an operation is queued before it is sent");
     const retry = this.unsettled > 0;
     this.state = "sent";
-    this.sendingId = sendingId;
+    this.attemptId = attemptId;
     if (this.ids !== undefined) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
-    return { id: sendingId, kind, key, value, condition, sequence, retry, timeLeftMs, ttlMs };
+    return { id: attemptId, kind, key, value, condition, sequence, retry, timeLeftMs, ttlMs };
   }
 
-  /** Takes notice of an error reply to one sending, and tells the step that it calls for. */
+  /** Records an error reply to one attempt, and returns the next step. */
   refused(error: KvError): NextStep {
     this.failures = this.carrier === this.#refusedBy ? this.failures + 1 : 1;
     this.#refusedBy = this.carrier;
@@ -152,33 +157,33 @@ export class Operation {
     const { code } = error;
     if (this.ids !== undefined && saysNothingWasDone(code)) this.settle();
     if (code === "wrong-owner") return "ring";
-    if (PASSING.has(code)) return "backoff";
+    if (TRANSIENT.has(code)) return "backoff";
     const isIdUseless = code === "client-forgotten" || error.fields.clientIdAboveMs !== undefined;
     if (isIdUseless && this.ids !== undefined && this.unsettled === 0) return "new-id";
     return "fail";
   }
 
-  /** The answer to one sending says that it changed nothing. */
+  /** The reply to one attempt says that it changed nothing. */
   settle(): void {
-    assert(this.unsettled > 0, "an answer settles a sending that was unsettled");
+    assert(this.unsettled > 0, "a reply settles an attempt that was unsettled");
     this.unsettled--;
   }
 
-  /** Nothing was done under the present id, and nothing will be: the write goes on under another one. */
+  /** Nothing was done under the current ID, and nothing will be. The write continues under another one. */
   renewId(ids: WriteIds): void {
     this.ids?.finish(this.sequence);
     this.ids = ids;
     this.sequence = ids.take();
   }
 
-  /** It has its answer, or is given up. */
+  /** The operation has its result, or has failed. */
   end(): void {
     this.state = "done";
     this.carrier = undefined;
     this.ids?.finish(this.sequence);
   }
 
-  /** Whether it must be said that the write may have taken effect. */
+  /** Whether the write may have taken effect. */
   get outcomeUnknown(): boolean {
     return this.unsettled > 0;
   }
@@ -191,7 +196,7 @@ export class Operation {
   }
 }
 
-/** Whether an error reply proves that the sending it answers had no effect and never will. */
+/** Whether an error reply proves that the attempt it answers had no effect and never will. */
 function saysNothingWasDone(code: ErrorCode): boolean {
   return code !== "outcome-unknown" && code !== "internal" && code !== "unreachable";
 }
@@ -206,15 +211,17 @@ const OUTCOMES: readonly (WriteOutcome | undefined)[] = [
   "condition-failed",
 ];
 
-/** The reply as the caller gets it. An outcome that only a newer program knows is an error. */
+/** The reply as the caller gets it. An outcome that only a newer release knows is an error. */
 export function answerOf(operation: Operation, reply: Reply): Versioned | WriteResult | undefined | KvError {
   if (reply.error !== undefined) return errorFromDetail(reply.error);
   const { version, epoch, ttlMs } = reply;
-  const stay = ttlMs === 0 ? undefined : { ttlMs };
-  const found = reply.found ? { value: ownBytes(reply.value), version, ...stay } : undefined;
+  const ttl = ttlMs === 0 ? undefined : { ttlMs };
+  const found = reply.found ? { value: ownBytes(reply.value), version, ...ttl } : undefined;
   if (operation.kind === OperationKind.GET || operation.kind === OperationKind.ADD_NUMBER) return found;
   const outcome = OUTCOMES[reply.outcome];
-  if (outcome === undefined) return new KvError("internal", `outcome ${reply.outcome} is not known here`);
+  if (outcome === undefined) {
+    return new KvError("internal", `outcome ${reply.outcome} is unknown to this client: upgrade it`);
+  }
   return found === undefined ? { outcome, version, epoch } : { outcome, version, epoch, present: found };
 }
 
@@ -229,10 +236,7 @@ function ownBytes(view: Uint8Array): Uint8Array {
   return 2 * view.length >= view.buffer.byteLength ? view : copyOf(view);
 }
 
-/**
- * Numbers the writes under a client id. By id and number, servers know a write that is sent again, so it takes effect
- * once.
- */
+/** Numbers the writes under a client ID. Servers deduplicate retries by ID and sequence. */
 export class WriteIds {
   #next = 1;
   #lowestUnfinished = 1;
@@ -247,7 +251,7 @@ export class WriteIds {
     return this.#next++;
   }
 
-  /** Nobody waits for this write any more; it is never sent again. */
+  /** The write has ended, and is never retried. */
   finish(sequence: number): void {
     if (sequence !== this.#lowestUnfinished) {
       this.#finished.set(sequence, true);

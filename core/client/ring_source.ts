@@ -1,10 +1,9 @@
 /**
- * Keeps the newest ring. It follows one server: takes the stream of its rings, and pings it when that is silent. If that
- * server fails, it follows the next one. While operations need a newer ring, it asks others, too.
+ * Keeps the newest ring. The source follows one server: it subscribes to its rings, and pings it when the stream is
+ * silent. If that server fails, it follows the next. While operations are stuck, it also polls other servers.
  *
- * The order is: the addresses that the client was given (masters, active or waiting), then the members of the last ring.
- * While it follows a data node it looks for a master again and again. If nobody answers, the last ring stays, and reads
- * and writes go on with it.
+ * It tries the given addresses first (masters, active or waiting), then the members of the last ring. While it follows a
+ * data node, it keeps searching for a master. If no server answers, reads and writes continue with the last ring.
  */
 
 import { closedError } from "./abort.ts";
@@ -20,19 +19,19 @@ import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
 const PING_PERIOD_MS = 300;
 const CALL_TIMEOUT_MS = 1000;
-/** The stream brings something each 10 s. A busy server may be late: pings would make it later still. */
+/** The stream has a keepalive every 10 s. A busy server may be late, and pings would delay it further. */
 const SILENT_MS = 25_000;
 /** While operations need a new ring, the server that should bring it is pinged after this silence. */
-const SILENT_MS_IN_NEED = 1000;
-/** While a data node is followed, every fourth check also looks for a master. */
-const CHECKS_PER_LOOK = 4;
+const SILENT_MS_WHEN_STUCK = 1000;
+/** While a data node is followed, every fourth check also searches for a master. */
+const CHECKS_PER_SEARCH = 4;
 
 export interface RingListener {
-  /** Somebody waits for a newer ring. */
+  /** An operation is waiting for a newer ring. */
   readonly needsRing: boolean;
   /** Called for every newer ring, at once. */
   ringChanged(ring: Ring): void;
-  /** There is no ring yet, and no server lets this client in. Called again after each further round of tries. */
+  /** There is no ring yet, and no server admits this client. Called again after each further round of attempts. */
   noServer(error: KvError): void;
 }
 
@@ -41,7 +40,7 @@ class Followed {
   stream: Outgoing<unknown> | undefined = undefined;
   /** When it last sent or answered something. */
   heardMs = -Infinity;
-  /** Undefined: it has not been asked yet, because a command that ends soon need not know. */
+  /** Undefined until the first check, which a short command never reaches. */
   isMaster: boolean | undefined = undefined;
   checks = 0;
   checking = false;
@@ -52,14 +51,14 @@ class Followed {
 export class RingSource {
   #current: Ring | undefined = undefined;
   #followed: Followed | undefined = undefined;
-  /** Servers in a row that failed before they proved to be of use. */
+  /** Consecutive servers that failed before they sent a valid ring. */
   #failures = 0;
-  /** Counts the latest of these failures in a row for which nothing listened at the address. */
+  /** How many of the latest of these failures were at addresses where nothing listened. */
   #absent = 0;
   #lastError: unknown = undefined;
-  /** For messages: the cluster was replaced by another one, as it seems. */
-  stranger = "";
-  #pause: Cancel | undefined = undefined;
+  /** A suffix for error messages: an address leads to another cluster. Empty otherwise. */
+  otherCluster = "";
+  #backoff: Cancel | undefined = undefined;
   readonly #asking = new Map<Address, Promise<void>>();
   #closed = false;
   #checks: Cancel | undefined = undefined;
@@ -81,15 +80,15 @@ export class RingSource {
     this.#follow(this.options.masters[0]!);
   }
 
-  /** Its version never falls. */
+  /** Its version never decreases. */
   get current(): Ring | undefined {
     return this.#current;
   }
 
   /** Defined while no server of the client's cluster answers, and a server of another cluster does. */
   get replacement(): KvError | undefined {
-    if (this.stranger === "" || this.#failures <= this.#servers().length) return undefined;
-    return new KvError("unavailable", `no server of the cluster answers${this.stranger}`);
+    if (this.otherCluster === "" || this.#failures <= this.#servers().length) return undefined;
+    return new KvError("unavailable", `no server of the cluster answers${this.otherCluster}`);
   }
 
   /** For messages: why there is no ring. */
@@ -101,7 +100,7 @@ export class RingSource {
     return `no server answers at ${names}${reason}. Start a cluster with kv up, or give another address`;
   }
 
-  /** The newest ring, or the first to come. Rejects with `unavailable` when the time limit passes. */
+  /** The newest ring, or the first to arrive. Rejects with `unavailable` at the timeout. */
   async wait(timeoutMs: number): Promise<Ring> {
     if (this.#current !== undefined) return this.#current;
     if (this.#closed) throw closedError();
@@ -122,7 +121,7 @@ export class RingSource {
     }
   }
 
-  /** The newest ring, or else the first that any given address tells; undefined if none does. One that hangs delays nobody. */
+  /** The newest ring, or else the first that any given address returns, or undefined. A frozen server causes no delay. */
   async find(timeoutMs: number): Promise<Ring | undefined> {
     if (this.#current !== undefined) return this.#current;
     const asked = Promise.all(this.options.masters.map((address) => this.ask(address, timeoutMs)));
@@ -130,7 +129,7 @@ export class RingSource {
     return await Promise.race([first, asked.then(() => this.#current)]);
   }
 
-  /** Fetches the ring from `address`, or from the server that is followed. Never rejects; the listener is told. */
+  /** Fetches the ring from `address`, or from the followed server, and notifies the listener. Never rejects. */
   async ask(address = this.#followed?.address, timeoutMs = CALL_TIMEOUT_MS): Promise<void> {
     if (address === undefined || this.#closed) return;
     const asking = this.#asking.get(address) ?? this.#fetch(address, timeoutMs);
@@ -156,7 +155,7 @@ export class RingSource {
   }
 
   #offer(message: RingMessage, from: Address): void {
-    // A beat of the stream has version 0.
+    // A keepalive has version 0.
     if (this.#closed || message.version === 0) return;
     // Such a server would ignore a TTL silently, and has no add, list or watch.
     if (message.copies === 0) {
@@ -178,8 +177,8 @@ export class RingSource {
 
   #refuse({ clusterId }: RingMessage, from: Address): never {
     const what = `${from} belongs to another cluster, ${clusterId}. To use that, connect again`;
-    if (this.stranger === "") this.options.log("warn", what);
-    this.stranger = `. ${what}`;
+    if (this.otherCluster === "") this.options.log("warn", what);
+    this.otherCluster = `. ${what}`;
     throw new KvError("refused", what);
   }
 
@@ -196,7 +195,8 @@ export class RingSource {
     };
     const stream = this.options.transport.stream(address, routing.watchRing, {
       message: (message) => ifFollowed(() => this.#receive(followed, message)),
-      closed: (error) => ifFollowed(() => this.#failed(error ?? new Error(`${address} sends no more rings`))),
+      closed: (error) =>
+        ifFollowed(() => this.#failed(error ?? new Error(`${address} ended the stream of rings`))),
     });
     if (this.#followed !== followed) return stream.cancel();
     followed.stream = stream;
@@ -208,22 +208,22 @@ export class RingSource {
     try {
       this.#offer(message, followed.address);
       this.#failures = 0;
-      this.stranger = "";
+      this.otherCluster = "";
     } catch (error) {
       this.#failed(error);
     }
   }
 
-  /** Pings the server if it is silent. While it is no master, looks for one now and then. */
+  /** Pings the followed server if it is silent. If it is not a master, periodically searches for one. */
   async #check(): Promise<void> {
     const followed = this.#followed;
     if (followed === undefined || followed.checking) return;
     followed.checking = true;
     try {
       if (followed.isMaster === undefined || this.#isTooSilent(followed)) await this.#ping(followed);
-      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_IN_NEED) void this.#askAnother();
-      const looks = !followed.isMaster && ++followed.checks % CHECKS_PER_LOOK === 0;
-      if (looks && this.#followed === followed) await this.#lookForMaster(followed);
+      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_WHEN_STUCK) void this.#askAnother();
+      const searches = !followed.isMaster && ++followed.checks % CHECKS_PER_SEARCH === 0;
+      if (searches && this.#followed === followed) await this.#findMaster(followed);
     } catch (error) {
       if (this.#followed === followed) this.#failed(error);
     } finally {
@@ -234,10 +234,10 @@ export class RingSource {
   #isTooSilent({ heardMs }: Followed): boolean {
     const nowMs = this.options.clock.monotonicMs();
     this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
-    return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_IN_NEED;
+    return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_WHEN_STUCK;
   }
 
-  /** A server that lives may be cut off from the others, and know no newer ring itself. */
+  /** The followed server may be alive but partitioned, and so have no newer ring itself. */
   async #askAnother(): Promise<void> {
     const { transport, random } = this.options;
     const servers = this.#servers();
@@ -258,7 +258,7 @@ export class RingSource {
   }
 
   /** Goes back to the first given address where a master answers. */
-  async #lookForMaster(followed: Followed): Promise<void> {
+  async #findMaster(followed: Followed): Promise<void> {
     for (const address of this.options.masters) {
       if (address === followed.address) continue;
       const reply = await this.options.transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS)
@@ -270,7 +270,7 @@ export class RingSource {
     }
   }
 
-  /** Changes over to the next server; after each of them has failed, with a pause. */
+  /** Switches to the next server. When all of them have failed, it backs off first. */
   #failed(error: unknown): void {
     const failed = known(this.#followed, "the server that has failed").address;
     this.#leave();
@@ -280,11 +280,15 @@ export class RingSource {
     const servers = this.#servers();
     const next = servers[(servers.indexOf(failed) + 1) % servers.length]!;
     if (this.#failures <= 1 && next !== failed) {
-      this.options.log("debug", "changing over", { from: failed, to: next, error: messageOf(error) });
+      this.options.log("debug", "following another server", {
+        from: failed,
+        to: next,
+        error: messageOf(error),
+      });
     }
     const rounds = Math.floor(this.#failures / servers.length);
-    const pauseMs = this.#failures % servers.length === 0 ? backoffMs(rounds, this.options.random) : 0;
-    this.#pause = this.options.clock.after(pauseMs, () => this.#follow(next));
+    const delayMs = this.#failures % servers.length === 0 ? backoffMs(rounds, this.options.random) : 0;
+    this.#backoff = this.options.clock.after(delayMs, () => this.#follow(next));
     if (this.#current !== undefined) return;
     if (error instanceof KvError && error.code === "forbidden") this.#giveUp(error);
     else if (this.#absent >= servers.length) this.#giveUp(new KvError("unavailable", this.trouble));
@@ -303,8 +307,8 @@ export class RingSource {
   #leave(): void {
     const stream = this.#followed?.stream;
     this.#followed = undefined;
-    this.#pause?.();
-    this.#pause = undefined;
+    this.#backoff?.();
+    this.#backoff = undefined;
     stream?.cancel();
   }
 }

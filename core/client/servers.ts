@@ -1,4 +1,4 @@
-/** Asks single servers: for their state, and for the changes that an operator wants. */
+/** Requests to individual servers: their status, and administrative changes. */
 
 import type { Admin, ClientOptions, ClusterStatus, ServerStatus, SyncSummary } from "./api.ts";
 import type { RingSource } from "./ring_source.ts";
@@ -35,8 +35,8 @@ export class Servers implements Admin {
       this.#ask(given.map(unlisted)),
       this.#ask(members),
     ]);
-    const told = new Set([...masters, ...nodes].flatMap(({ reply }) => reply?.masters ?? []));
-    const others = [...told].filter((address) => !given.includes(address)).map(unlisted);
+    const reported = new Set([...masters, ...nodes].flatMap(({ reply }) => reply?.masters ?? []));
+    const others = [...reported].filter((address) => !given.includes(address)).map(unlisted);
     return { ring, servers: [...masters, ...await this.#ask(others), ...nodes] };
   }
 
@@ -93,8 +93,8 @@ export class Servers implements Admin {
   }
 
   /**
-   * Asks for a change. A server that does not answer may have made it all the same. So may a master that lost its
-   * coordinator over it, which answers "unavailable".
+   * Requests a change. A server that does not answer may still have made it. So may a master that lost its coordinator
+   * meanwhile, and replies "unavailable".
    */
   async #change<Request, Reply>(
     address: Address,
@@ -109,7 +109,7 @@ export class Servers implements Admin {
       }
       throw new KvError(
         "outcome-unknown",
-        `it is not known whether the change was made: ${error.message}. Look at kv status, and ask again if it was not`,
+        `it is not known whether the change was made: ${error.message}. Check kv status, and repeat the command if it was not`,
         error.fields,
         { cause: error },
       );
@@ -124,7 +124,7 @@ export class Servers implements Admin {
       );
   }
 
-  /** The first one of this kind: the master that wrote the ring, or one of the given addresses. */
+  /** The first master that matches: the one that wrote the ring, or one at the given addresses. */
   async #master(is: (reply: StatusReply) => boolean): Promise<Address | undefined> {
     const { writer } = await this.source.wait(this.timeoutMs);
     for (const address of new Set([writer, ...this.options.masters])) {
@@ -136,7 +136,7 @@ export class Servers implements Admin {
 
   async #addressOf(ref: NodeRef): Promise<Address> {
     return addressOf(await this.source.wait(this.timeoutMs), ref) ??
-      raise("invalid", "the node has left the cluster or was started again meanwhile: see kv status");
+      raise("invalid", "the node has left the cluster or has restarted meanwhile: see kv status");
   }
 }
 
@@ -152,7 +152,10 @@ function membersWithSync(ring: Ring): Known[] {
   return [
     ...ring.nodes.map((node) => ({ address: node.address, node, sync: syncSummary(ring, node.ref) })),
     ...ring.standbys.map(({ address, ref }) => ({
-      ...{ address, node: undefined, standby: true, sync: syncSummary(ring, ref) },
+      address,
+      node: undefined,
+      standby: true,
+      sync: syncSummary(ring, ref),
     })),
   ];
 }

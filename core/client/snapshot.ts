@@ -1,4 +1,4 @@
-/** All keys of a slot as they were at one moment, for backups. */
+/** A consistent snapshot of one slot, for backups. */
 
 import { abortable, deferred } from "./abort.ts";
 import type { Listed } from "./api.ts";
@@ -15,14 +15,14 @@ import { errorFromDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { ListedEntry, SlotNews, WatchReply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** Between two looks whether the owner is silent, or has lost the slot. */
-const LOOK_PERIOD_MS = 100;
+/** The snapshot checks this often whether the owner is silent, or has lost the slot. */
+const CHECK_PERIOD_MS = 100;
 const EMPTY = new Uint8Array(0);
 const ALL_KEYS = { ...rangeOf(EMPTY), anyOrder: true };
 
 /**
- * Watches the slot until the owner has told all that is there, with all changes meanwhile. Then it knows the slot as it was
- * when the last news left the owner. With another owner it begins anew.
+ * Watches the slot until the owner has sent all entries, and all changes made meanwhile. The result is the slot as it
+ * was when the last reply left the owner. If the owner changes, the snapshot starts over.
  */
 export class Snapshot {
   readonly #found = new Map<string, ListedEntry>();
@@ -64,7 +64,7 @@ export class Snapshot {
     return this.context.clock.monotonicMs() - this.#heardMs >= this.context.timeoutMs;
   }
 
-  /** Resolves with the reason why not all was told; undefined: all was. */
+  /** Resolves with undefined when the snapshot is complete, and otherwise with the reason. */
   async #watch(address: Address): Promise<Error | undefined> {
     const { clock, signal, transport } = this.context;
     const { promise: ended, resolve: end } = deferred<Error | undefined>();
@@ -80,18 +80,18 @@ export class Snapshot {
     const closed = (error?: Error) => end(error ?? new Error(`${address} has ended the stream`));
     const stream = transport.stream(address, kv.watch, { message, closed });
     stream.send({ ...ALL_KEYS, places: [{ slot: this.slot, lsn: 0, below: EMPTY, asking: 1 }], taken: 0 });
-    const stopLooking = clock.every(LOOK_PERIOD_MS, () => {
+    const stopChecking = clock.every(CHECK_PERIOD_MS, () => {
       if (this.#owner !== address) end(new Error("it has another owner now"));
       else if (signal.aborted || this.#isSilent) end(new Error(`${address} does not answer`));
     });
     const failure = await ended;
     isOver = true;
-    stopLooking();
+    stopChecking();
     stream.cancel();
     return failure;
   }
 
-  /** Returns whether all was told now. */
+  /** Returns whether the snapshot is now complete. */
   #take({ changes, stretch }: SlotNews): boolean {
     this.#heardMs = this.context.clock.monotonicMs();
     for (const change of changes) {
@@ -99,7 +99,7 @@ export class Snapshot {
       else this.#found.set(readBinary(change.key), change);
     }
     if (stretch === undefined) return false;
-    // The owner also begins anew if its log does not reach back to the news before.
+    // The owner also starts over if its log does not reach back to the previous reply.
     if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
     for (const entry of stretch.entries) this.#found.set(readBinary(entry.key), entry);
     return stretch.until.length === 0;

@@ -5,10 +5,7 @@ import { assert } from "./assert.ts";
 // Binary strings have one character (0..255) per byte. Keys and client ids are kept in this form: V8 stores such a
 // string in one byte per character, and finds it in a Map without further cost.
 
-/**
- * Longer texts are faster with a Buffer. For short ones it is slower, and a command that ends soon takes longer to load it
- * than to run.
- */
+/** Above this length a Buffer is faster. Below it, it is slower, and loading it takes longer than a short command runs. */
 const BYTE_BY_BYTE_MAX = 64;
 const ASCII_MAX = 0x7f;
 
@@ -44,8 +41,8 @@ let slab = new Uint8Array(SLAB_BYTES);
 let used = 0;
 
 /**
- * Bytes to write to. Short arrays share a slab of memory, because an array of its own costs V8 several times as much.
- * So whoever keeps one keeps up to 16 KiB.
+ * Allocates bytes. Short arrays share a slab, because an array of its own costs V8 several times as much. So keeping one
+ * keeps up to 16 KiB alive, and none may be handed to an application.
  */
 export function newBytes(length: number): Uint8Array {
   // A NaN would stay in `used`, and make every later array empty.
@@ -59,7 +56,7 @@ export function newBytes(length: number): Uint8Array {
   return slab.subarray(used - length, used);
 }
 
-/** A copy of the bytes. The slice() of a Buffer is none. */
+/** A copy of the bytes. The `slice` of a Buffer would be a view. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = newBytes(bytes.length);
   copy.set(bytes);
@@ -93,25 +90,25 @@ export class ByteWriter {
   #view: DataView;
   #length = 0;
 
-  /** @param room in bytes, to begin with */
-  constructor(room = 4 << 10) {
-    this.#bytes = new Uint8Array(room);
+  /** @param capacity the initial size in bytes */
+  constructor(capacity = 4 << 10) {
+    this.#bytes = new Uint8Array(capacity);
     this.#view = new DataView(this.#bytes.buffer);
   }
 
   u8(value: number): void {
-    this.#room(1);
+    this.#reserve(1);
     this.#view.setUint8(this.#length++, value);
   }
 
   u32(value: number): void {
-    this.#room(4);
+    this.#reserve(4);
     this.#view.setUint32(this.#length, value, true);
     this.#length += 4;
   }
 
   f64(value: number): void {
-    this.#room(8);
+    this.#reserve(8);
     this.#view.setFloat64(this.#length, value, true);
     this.#length += 8;
   }
@@ -121,7 +118,7 @@ export class ByteWriter {
   }
 
   bytes(value: Uint8Array): void {
-    this.#room(value.length);
+    this.#reserve(value.length);
     this.#bytes.set(value, this.#length);
     this.#length += value.length;
   }
@@ -129,7 +126,7 @@ export class ByteWriter {
   /** A binary string. */
   text(value: string): void {
     this.u32(value.length);
-    this.#room(value.length);
+    this.#reserve(value.length);
     writeBinary(value, this.#bytes, this.#length);
     this.#length += value.length;
   }
@@ -138,7 +135,7 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  #room(more: number): void {
+  #reserve(more: number): void {
     if (this.#length + more <= this.#bytes.length) return;
     const bytes = new Uint8Array(2 ** Math.ceil(Math.log2(this.#length + more)));
     bytes.set(this.#bytes);

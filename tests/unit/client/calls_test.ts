@@ -64,7 +64,7 @@ Deno.test("a caller may use its bytes again after the call", async () => {
   }
 });
 
-Deno.test("a time limit that no timer can hold is a long one", () => {
+Deno.test("a timeout above 2^31 ms is clamped", () => {
   const delays: number[] = [];
   const world = new NewWorld();
   const after = (delayMs: number) => {
@@ -89,7 +89,7 @@ Deno.test("conditions reach the owner", async () => {
   ]);
 });
 
-Deno.test("input that makes no sense is refused before anything is sent", async () => {
+Deno.test("invalid input is refused before anything is sent", async () => {
   const { world, nodes, client } = await cluster();
   const refusals: [() => Promise<unknown>, string, string][] = [
     [() => client.get(""), "invalid", "the key is empty"],
@@ -112,7 +112,7 @@ Deno.test("input that makes no sense is refused before anything is sent", async 
   assertThrows(() => new NewWorld().client(["127.0.0.1:1"], { timeoutMs: -1 }), KvError, "timeoutMs -1");
 });
 
-Deno.test("what no message can hold is refused, and disturbs no other operation", async () => {
+Deno.test("a value too large for a message is refused, and disturbs no other operation", async () => {
   const { world, nodes, client } = await cluster();
   const huge = client.put(KEY_A, new Uint8Array(4 * 1024 * 1024));
   const other = client.put(KEY_A, "1");
@@ -124,7 +124,7 @@ Deno.test("what no message can hold is refused, and disturbs no other operation"
   assertEquals(nodes[0].batches.at(-1)!.lowestUnfinished, nodes[0].operations.at(-1)!.sequence);
 });
 
-Deno.test("many at once: rejects when one failed, after all have ended", async () => {
+Deno.test("putMany: waits for all puts, and reports a partial failure", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "disk-full";
   const put = client.putMany([[KEY_A, "1"], [KEY_B, "1"]]);
@@ -134,7 +134,7 @@ Deno.test("many at once: rejects when one failed, after all have ended", async (
   assertEquals(text(nodes[1].values.get(KEY_B)?.value), "1");
 });
 
-Deno.test("a client with 10,000 operations under way takes no more, and says so", async () => {
+Deno.test("a client with 10,000 operations in flight takes no more, and says so", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "silence";
   // One call is taken as a whole.
@@ -146,7 +146,7 @@ Deno.test("a client with 10,000 operations under way takes no more, and says so"
   assertEquals(nodes[1].operations.length, 1);
 });
 
-Deno.test("a client with 64 MiB under way takes no more", async () => {
+Deno.test("a client with 64 MiB in flight takes no more", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "silence";
   const value = new Uint8Array(1 << 20);
@@ -156,7 +156,7 @@ Deno.test("a client with 64 MiB under way takes no more", async () => {
   assertEquals(await codeOf(world, client.get(KEY_B)), "no error");
 });
 
-Deno.test("list: the keys of all nodes in order, page by page, from where and as many as was asked", async () => {
+Deno.test("list: the keys of all nodes in order, page by page, with after and limit", async () => {
   const { world, client } = await filled(NAMES);
   const keysOf = async (...args: Parameters<typeof client.list>) =>
     (await world.run(listed(client.list(...args)))).keys;
@@ -171,7 +171,7 @@ Deno.test("list: the keys of all nodes in order, page by page, from where and as
   assertEquals(await keysOf(""), NAMES.filter((name) => !name.startsWith("b:")));
 });
 
-Deno.test("list: a slot that changes hands meanwhile is read at its new owner, each key once", async () => {
+Deno.test("list: a slot that changes its owner meanwhile is read at its new owner, each key once", async () => {
   const { world, masters, nodes: [a, b], client } = await filled(NAMES);
   const list = listed(client.list(""));
   await world.runMs(1);
@@ -191,7 +191,7 @@ Deno.test("list: a slot that has no owner yet is waited for", async () => {
   assertEquals(await world.run(list), { keys: NAMES, error: undefined });
 });
 
-Deno.test("list: without a slot there is no list, unless all others are asked for before the error", async () => {
+Deno.test("list: an unreadable slot fails it; with partial, the other keys come first", async () => {
   const { world, nodes, client } = await filled(NAMES);
   const bad = slotOf(NAMES[0]!);
   for (const node of nodes) {
@@ -231,7 +231,7 @@ Deno.test("status: of all servers known, with the error of one that is down", as
   assertEquals(all.map(({ error }) => error?.code), [undefined, "unreachable", undefined, undefined]);
 });
 
-Deno.test("status: of the masters that wait too, which the one that is named tells", async () => {
+Deno.test("status: includes the waiting masters that the given master reports", async () => {
   const { world, masters, nodes } = await cluster();
   masters[0].mastersTold = masters.map(({ node }) => node.address);
   const { servers: all } = await world.run(world.client([masters[0].node.address]).status());
@@ -239,7 +239,7 @@ Deno.test("status: of the masters that wait too, which the one that is named tel
   assertEquals(all.map(({ address }) => address), addresses);
 });
 
-Deno.test("status: of the masters, which a data node tells", async () => {
+Deno.test("status: includes the masters that a data node reports", async () => {
   const { world, masters, nodes } = await cluster();
   const addresses = masters.map(({ node }) => node.address);
   nodes[1].mastersTold = addresses;
@@ -264,7 +264,7 @@ Deno.test("status without a ring: of the servers that were given", async () => {
   assertEquals(all.map(({ address, error }) => [address, error?.code]), [["127.0.0.1:9666", "unreachable"]]);
 });
 
-Deno.test("close: rejects what is under way and leaves nothing running", async () => {
+Deno.test("close: rejects what is in flight and leaves nothing running", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "silence";
   const sent = codeOf(world, client.put(KEY_A, "1"));
@@ -306,7 +306,7 @@ Deno.test("write ids: the lowest unfinished sequence", () => {
   assertEquals(ids.take(), ids.lowestUnfinished);
 });
 
-Deno.test("backoff: it begins again with another owner, who may be about to serve", () => {
+Deno.test("backoff: it restarts with a new owner, which may be about to serve", () => {
   const nothing = () => {};
   const key = new Uint8Array([1]);
   const operation = new Operation(
@@ -333,7 +333,7 @@ Deno.test("backoff: it begins again with another owner, who may be about to serv
   assertEquals([refusedBy(before, 4), refusedBy(after, 1), refusedBy(after, 1)], [4, 1, 2]);
 });
 
-Deno.test("backoff: from 20 to 250 ms, at most half of it left out", () => {
+Deno.test("backoff: from 20 to 250 ms, with up to 50 % jitter", () => {
   const random = new SeededRandom(2);
   for (const [failures, fullMs] of [[1, 20], [2, 40], [4, 160], [5, 250], [60, 250]] as const) {
     const waits = Array.from({ length: 200 }, () => backoffMs(failures, random));

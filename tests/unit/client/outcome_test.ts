@@ -117,7 +117,7 @@ Deno.test("a write that was sent before the node died may have taken effect", as
   assertEquals(error.fields.slot, slotOf(KEY_A));
 });
 
-Deno.test("operations that meet a damaged copy go to the owner that takes over", async () => {
+Deno.test("operations that meet a corrupt replica go to the owner that takes over", async () => {
   const { world, nodes: [a, b], masters, client } = await cluster();
   a.script = () => "damaged";
   const put = client.put(KEY_A, "1");
@@ -137,7 +137,7 @@ Deno.test("an operation waits for its node to come back", async () => {
   assertEquals(nodes[0].operations.map(({ retry }) => retry), [false]);
 });
 
-Deno.test("the result of an earlier sending counts, and the later one is forgotten", async () => {
+Deno.test("the result of an earlier attempt counts, and the later one is forgotten", async () => {
   const { world, masters, nodes, client } = await cluster();
   const [a, b] = nodes;
   // The old owner answers slowly, and the new one not at all.
@@ -154,7 +154,7 @@ Deno.test("the result of an earlier sending counts, and the later one is forgott
   assertEquals(b.operations.map(({ retry }) => retry), [true]);
 });
 
-Deno.test("the error of an earlier sending settles it, and the later one goes on", async () => {
+Deno.test("the error of an earlier attempt settles it, and the later one goes on", async () => {
   const { world, masters, nodes, client } = await cluster();
   const [a, b] = nodes;
   await world.run(client.get(KEY_A));
@@ -180,7 +180,7 @@ Deno.test("the error of an earlier sending settles it, and the later one goes on
   assertEquals(b.operations.map(({ retry }) => retry), [true, true]);
 });
 
-Deno.test("'nothing changed' of an earlier sending is ignored: the later one may have been executed", async () => {
+Deno.test("'nothing changed' of an earlier attempt is ignored: the later one may have been executed", async () => {
   const { world, masters, nodes, client } = await cluster();
   const [a, b] = nodes;
   await world.run(client.get(KEY_A));

@@ -24,7 +24,7 @@ Deno.test("operations of one turn travel as one message to each owner", async ()
   assertEquals(nodes[0].streams, 1);
 });
 
-Deno.test("a few operations behind many unanswered ones share a message", async () => {
+Deno.test("a few operations behind many in flight share a message", async () => {
   const { world, nodes: [a], client } = await cluster();
   await world.run(client.get(KEY_A));
   a.script = () => "silence";
@@ -46,7 +46,7 @@ Deno.test("a client is connected to the nodes that it has needed, and to no othe
   assertEquals([a.streams, b.streams], [1, 1]);
 });
 
-Deno.test("a client that loses an owner connects to the other copies before one of them takes over", async () => {
+Deno.test("a client that loses an owner connects to the other replicas before one of them takes over", async () => {
   const { world, masters, nodes: [a, b], client } = await cluster();
   const { slots, ...rest } = ringOf(2, [a.node, b.node], () => a.node);
   masters[0].offer({ ...rest, slots: slots.map((slot) => ({ ...slot, isr: [a.node.ref, b.node.ref] })) });
@@ -88,7 +88,7 @@ Deno.test("nothing is sent between a full transport and its drained", async () =
   assertEquals(nodes[0].batches.map(({ operations }) => operations.length), [1, 1, 4]);
 });
 
-Deno.test("what waits behind 1024 unanswered operations was never sent, so its outcome is known", async () => {
+Deno.test("an operation queued behind 1024 in flight was never sent, so its outcome is known", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => "silence";
   const puts = Array.from({ length: 1500 }, () => client.put(KEY_A, "1", { timeoutMs: 100 }));
@@ -100,7 +100,7 @@ Deno.test("what waits behind 1024 unanswered operations was never sent, so its o
   assert(nodes[0].operations.every(({ timeLeftMs }) => timeLeftMs > 0 && timeLeftMs <= 100));
 });
 
-Deno.test("more operations than may be unanswered follow with the answers to those before", async () => {
+Deno.test("operations beyond the in-flight limit follow as replies arrive", async () => {
   const { world, nodes, client } = await cluster();
   const results = await world.run(client.putMany(Array.from({ length: 5000 }, () => [KEY_A, "1"])));
   assertEquals([results.length, nodes[0].operations.length], [5000, 5000]);
@@ -136,7 +136,7 @@ Deno.test("a get by an old ring asks the former owner alone, and rejects if that
   assertEquals(b.operations.length, 0);
 });
 
-Deno.test("wrong owner while no master lives: the node that refused has the ring", async () => {
+Deno.test("wrong owner while no master is up: the node that refused has the ring", async () => {
   const { world, masters, nodes, client } = await cluster();
   const [a, b] = nodes;
   for (const master of masters) master.kill();
@@ -165,7 +165,7 @@ Deno.test("wrong owner by a node that lags behind: tries again until it has caug
   assertEquals(nodes[0].operations.map(({ sequence }) => sequence), [1, 1, 1, 1]);
 });
 
-Deno.test("a new ring takes operations under way to the new owner; the old one's late answers do no harm", async () => {
+Deno.test("a new ring takes operations in flight to the new owner; the old one's late replies do no harm", async () => {
   const { world, masters, nodes, client } = await cluster();
   const [a, b] = nodes;
   a.script = () => "silence";
@@ -210,7 +210,7 @@ Deno.test("another incarnation of the same node is another owner", async () => {
   ]);
 });
 
-Deno.test("a broken stream: its operations go again, with the same client id and sequence", async () => {
+Deno.test("a broken stream: its operations are retried, with the same client id and sequence", async () => {
   const { world, nodes, client } = await cluster();
   const node = nodes[0];
   node.script = ({ sequence, retry }) => sequence > 0 && !retry ? "break" : undefined;
@@ -234,7 +234,7 @@ Deno.test("a broken stream: its operations go again, with the same client id and
   assertEquals(node.batches.at(-1)!.lowestUnfinished, 3);
 });
 
-Deno.test("a node that owes answers and answers no ping: the stream is given up, and all done again", async () => {
+Deno.test("a node that owes replies and answers no ping: the stream is given up, and its operations are retried", async () => {
   const { world, nodes, client } = await cluster();
   const node = nodes[0];
   await world.run(client.get(KEY_A));
@@ -252,7 +252,7 @@ Deno.test("a node that owes answers and answers no ping: the stream is given up,
   ]);
 });
 
-Deno.test("a node that owes answers and answers pings is waited for", async () => {
+Deno.test("a node that owes replies and answers pings is waited for", async () => {
   const { world, nodes, client } = await cluster();
   const node = nodes[0];
   node.script = () => "silence";
@@ -332,7 +332,7 @@ Deno.test("a message carries the writes of one client id", async () => {
   assertEquals(ids, [["1", true, true], ["2", false, true]]);
 });
 
-Deno.test("an answer that cannot be understood is no success", async () => {
+Deno.test("a reply that cannot be understood is no success", async () => {
   const { world, nodes, client } = await cluster();
   nodes[0].script = () => ({ outcome: Outcome.OUTCOME_UNSPECIFIED });
   const error = await assertRejects(
@@ -363,7 +363,7 @@ Deno.test("a lower or equal version is ignored", async () => {
   assertEquals(await client.ring(), newer);
 });
 
-Deno.test("a server is pinged once: from then on its stream says that it lives", async () => {
+Deno.test("a server is pinged once: from then on its stream shows that it is alive", async () => {
   const world = new World();
   const process = new SimProcess(world.scheduler, "server");
   const clock = new SimClock(process, new SeededRandom("clock"));
@@ -389,7 +389,7 @@ Deno.test("a server is pinged once: from then on its stream says that it lives",
 });
 
 for (const how of ["killed", "paused", "cut off"] as const) {
-  Deno.test(`the master is ${how}: the client changes over to the next one, and no operation fails`, async () => {
+  Deno.test(`the master is ${how}: the client switches to the next one, and no operation fails`, async () => {
     const { world, masters, nodes, client } = await cluster();
     // A standing stream does not tell of a paused or unreachable master within this test: the pings must.
     world.network.settings.keepaliveMs = 600_000;
@@ -404,12 +404,14 @@ for (const how of ["killed", "paused", "cut off"] as const) {
     assertEquals((await client.ring()).version, 2);
     assertEquals((await world.run(client.put(KEY_A, "1"))).outcome, "created");
     assert(
-      world.logged.some((line) => line.startsWith("debug changing over") && line.includes("127.0.0.1:9667")),
+      world.logged.some((line) =>
+        line.startsWith("debug following another server") && line.includes("127.0.0.1:9667")
+      ),
     );
   });
 }
 
-Deno.test("no master lives: operations go on, data nodes bring the ring, and the first master back is followed", async () => {
+Deno.test("no master is up: operations go on, data nodes bring the ring, and the first master back is followed", async () => {
   const { world, masters, nodes, client } = await cluster();
   for (const master of masters) master.kill();
   for (let i = 0; i < 20; i++) {
@@ -430,7 +432,7 @@ Deno.test("no master lives: operations go on, data nodes bring the ring, and the
   assertEquals(text((await world.run(client.get(KEY_A)))?.value), "19");
 });
 
-Deno.test("nobody lives for a while: the ring known stays in use", async () => {
+Deno.test("all servers are down for a while: the ring known stays in use", async () => {
   const { world, masters, nodes, client } = await cluster();
   for (const server of [...masters, ...nodes]) server.kill();
   await world.runMs(20_000);
@@ -536,7 +538,7 @@ Deno.test("a cluster that was replaced: the calls say so, and one line of the lo
   await assertRejects(() => world.run(client.watch(KEY_A).next()), KvError, words);
 });
 
-Deno.test("a master that lives and knows no newer ring: in need others are asked", async () => {
+Deno.test("a live master without a newer ring: a stuck client asks other servers", async () => {
   const { world, masters, nodes: [a, b], client } = await cluster();
   a.kill();
   for (const server of [masters[1], b]) {
