@@ -3,12 +3,12 @@
  * `fs`. With `jsr:@std/fs` in deno.json this file can go.
  */
 
-/** Creates the folder and its parents if they are missing. */
+/** Creates the directory and its parents if they are missing. */
 export function ensureDirSync(path: string): void {
   Deno.mkdirSync(path, { recursive: true });
 }
 
-/** Returns whether anything stands at the path. */
+/** Whether anything exists at the path. */
 export function existsSync(path: string): boolean {
   try {
     Deno.lstatSync(path);

@@ -1,6 +1,6 @@
 #!/bin/sh
-# kv in one file: this script, then an archive of the Deno runtime and the program. The first start unpacks the
-# archive into a private folder that is named by its hash; every start runs it from there.
+# kv in one file: this script, followed by an archive of Deno and the program. The first start unpacks the archive
+# into a private directory named after its hash, and every start runs it from there.
 set -eu
 
 hash=@HASH@
@@ -33,19 +33,18 @@ sha256() {
   { sha256sum 2>/dev/null || shasum -a 256; } | cut -d ' ' -f 1
 }
 
-# Whoever cleans the cache folder may have taken some of the files.
+# A cache cleaner may have removed some of the files.
 complete() {
   set -- "$unpacked"/*.js
   [ $# -eq @FILES@ ] && [ -x "$unpacked/deno" ]
 }
 
-# Unpacks aside and renames file by file into the final folder, the program that starts it last: a start that was cut off
-# leaves nothing that would be run, and of two starts at once each puts the same files in the place of the other's.
-# Nothing is ever taken away, or the other start would miss it.
+# Unpacks into a staging directory, then renames file by file, the runtime last. An interrupted start leaves nothing
+# runnable. Concurrent starts overwrite each other with identical files, and remove none that the other needs.
 unpack() {
   umask 077
-  mkdir -p "$cache" || fail "cannot make the cache folder $cache; name another with XDG_CACHE_HOME"
-  staging=$(mktemp -d "$cache/.unpack.XXXXXX") || fail "cannot write to $cache; name another folder with XDG_CACHE_HOME"
+  mkdir -p "$cache" || fail "cannot make the cache directory $cache; name another with XDG_CACHE_HOME"
+  staging=$(mktemp -d "$cache/.unpack.XXXXXX") || fail "cannot write to $cache; name another directory with XDG_CACHE_HOME"
   trap 'rm -rf "$staging"' EXIT
   trap 'exit 6' HUP INT TERM
   [ "$(payload | sha256)" = "$hash" ] || fail "$self is damaged: its content does not match its hash; fetch or build it again"
@@ -58,7 +57,7 @@ unpack() {
 
 # Another user's directory in a shared place is neither written to nor run.
 own() {
-  [ ! -L "$unpacked" ] && { [ -O "$unpacked" ] || installed_by_root; } || fail "$unpacked belongs to another user; name another folder with XDG_CACHE_HOME"
+  [ ! -L "$unpacked" ] && { [ -O "$unpacked" ] || installed_by_root; } || fail "$unpacked belongs to another user; name another directory with XDG_CACHE_HOME"
 }
 
 # A container image unpacks the program once, as root, for whichever user runs it.
@@ -75,7 +74,7 @@ if [ "${1:-}" = up ]; then
     case $argument in --zookeeper | --zookeeper=*) run=--allow-run=$self ;; esac
   done
 fi
-# These give way to servers on the same machine. kv itself cannot make V8's threads do so.
+# Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac
 export KV_SELF="$self" DENO_DIR="$unpacked/deno-dir" DENO_NO_UPDATE_CHECK=1
 exec "$unpacked/deno" run --quiet --no-config --no-lock --cached-only --no-npm --no-remote --unstable-lazy-dynamic-imports \

@@ -1,6 +1,6 @@
-# What kv may do, for scripts/kv and scripts/build. Data folders and files are named by the user, and so are the
-# addresses: reading, writing and the network cannot be narrowed. Of the environment only these names are seen, the
-# rest reads as absent; statfs tells how much room a disk has, and by setPriority a backup gives way to servers.
+# Deno's permissions and flags for kv, shared by scripts/kv and scripts/build. The user chooses paths and addresses,
+# so file and network access cannot be narrowed. Only the listed environment variables are visible; the others read
+# as unset. statfs reports free disk space, and setPriority lowers the priority of a backup.
 # shellcheck shell=bash disable=SC2034
 kv_permissions=(
   --no-prompt
@@ -12,14 +12,14 @@ kv_permissions=(
   --ignore-env
 )
 
-# How kv runs. V8's young generation is two halves of 8 MB at most, not of 32: nodes with many keys take far less memory.
-# One thread collects it: on a busy machine it would wait for its helpers. A full collection holds up writes, and by
-# itself V8 begins one whenever its memory has grown by a tenth.
+# Semi-spaces of 8 MB instead of 32 save much memory on nodes with many keys. Scavenging is single-threaded, because on
+# a busy machine it would wait for its helper threads. A full collection stalls writes, and by default V8 starts one
+# whenever the heap has grown by a tenth.
 kv_young=--max-semi-space-size=8,--no-parallel-scavenge
 kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-max-growing-factor=1.4
-# Marking is left to its thread. Otherwise V8 takes every free moment of the event loop for it, 25 ms in all.
+# Marking stays on its own thread. Otherwise V8 fills every idle moment of the event loop with it, 25 ms per cycle.
 kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
-# One thread compiles: more of them would take all cores of a small machine at once.
+# One thread per compiler: more would occupy all cores of a small machine.
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
 kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers")
 

@@ -1,4 +1,4 @@
-/** A cluster in a process of its own, on a data folder of its own, for benchmarks. */
+/** A cluster in one child process, with a data directory of its own, for benchmarks. */
 
 export interface BenchCluster extends AsyncDisposable {
   /** Address of the master. */
@@ -7,15 +7,15 @@ export interface BenchCluster extends AsyncDisposable {
   readonly folder: string;
   /** From the start of the process until it was ready. */
   readonly startMs: number;
-  /** Memory of the process now, and the most it ever was. */
+  /** The current and peak resident memory of the process. */
   memory(): { nowMiB: number; mostMiB: number };
-  /** Ends the process; its folder stays until the disposal. */
+  /** Stops the process. Its directory stays until disposal. */
   end(signal?: "SIGTERM" | "SIGKILL"): Promise<void>;
 }
 
 /**
- * Runs `scripts/kv` with the arguments and free ports, on a fresh folder or on one that another left; resolves when it
- * says that it is ready.
+ * Runs `scripts/kv` on free ports, in a fresh directory or one that an earlier cluster left. Resolves when it is
+ * ready.
  */
 export async function startCluster(args: readonly string[], left?: string): Promise<BenchCluster> {
   const folder = left ?? await Deno.makeTempDir({ prefix: "kv-bench-" });
@@ -56,7 +56,7 @@ export async function startCluster(args: readonly string[], left?: string): Prom
   };
 }
 
-/** Deno lets a program with all rights alone look at another process. */
+/** Reads /proc, which Deno allows only with --allow-all. */
 export function memoryOf(pid: number): { nowMiB: number; mostMiB: number } {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   const mib = (name: string) => Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)![1]) / 1024;

@@ -1,6 +1,6 @@
 /**
- * How long clients notice a failure: three data nodes, two standbys, two masters and three ZooKeeper servers, each on a
- * network host of its own, under a light load.
+ * Measures how long a failure affects clients. Three data nodes, two standbys, two masters and three ZooKeeper
+ * servers run under a light load, each in its own network namespace.
  *
  *     deno task bench:failover [--runs 50] [--only kill-data,kill-master] [--standbys 2]
  */
@@ -22,7 +22,7 @@ const runs = Number(args.runs ?? 50);
 const standbys = Number(args.standbys ?? 2);
 const only = args.only === undefined ? SCENARIOS.map(({ name }) => name) : String(args.only).split(",");
 
-/** Shows the runs that succeeded also when one fails. */
+/** Prints the successful runs even if one fails. */
 async function measure(stage: Stage, scenario: Scenario): Promise<void> {
   const results: Figures[] = [];
   try {

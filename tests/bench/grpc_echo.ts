@@ -1,4 +1,4 @@
-/** Unary calls of grpc-js with nothing around them: what the library alone costs, between two processes. */
+/** Unary grpc-js calls between two processes, without kv: the baseline cost of the library. */
 
 import { Client, credentials, Metadata, Server, ServerCredentials } from "@grpc/grpc-js";
 import { Buffer } from "node:buffer";

@@ -1,4 +1,4 @@
-/** A load of operations at a fixed number in flight, and its figures. */
+/** A closed-loop load with a fixed number of operations in flight, and its throughput and latency. */
 
 import { build, type Histogram } from "hdr-histogram-js";
 
@@ -11,7 +11,10 @@ export interface Figures {
   readonly maxMs: number;
 }
 
-/** Keeps `inFlight` calls of `operate` going for `seconds`, after a warm-up of half as long, and `warm` between the two. */
+/**
+ * Keeps `inFlight` calls of `operate` running for `seconds`, after a warm-up of half as long. Calls `warm` between
+ * the two.
+ */
 export async function measure(
   inFlight: number,
   seconds: number,

@@ -1,6 +1,6 @@
 /**
- * `deno task bench:many [--nodes 20] [--keys 20000]`: data nodes as real processes on ZooKeeper. All join one that has
- * all keys, a few at a time; then all but the first leave, at once. Prints the times; exit code 1 when a key is lost.
+ * `deno task bench:many [--nodes 20] [--keys 20000]`: real data nodes join one that has all keys, a few at a time.
+ * Then all but the first leave at once. Prints the durations. Exit code 1: a key was lost.
  */
 
 import { parseArgs } from "@std/cli";
@@ -13,7 +13,7 @@ import { eventually, TempFolder } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 
 const AT_ONCE = 1000;
-/** More processes than that would keep two cores busy with starting alone. */
+/** Starting more processes at once would saturate two cores. */
 const STARTED_AT_ONCE = 4;
 
 const flags = parseArgs(Deno.args, { string: ["nodes", "keys"] });
@@ -34,7 +34,7 @@ async function assertAllThere(client: Client): Promise<void> {
   if (lost.length > 0) throw new Error(`${lost.length} keys are lost, the first of them ${lost[0]}`);
 }
 
-/** Until the ring lists so many data nodes, each with its share. */
+/** Waits until the ring lists this many data nodes, each with its share. */
 async function settled(client: Client, count: number): Promise<void> {
   await eventually(`${count} data nodes with their shares`, async () => {
     const ring = await client.ring();

@@ -12,7 +12,7 @@ import { createClient } from "../../core/client/client.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
 import { type BenchCluster, startCluster } from "./cluster.ts";
-import { usedUs } from "./processor_time.ts";
+import { usedUs } from "./cpu_time.ts";
 
 const ARGS = ["up", "--masters", "1", "--data", "1", "--standbys", "0"];
 const IN_FLIGHT = 256;

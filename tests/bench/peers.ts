@@ -1,13 +1,13 @@
 /**
- * kv beside etcd and Redis, all on this machine. A write is answered when it is on the disks of all copies (etcd: of two
- * out of three). Keys have 16 bytes and values 100.
+ * Compares kv with etcd and Redis on this machine. A write is acknowledged when all replicas have fsynced it
+ * (etcd: two of three). Keys have 16 bytes and values 100.
  *
- * Prints the table of README.md and tests/README.md. In each round one store after the other is started and loaded, and its owner (or leader)
- * is killed. The table has the medians of all rounds. A round takes two minutes; nothing else should run meanwhile.
+ * Each round starts one store after the other, loads it, and kills its owner or leader. The output is the table in
+ * tests/bench/README.md, with the medians of all rounds. A round takes two minutes, and needs an idle machine.
  *
  *     deno task bench:peers [--rounds 5] [--seconds 2] [--only kv2,kv3,etcd,redis] [--tls] [--json]
  *
- * With --tls everything is encrypted, and clients show certificates. Redis is left out.
+ * --tls uses mutual TLS everywhere, and omits Redis.
  */
 
 import { parseArgs } from "@std/cli";
@@ -18,15 +18,15 @@ import { etcd } from "./peers/etcd.ts";
 import { kv } from "./peers/kv.ts";
 import { KEYS, type Operation, type Peer, type PreparedPeer, type RunningPeer } from "./peers/peer.ts";
 import { redis } from "./peers/redis.ts";
-import { usedUs } from "./processor_time.ts";
+import { usedUs } from "./cpu_time.ts";
 
 const PEERS: readonly Peer[] = [kv(2), kv(3), etcd, redis];
-const UNDER_WAY = [1, 16, 256];
+const IN_FLIGHT_COUNTS = [1, 16, 256];
 const ADDERS = 64;
-/** A store that hangs does not hold up the others for longer. */
+/** The timeout for one store in one round. */
 const TURN_MS_MAX = 300_000;
 
-/** This many keys are written again and again while the owner is killed. */
+/** The number of keys that are written continuously while the owner is killed. */
 const PROBES = 16;
 const PROBE_EVERY_MS = 4;
 const BEFORE_KILL_MS = 500;
@@ -35,25 +35,25 @@ const BEFORE_KILL_MS = 500;
 async function measure(peer: RunningPeer, seconds: number): Promise<Figures> {
   const figures: Record<string, number> = {};
   // Gives all keys their values.
-  await peer.load("put", Math.max(...UNDER_WAY), seconds, () => {});
-  let processorUs: Figures = {};
+  await peer.load("put", Math.max(...IN_FLIGHT_COUNTS), seconds, () => {});
+  let cpuUs: Figures = {};
   for (const [operation, name] of [["put", "writes"], ["get", "reads"]] as const) {
-    for (const underWay of UNDER_WAY) {
-      const load = await measureLoad(peer, operation, underWay, seconds);
-      figures[`${name} per second, ${underWay} under way`] = load.perSecond;
-      if (operation === "put") processorUs = load.processorUs;
+    for (const inFlight of IN_FLIGHT_COUNTS) {
+      const load = await measureLoad(peer, operation, inFlight, seconds);
+      figures[`${name}/s, ${inFlight} in flight`] = load.perSecond;
+      if (operation === "put") cpuUs = load.cpuUs;
     }
   }
   const adds = await measureLoad(peer, "add", ADDERS, seconds);
-  figures[`additions to one number per second, ${ADDERS} under way`] = adds.perSecond;
-  for (const [part, us] of Object.entries(processorUs)) {
-    figures[`processor time of a write: ${part} (us)`] = us;
+  figures[`adds/s on one key, ${ADDERS} in flight`] = adds.perSecond;
+  for (const [part, us] of Object.entries(cpuUs)) {
+    figures[`CPU time per write: ${part} (us)`] = us;
   }
-  figures["pause after `kill -9` of the owner (s)"] = await measurePause(peer) / 1000;
+  figures["failover after `kill -9` of the owner (s)"] = await measurePause(peer) / 1000;
   return figures;
 }
 
-async function measureLoad(peer: RunningPeer, operation: Operation, underWay: number, seconds: number) {
+async function measureLoad(peer: RunningPeer, operation: Operation, inFlight: number, seconds: number) {
   const used = () =>
     Object.entries(peer.processes).map(([part, pids]) => {
       const us = usedUs(pids.map((pid) => ({ pid })));
@@ -61,13 +61,13 @@ async function measureLoad(peer: RunningPeer, operation: Operation, underWay: nu
     });
   let startMs = 0;
   let before = used();
-  const operations = await peer.load(operation, underWay, seconds, () => {
+  const operations = await peer.load(operation, inFlight, seconds, () => {
     startMs = performance.now();
     before = used();
   });
   const perSecond = operations / (performance.now() - startMs) * 1000;
-  const processorUs = used().map(([part, us], i) => [part, (us - before[i]![1]) / operations]);
-  return { perSecond, processorUs: Object.fromEntries(processorUs) as Figures };
+  const cpuUs = used().map(([part, us], i) => [part, (us - before[i]![1]) / operations]);
+  return { perSecond, cpuUs: Object.fromEntries(cpuUs) as Figures };
 }
 
 /** Kills the owner; returns the longest time in which one of the keys could not be written. */
@@ -107,7 +107,7 @@ function table(results: ReadonlyMap<string, readonly Figures[]>): string {
   return [row(["", ...results.keys()]), rule, ...lines].join("\n");
 }
 
-/** Rejects when somebody ends the program, or when a turn takes too long. */
+/** Rejects on a signal, or when a turn times out. */
 const { promise: ended, reject: end } = Promise.withResolvers<never>();
 ended.catch(() => {});
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
@@ -115,7 +115,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 }
 
 async function turn({ start }: PreparedPeer, seconds: number): Promise<Figures> {
-  // Beside the program, as a temporary folder may be in memory.
+  // In the working directory, because the temporary directory may be in memory.
   await using folder = await TempFolder.make(".");
   await using peer = await start(folder.path);
   const alarm = setTimeout(() => end(new Error(`not done within ${TURN_MS_MAX / 1000} s`)), TURN_MS_MAX);
@@ -126,7 +126,7 @@ async function turn({ start }: PreparedPeer, seconds: number): Promise<Figures> 
   }
 }
 
-/** Prepares all, so that everything that is missing is told at once. */
+/** Prepares all stores first, to report every missing prerequisite at once. */
 async function prepare(peers: readonly Peer[], folder: string, tls?: string): Promise<PreparedPeer[]> {
   const prepared = await Promise.allSettled(peers.map((peer) => peer.prepare(folder, tls)));
   const missing = prepared.filter((each) => each.status === "rejected").map(({ reason }) =>
@@ -136,7 +136,7 @@ async function prepare(peers: readonly Peer[], folder: string, tls?: string): Pr
   return prepared.filter((each) => each.status === "fulfilled").map(({ value }) => value);
 }
 
-/** Returns the folder of the servers' certificate. */
+/** Returns the directory of the servers' certificate. */
 async function certificates(folder: string): Promise<string> {
   for (const kind of ["ca", "node"]) await runKv(["cert", kind, "--dir", folder]);
   return `${folder}/node`;

@@ -1,6 +1,6 @@
 /**
- * Measures what programs use beside gets and puts, on one data node and a standby: lists among a million keys, how soon a watch tells
- * of a change, and what a thousand watches cost those who write.
+ * Measures, on one data node and a standby: lists among a million keys, watch latency, and the cost of a thousand
+ * watches to writers.
  *
  *     deno task bench:programs [--keys 1000000] [--seconds 5]
  */
@@ -26,7 +26,7 @@ function show(what: string, takenMs: readonly number[]): void {
   console.log(`${what.padEnd(52)} p50 ${half.toFixed(2)} ms, p99 ${most.toFixed(2)} ms`);
 }
 
-/** Lists 100 keys at a time, here and there among all. */
+/** Lists 100 keys at a time, at scattered prefixes. */
 async function lists(client: Client): Promise<void> {
   const takenMs: number[] = [];
   for (let i = 0; i < 1000; i++) {
@@ -39,7 +39,7 @@ async function lists(client: Client): Promise<void> {
   show(`a list of 100 keys among ${keyCount}`, takenMs);
 }
 
-/** From the call of a put to the change at a watch of all such keys. */
+/** The time from the call of a put to its event at a prefix watch. */
 async function latency(writer: Client, watcher: Client): Promise<void> {
   const [takenMs, answeredMs]: [number[], number[]] = [[], []];
   const changes = watcher.watch({ prefix: "news-" });
@@ -67,7 +67,7 @@ async function latency(writer: Client, watcher: Client): Promise<void> {
   await pause(1000);
   await changes.return?.();
   await watching;
-  show(`a put is answered, at ${WRITES_PER_SECOND} writes/s`, answeredMs);
+  show(`put latency, at ${WRITES_PER_SECOND} writes/s`, answeredMs);
   show(`its change reaches a watch, at ${WRITES_PER_SECOND} writes/s`, takenMs);
 }
 
@@ -81,7 +81,7 @@ async function main(): Promise<void> {
   await latency(workload.client, watcher);
   const value = new Uint8Array(100).fill(0x76);
   const put = (key: Uint8Array) => workload.client.put(key, value);
-  const alone = await workload.show("puts, 64 in flight, nobody watches", 64, put);
+  const alone = await workload.show("puts, 64 in flight, no watches", 64, put);
   await Promise.all(Array.from({ length: WATCHES }, async (_, i) => {
     const changes = watcher.watch(`key-${String(i).padStart(12, "0")}`);
     while ((await changes.next()).value?.type !== "ready");

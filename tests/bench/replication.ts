@@ -1,9 +1,9 @@
 /**
- * A master, a data node, a standby in sync, and a client, each a process. Keys have 16 bytes and values 100. Every put is
- * on both disks before its answer. The processor time of each process tells more than the rate, because they share the
- * machine. Then gets of a second cluster, whose copies confirm them, take turns with those of the first.
+ * A master, a data node, an in-sync standby and a client, each a process. Keys have 16 bytes and values 100. Both
+ * nodes fsync every put before the reply. CPU time per process says more than throughput, because they share the
+ * machine. Finally, gets alternate between this cluster and one with confirmed reads.
  *
- *     deno task bench:replication [--seconds 4] [--standbys 1]    --standbys 0 shows what the copies cost
+ *     deno task bench:replication [--seconds 4] [--standbys 1]    --standbys 0 shows the cost of replication
  */
 
 import { TempFolder } from "../e2e/harness/process.ts";
@@ -22,7 +22,7 @@ const standbys = Number(args.standbys ?? 1);
 await using folder = await TempFolder.make();
 await using ensemble = await Ensemble.start(folder.path, 1);
 
-/** Starts a cluster, with its copies in sync and a value for every key. */
+/** Starts a cluster, with its replicas in sync and a value for every key. */
 async function start(name: string, nodeFlags: readonly string[]) {
   const path = `${folder.path}/${name}`;
   await Deno.mkdir(path);
@@ -61,7 +61,7 @@ for (const inFlight of [64, 1]) {
     `confirmed gets to leased ones, ${inFlight} in flight, median: ${ratios[ROUNDS >> 1]!.toFixed(2)}`,
   );
 }
-// A copy that falls behind is taken out, and then what was measured is not what was asked for.
+// A follower that lags is removed from the in-sync set, which would invalidate the measurement.
 if ((await workload.client.ring()).version !== version) {
   console.error("the ring changed meanwhile: a standby was not in sync all the time");
   Deno.exitCode = 1;

@@ -1,6 +1,6 @@
 /**
- * A data node and a client process, keys of 16 bytes and values of 100. Every put is synced before its answer. Unary gets
- * take turns with calls of grpc-js alone, because the machine's speed changes from minute to minute.
+ * A data node and a client process. Keys have 16 bytes and values 100. Every put is fsynced before the reply.
+ * Unary gets alternate with bare grpc-js calls, because the machine's speed varies from minute to minute.
  *
  *     deno task bench:rpc [--seconds 4]
  */

@@ -26,7 +26,7 @@ function newTransport(): Transport {
   return grpcTransport({ clock: systemClock, log: stderrLog("info", "bench") });
 }
 
-/** Answers from memory; prints its address. */
+/** Serves from memory, and prints its address. */
 async function serve(): Promise<void> {
   let version = 0;
   const answer = ({ id, kind }: Operation): Reply =>
@@ -60,7 +60,7 @@ interface Figures {
   readonly latenciesMs: readonly number[];
 }
 
-/** Keeps `inFlight` operations on one stream; those that fall due in the same turn go out as one message. */
+/** Keeps `inFlight` operations on one stream. Those that start in the same turn share a message. */
 function runStream(transport: Transport, to: Address, kind: OperationKind, inFlight: number, ms: number) {
   return new Promise<Figures>((resolve, reject) => {
     const sentAtMs = new Float64Array(inFlight);
@@ -101,7 +101,7 @@ function runStream(transport: Transport, to: Address, kind: OperationKind, inFli
         resolve({ operations, seconds: (performance.now() - startMs) / 1000, latenciesMs });
       },
     });
-    // Several messages are under way at a time, as with many callers.
+    // Several messages are in flight at a time, as with many callers.
     const perMessage = Math.ceil(inFlight / 4);
     for (let id = 0; id < inFlight; id += perMessage) {
       send(Array.from({ length: Math.min(perMessage, inFlight - id) }, (_, index) => id + index));

@@ -1,6 +1,6 @@
 /**
- * Whether a cluster stays as good as it is in its first minute: under mixed load for half an hour, under more load than
- * it can take, and with more clients than it has work for. Prints a table of Markdown.
+ * Measures a cluster under sustained mixed load, under overload, with many clients, and during backups and
+ * catch-up. Prints a Markdown table.
  *
  *     deno task bench:steady [--minutes 30] [--keys 1000000] [--only steady,busy,clients]
  */
@@ -63,14 +63,14 @@ async function overload(): Promise<Row[]> {
   const figures = await measureOverload();
   const errors = Object.entries(figures.errors).map(([code, times]) => `${code} ${count(times)}`);
   return [
-    ["puts per second, 256 under way", count(figures.bestPerSecond), ""],
-    ["one program asks for ten times as many: asked for", count(figures.askedPerSecond), ""],
-    ["answered, in per cent of the first line", count(figures.answeredPercent), "90 at least"],
-    ["p99 of those that were answered", ms(figures.p99Ms), ""],
+    ["puts per second, 256 in flight", count(figures.bestPerSecond), ""],
+    ["one client offers ten times as many: offered", count(figures.askedPerSecond), ""],
+    ["acknowledged, in per cent of the first line", count(figures.answeredPercent), "90 at least"],
+    ["p99 of the acknowledged puts", ms(figures.p99Ms), ""],
     ["errors", errors.join("; "), ""],
-    ["all is quiet after", ms(figures.quietAfterMs), "2000 ms"],
-    ["a put of a modest program takes so many times longer", figures.slowdown.toFixed(1), "3 at most"],
-    ["the same if that one never rests between two puts", figures.restlessSlowdown.toFixed(1), "3 at most"],
+    ["drained after", ms(figures.quietAfterMs), "2000 ms"],
+    ["slowdown of a light client's puts", figures.slowdown.toFixed(1), "3 at most"],
+    ["the same without pauses between its puts", figures.backToBackSlowdown.toFixed(1), "3 at most"],
   ];
 }
 
@@ -80,14 +80,14 @@ async function clients(): Promise<Row[]> {
   const figures = await measureConnections(CLIENTS);
   return [
     [
-      `${count(CLIENTS)} clients, each with an operation per second: answered per second`,
+      `${count(CLIENTS)} clients, each with an operation per second: replies per second`,
       count(figures.answeredPerSecond),
       count(CLIENTS),
     ],
     ["operations that failed", String(figures.failed), "0"],
     ["p50 and p99", `${ms(figures.p50Ms)} and ${ms(figures.p99Ms)}`, "p99 below 50 ms"],
     [
-      "processor time for a client that asks for nothing, per second",
+      "CPU time per idle client and second",
       `${figures.idleClientUs.toFixed(1)} us`,
       "",
     ],
@@ -99,7 +99,7 @@ async function copies(): Promise<Row[]> {
   const figures = await measureCopies(keyCount);
   const { idleSeconds, loadedSeconds, writesPerSecond, p99BeforeMs, p99MeanwhileMs, failures } = figures;
   return [
-    [`a new copy of ${count(keyCount)} keys is in sync, idle`, `${idleSeconds.toFixed(1)} s`, "10 s"],
+    [`a new replica of ${count(keyCount)} keys is in sync, idle`, `${idleSeconds.toFixed(1)} s`, "10 s"],
     [`another one, at ${count(writesPerSecond)} writes/s`, `${loadedSeconds.toFixed(1)} s`, "30 s"],
     ["p99 of the writes before", ms(p99BeforeMs), ""],
     ["p99 meanwhile", ms(p99MeanwhileMs), "three times as much"],

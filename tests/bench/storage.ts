@@ -14,7 +14,7 @@ import { fnv1a32Binary } from "../../core/ring/keys.ts";
 import { Engine, RecordKind } from "../../core/storage/engine.ts";
 
 const MSN = 137;
-/** Another one for each process, as with clients: sequences begin at 1. */
+/** A new client ID per process, because sequence numbers begin at 1. */
 const CLIENT = String(Deno.pid).padStart(16, "c");
 
 const flags = parseArgs(Deno.args, {
@@ -24,7 +24,7 @@ const flags = parseArgs(Deno.args, {
 const seconds = Number(flags.seconds ?? 5);
 const keyCount = Number(flags.keys ?? 1_000_000);
 const keyBytes = Number(flags["key-bytes"] ?? 16);
-/** Beside the program, as a temporary folder may be in memory. */
+/** In the working directory, because the temporary directory may be in memory. */
 const folder = String(flags.dir ?? Deno.makeTempDirSync({ dir: ".", prefix: "bench-storage-" }));
 
 const keyOf = (i: number) => String(i).padStart(keyBytes, "k");
@@ -60,8 +60,19 @@ class Writer {
     const sequence = ++this.#sequence;
     const lowestUnfinished = Math.max(1, sequence - 256);
     this.engine.append({
-      ...{ kind: RecordKind.Put, slot, epoch: 1, lsn, key, hash, value },
-      ...{ clientId: CLIENT, sequence, lowestUnfinished, outcome: 1, requestHash: 1, dueMs: 0 },
+      kind: RecordKind.Put,
+      slot,
+      epoch: 1,
+      lsn,
+      key,
+      hash,
+      value,
+      clientId: CLIENT,
+      sequence,
+      lowestUnfinished,
+      outcome: 1,
+      requestHash: 1,
+      dueMs: 0,
     });
     this.#waiting[slot]!.push([lsn, done]);
   }
@@ -76,7 +87,7 @@ class Writer {
   }
 }
 
-/** Keeps `inFlight` puts under way until `more` is false; returns their latencies in milliseconds. */
+/** Keeps `inFlight` puts running until `more` is false. Returns their latencies in milliseconds. */
 async function load(engine: Engine, inFlight: number, more: (started: number) => boolean): Promise<number[]> {
   const writer = new Writer(engine);
   const latencies: number[] = [];
@@ -188,7 +199,7 @@ async function firstList(): Promise<void> {
   await engine.close();
 }
 
-/** Runs a part in a process of its own, so that what it measures is not what was before. */
+/** Runs a part in a fresh process, so that earlier parts do not affect it. */
 async function inProcess(part: string): Promise<void> {
   const own = ["--part", part, "--dir", folder, "--keys", String(keyCount), "--seconds", String(seconds)];
   own.push("--key-bytes", String(keyBytes));

@@ -1,14 +1,14 @@
 /**
- * How fast a node gets the copies of all slots: one data node is filled, then a standby starts, and its copies come as
- * snapshots at a rate that is not limited. Told are the bytes of keys and values, the time from the first snapshot until
- * the standby is in sync with all slots, and the processor time of both.
+ * Measures snapshot transfers: one data node is filled, then a standby starts and receives all slots, unthrottled.
+ * Prints the bytes of keys and values, the time from the first snapshot until all slots are in sync, and the CPU
+ * time of both nodes.
  *
  *     deno task bench:transfer [--keys 1000000] [--value-bytes 100] [--rounds 1]
  */
 
 import { parseArgs } from "@std/cli";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
-import { usedUs } from "./processor_time.ts";
+import { usedUs } from "./cpu_time.ts";
 import { Workload } from "./workload.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { statusOf } from "../e2e/harness/health.ts";
@@ -33,7 +33,7 @@ const owner = cluster.dataNodes[0]!;
 await workload.fill(keys, valueBytes);
 for (let round = 0; round < rounds; round++) await transfer(await cluster.addStandby());
 
-/** Waits until the standby has all, prints what that took, and ends it. */
+/** Waits until the standby is in sync, prints the figures, and stops it. */
 async function transfer(standby: Server): Promise<void> {
   const processes = [
     { name: "data node", pid: owner.process.pid },
@@ -57,11 +57,11 @@ async function transfer(standby: Server): Promise<void> {
   );
   const values = `${keys} values of ${valueBytes} bytes`;
   const rate = `${mib.toFixed(1)} MiB in ${seconds.toFixed(2)} s: ${(mib / seconds).toFixed(1)} MiB/s`;
-  console.log(`${values}: ${rate}   processor time: ${used.join(", ")}`);
+  console.log(`${values}: ${rate}   CPU time: ${used.join(", ")}`);
   await standby.process.kill();
 }
 
-/** The data node's status, as soon as it is as it should be. */
+/** Polls the data node's status until it satisfies the condition. */
 async function look(isSo: (status: StatusReply) => boolean): Promise<StatusReply> {
   for (;;) {
     const status = await statusOf(workload, owner);

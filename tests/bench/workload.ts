@@ -6,7 +6,7 @@ import type { Transport } from "../../core/platform/ports.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
 import { type Figures, figuresLine, measure } from "./load.ts";
-import { usedLine, usedUs, type Watched } from "./processor_time.ts";
+import { usedLine, usedUs, type Watched } from "./cpu_time.ts";
 
 const KEYS = 100_000;
 const FILLED_AT_ONCE = 1000;
@@ -19,7 +19,7 @@ export class Workload implements Disposable {
   readonly client: Client;
   readonly transport: Transport & { close(): void };
 
-  /** `watched`: processes whose processor time is told as well. */
+  /** `watched`: processes whose CPU time is reported too. */
   constructor(
     masters: readonly string[],
     private readonly seconds: number,
@@ -56,7 +56,7 @@ export class Workload implements Disposable {
     inFlight: number,
     operate: (key: Uint8Array) => Promise<unknown>,
   ): Promise<Figures> {
-    // Neighbours in time are far apart in the list: 7919 is a prime.
+    // A prime stride spreads consecutive operations over the keys.
     const operateAt = (index: number) => operate(keys[(index * 7919) % KEYS]!);
     let before: number[] = [];
     const figures = await measure(inFlight, this.seconds, operateAt, () => before = usedUs(this.watched));

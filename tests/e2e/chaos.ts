@@ -1,10 +1,10 @@
 /**
- * A real cluster, each process on a network host of its own, under faults and with data nodes that join, leave and come
- * back, while `kv bench check` watches its promises.
+ * Runs a real cluster under random faults and membership changes, each process in its own network namespace, while
+ * `kv bench check` checks linearizability.
  *
  *     deno task chaos [--minutes 3] [--every 5] [--seed S] [--rate 600] [--data 3] [--standbys 2] [--history FILE]
  *
- * The same seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: no promise broken.
+ * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
  */
 
 import { parseArgs } from "@std/cli";
@@ -16,7 +16,7 @@ import { KvProcess, TempFolder } from "./harness/process.ts";
 
 const CLIENTS = 16;
 const KEYS = 200;
-/** Further keys that nobody writes again: they make the copies worth moving. */
+/** Keys that are written once, so that the transfers have data to move. */
 const KEPT_KEYS = 20_000;
 
 export interface ChaosOptions {
@@ -51,7 +51,7 @@ export async function chaos(network: Network, options: ChaosOptions): Promise<nu
     for (const [kind, count] of [...run.counts].toSorted()) {
       console.log(`${String(count).padStart(5)}  ${kind}`);
     }
-    console.log(`${String(run.missed).padStart(5)}  times nobody could be hit`);
+    console.log(`${String(run.missed).padStart(5)}  turns without an available target`);
   }
   const code = await check.ended();
   for (const group of GROUPS) await world.recovered(group);
@@ -70,7 +70,7 @@ function checkArgs(masters: readonly string[], seconds: number, { rate, history 
   return ["bench", "check", ...args, ...(history === undefined ? [] : ["--history", history])];
 }
 
-/** Undefined: they are wrong, and it has been said how. */
+/** Prints the problems and returns undefined if the arguments are invalid. */
 function optionsOf(args: readonly string[]): ChaosOptions | undefined {
   const names = [...Object.keys(DEFAULTS), "history"];
   const problems: string[] = [];
@@ -81,7 +81,7 @@ function optionsOf(args: readonly string[]): ChaosOptions | undefined {
   const given = parseArgs([...args], { string: names, unknown });
   const number = (name: "minutes" | "every" | "rate" | "data" | "standbys") => {
     const value = Number(given[name] ?? DEFAULTS[name]);
-    if (!(value >= 0)) problems.push(`--${name} ${given[name]} is no number from 0`);
+    if (!(value >= 0)) problems.push(`--${name} ${given[name]} is not a non-negative number`);
     return value;
   };
   const options = {

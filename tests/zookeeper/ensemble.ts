@@ -1,9 +1,11 @@
+/** A ZooKeeper ensemble that lasts for one test. */
+
 import { Ensemble } from "../../scripts/zk_ensemble.ts";
 import { freePort } from "../e2e/harness/ports.ts";
 
 /**
- * Starts an ensemble on free ports in a folder of its own; disposing ends it and removes the folder. `tls` names
- * certificates.
+ * Starts an ensemble on free ports in a temporary directory. Disposal stops it and removes the directory. `tls` is
+ * a certificate directory.
  */
 export async function temporaryEnsemble(nodes = 3, tls?: string): Promise<Ensemble & AsyncDisposable> {
   const folder = await Deno.makeTempDir({ prefix: "kv-zookeeper-" });

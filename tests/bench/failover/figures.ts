@@ -6,8 +6,8 @@ import type { Sample } from "./probes.ts";
 export type Figures = Readonly<Record<string, number>>;
 
 /**
- * How long nothing succeeded on the slots: on all of them together (from the last operation that succeeded to the first
- * that did again), and on the slot where it took longest. What came before `fromMs` counts as where a gap can begin.
+ * The longest time without a successful operation: over all the slots together, and on the worst slot. A sample
+ * before `fromMs` counts only as the start of a gap.
  */
 export function outage(samples: readonly Sample[], slots: ReadonlySet<number>, fromMs: number): Figures {
   const good = samples.filter(({ slot, error }) => slots.has(slot) && error === undefined);
@@ -29,7 +29,7 @@ export function longest(samples: readonly Sample[], fromMs: number, toMs = Infin
   return Math.max(0, ...inside.map(({ startMs, endMs }) => endMs - startMs));
 }
 
-/** The value that this share of the runs does not exceed. */
+/** The nearest-rank percentile. */
 export function percentile(values: readonly number[], percent: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(percent / 100 * sorted.length) - 1)]!;

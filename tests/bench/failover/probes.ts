@@ -1,13 +1,19 @@
-/** Clients that read and write without a break, one on each slot of interest, and note when each operation ended how. */
+/**
+ * Probes: clients that continuously read and write one slot each, and record the time and result of every
+ * operation.
+ */
 
 import type { Client } from "../../../core/client/api.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
 import { fnv1a32 } from "../../../core/ring/keys.ts";
 import { eventually } from "../../e2e/harness/process.ts";
 
-/** Between two operations of a probe: it adds this much to an outage at most, and leaves the machine to the servers. */
+/**
+ * The pause between a probe's operations. It leaves the CPU to the servers, and adds at most this much to an
+ * outage.
+ */
 const PAUSE_MS = 4;
-/** Operations are tried again and again by the client; one that takes longer has failed. */
+/** The client retries until this timeout. */
 const TIMEOUT_MS = 50_000;
 
 const VALUE = new Uint8Array(100).fill(0x76);
@@ -47,7 +53,7 @@ export class Probes implements AsyncDisposable {
     await eventually(`${operations} more operations`, () => this.samples.length >= goal || undefined);
   }
 
-  /** Starts anew with the notes. */
+  /** Discards the samples. */
   forget(): void {
     this.samples = [];
   }

@@ -1,4 +1,4 @@
-/** The failures that are measured, and what operators do to servers. */
+/** The failures and maintenance operations that bench:failover measures. */
 
 import { type Figures, longest, outage } from "./figures.ts";
 import type { Probes } from "./probes.ts";
@@ -33,7 +33,7 @@ const stopped: Failure = {
 };
 const cutOff: Failure = { begin: (victim) => victim.host!.cut(), end: (victim) => victim.host!.join() };
 
-/** Operations before a failure: so many that each slot has seen some, or as many as there are until a master takes over. */
+/** Operations before a failure: enough to reach every slot. */
 const SOME = 200;
 const MANY = 5000;
 
@@ -84,7 +84,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "restart-all",
-    title: "all nodes restarted in turn",
+    title: "rolling restart of all nodes",
     goals: { "failed operations": "0" },
     run: (stage) => notice(stage, () => stage.world.cluster.restartInTurn()),
   },
@@ -103,7 +103,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
 ];
 
-/** Measures what clients notice while servers go or come in order. */
+/** Measures the effect on clients of a graceful change of membership. */
 async function notice({ probes }: Stage, change: () => Promise<void>): Promise<Figures> {
   probes.forget();
   await probes.more(SOME);
@@ -117,7 +117,7 @@ async function notice({ probes }: Stage, change: () => Promise<void>): Promise<F
   };
 }
 
-/** The victim's slots go to a standby, and the victim comes back with an empty folder. */
+/** The victim's slots go to a standby, and the victim returns with an empty directory. */
 async function loseData({ world, probes }: Stage, { begin, end }: Failure): Promise<Figures> {
   const { cluster } = world;
   const hasStandbys = cluster.standbys.length > 0;
@@ -128,7 +128,7 @@ async function loseData({ world, probes }: Stage, { begin, end }: Failure): Prom
   const fromMs = performance.now();
   begin(victim);
   const begunMs = performance.now();
-  // Without standbys nobody else can serve: then it is the return of the node itself that is measured.
+  // Without standbys no other node can serve, so this measures the node's own return.
   if (!hasStandbys) await end(victim);
   await probes.writable(slots, begunMs);
   const figures = outage(probes.samples, slots, fromMs);

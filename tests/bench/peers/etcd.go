@@ -1,8 +1,8 @@
-// The client of etcd for `deno task bench:peers`: etcd's own Go library. Each line of its input asks for something, and
-// is answered by a line that begins with the same ID:
+// The client of etcd for `deno task bench:peers`: etcd's own Go library. Each line of its input is a request, and
+// its reply is a line that begins with the same ID:
 //
 //	ID put KEY                           writes one key; "ok" or "failed"
-//	ID load put|get|add UNDER-WAY SECONDS    keeps so many operations going; how many have ended, or an error
+//	ID load put|get|add IN-FLIGHT SECONDS    keeps so many operations going; how many have ended, or an error
 //
 // Its arguments are the addresses of the servers, the leader first. Single writes may go to any server. The load goes to
 // the leader, because that is fastest.
@@ -34,7 +34,7 @@ const (
 
 var value = strings.Repeat("v", 100)
 
-// Undefined TLS_FOLDER: nothing is encrypted.
+// Without TLS_FOLDER there is no TLS.
 func encryption() *tls.Config {
 	folder := os.Getenv("TLS_FOLDER")
 	if folder == "" {
@@ -71,7 +71,7 @@ func put(client *clientv3.Client, key string) string {
 	return "ok"
 }
 
-// Adds 1 to a number, as etcd's users do: read it, and write if nobody else has written since; else again.
+// Adds 1 to a number, as etcd's users do: read it, and write if it is unchanged; otherwise retry.
 func add(client *clientv3.Client) error {
 	const key = "number"
 	for {
@@ -92,7 +92,7 @@ func add(client *clientv3.Client) error {
 	}
 }
 
-func load(clients []*clientv3.Client, operation string, underWay int, seconds float64) string {
+func load(clients []*clientv3.Client, operation string, inFlight int, seconds float64) string {
 	var index, ended int64
 	var failure atomic.Value
 	var workers sync.WaitGroup
@@ -116,8 +116,8 @@ func load(clients []*clientv3.Client, operation string, underWay int, seconds fl
 			atomic.AddInt64(&ended, 1)
 		}
 	}
-	workers.Add(underWay)
-	for i := 0; i < underWay; i++ {
+	workers.Add(inFlight)
+	for i := 0; i < inFlight; i++ {
 		go work(clients[i%len(clients)])
 	}
 	workers.Wait()
@@ -139,9 +139,9 @@ func main() {
 				fmt.Println(words[0], put(all, words[2]))
 				return
 			}
-			underWay, _ := strconv.Atoi(words[3])
+			inFlight, _ := strconv.Atoi(words[3])
 			seconds, _ := strconv.ParseFloat(words[4], 64)
-			fmt.Println(words[0], load(leader, words[2], underWay, seconds))
+			fmt.Println(words[0], load(leader, words[2], inFlight, seconds))
 		}(strings.Fields(input.Text()))
 	}
 }

@@ -1,4 +1,4 @@
-/** etcd: three nodes, and its own Go client. Clients in JavaScript do half as much. */
+/** etcd: three nodes, and its official Go client, which is about twice as fast as the JavaScript ones. */
 
 import { messageOf } from "../../../core/platform/errors.ts";
 import { eventually } from "../../e2e/harness/process.ts";
@@ -14,7 +14,7 @@ import {
 } from "./peer.ts";
 
 const NODES = 3;
-/** Where Debian's packages have the sources of Go libraries. */
+/** Where Debian installs the sources of Go libraries. */
 const GO_PATH = "/usr/share/gocode";
 
 export const etcd: Peer = {
@@ -22,7 +22,7 @@ export const etcd: Peer = {
   async prepare(folder, tls) {
     const version = await versionOf("etcd", "etcd-server");
     const client = await buildClient(folder);
-    return { title: `etcd ${version}, ${NODES} copies`, start: (folder) => start(folder, client, tls) };
+    return { title: `etcd ${version}, ${NODES} replicas`, start: (folder) => start(folder, client, tls) };
   },
 };
 
@@ -93,7 +93,7 @@ async function start(folder: string, clientProgram: string, tls?: string): Promi
   };
 }
 
-/** The place of the server that says it leads. */
+/** The index of the leader. */
 async function leaderOf(urls: readonly string[], tls?: string): Promise<number | undefined> {
   const read = (name: string) => Deno.readTextFileSync(`${tls}/${name}`);
   using client = Deno.createHttpClient(
@@ -107,12 +107,12 @@ async function leaderOf(urls: readonly string[], tls?: string): Promise<number |
   return undefined;
 }
 
-/** Tells the Go program what to do, line by line. */
+/** Drives the Go program through its line protocol. */
 class EtcdClient implements AsyncDisposable {
   readonly pid: number;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
-  /** By the number that the line began with. */
+  /** By request ID. */
   readonly #waiting = new Map<string, PromiseWithResolvers<string>>();
   readonly #reading: Promise<void>;
   #asked = 0;
@@ -130,15 +130,15 @@ class EtcdClient implements AsyncDisposable {
     if (await this.#ask(`put ${key}`) !== "ok") throw new Error(`etcd did not write ${key}`);
   }
 
-  async load(operation: Operation, underWay: number, seconds: number, warm: () => void): Promise<number> {
-    await this.#ask(`load ${operation} ${underWay} ${seconds / 2}`);
+  async load(operation: Operation, inFlight: number, seconds: number, warm: () => void): Promise<number> {
+    await this.#ask(`load ${operation} ${inFlight} ${seconds / 2}`);
     warm();
-    const answer = await this.#ask(`load ${operation} ${underWay} ${seconds}`);
+    const answer = await this.#ask(`load ${operation} ${inFlight} ${seconds}`);
     if (!/^\d+$/.test(answer)) throw new Error(`etcd failed under load: ${answer}`);
     return Number(answer);
   }
 
-  /** The program ends with its input. */
+  /** The program exits at the end of its input. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#input.close();
     await this.#reading;

@@ -1,4 +1,4 @@
-/** kv: one data node, and the standbys that copy it. Masters and ZooKeeper are not on the way of reads and writes. */
+/** kv: one data node and its standbys. Masters and ZooKeeper are not on the path of reads and writes. */
 
 import { connect } from "../../../core/client/connect.ts";
 import { javaCommand } from "../../../scripts/zk_server.ts";
@@ -13,7 +13,7 @@ export function kv(copies: number): Peer {
     name: `kv${copies}`,
     async prepare(folder, tls) {
       await javaCommand(folder);
-      return { title: `kv, ${copies} copies`, start: (folder) => start(folder, copies, tls) };
+      return { title: `kv, ${copies} replicas`, start: (folder) => start(folder, copies, tls) };
     },
   };
 }

@@ -1,4 +1,4 @@
-/** All stores that are compared have this in common. */
+/** The interface of the compared stores, and helpers to start them. */
 
 import { eventually } from "../../e2e/harness/process.ts";
 import { measure } from "../load.ts";
@@ -7,32 +7,35 @@ import { measure } from "../load.ts";
 export const KEYS = Array.from({ length: 10_000 }, (_, i) => `key-${String(i).padStart(12, "0")}`);
 export const VALUE = "v".repeat(100);
 
-/** "add": to one number. */
+/** "add" increments one shared counter. */
 export type Operation = "put" | "get" | "add";
 
 export interface Peer {
   /** As `--only` names it. */
   readonly name: string;
   /**
-   * Rejects with a message that says how to install what is missing. May keep files in the folder. `tls`: a folder with
-   * certificates, if everything is to be encrypted.
+   * Rejects with installation advice if a prerequisite is missing. May keep files in the directory. `tls`: a
+   * certificate directory, to enable TLS.
    */
   prepare(folder: string, tls?: string): Promise<PreparedPeer>;
 }
 
 export interface PreparedPeer {
-  /** Stands above its column of the table. */
+  /** The heading of its column. */
   readonly title: string;
-  /** Starts it on an empty folder; resolves when all copies are in sync. */
+  /** Starts it in an empty directory. Resolves when all replicas are in sync. */
   start(folder: string): Promise<RunningPeer>;
 }
 
 /** The servers and the client of a peer. Disposing of it ends all of them. */
 export interface RunningPeer extends AsyncDisposable {
-  /** The owner (or leader) answers the client; followers have copies. */
+  /** Process IDs, by role. */
   readonly processes: { readonly [part in "client" | "owner" | "each follower"]: readonly number[] };
-  /** Keeps `underWay` operations going for `seconds`, after a warm-up; `warm` is called between the two. Returns how many. */
-  load(operation: Operation, underWay: number, seconds: number, warm: () => void): Promise<number>;
+  /**
+   * Keeps `inFlight` operations running for `seconds`, after a warm-up. Calls `warm` between the two. Returns the
+   * number of completed operations.
+   */
+  load(operation: Operation, inFlight: number, seconds: number, warm: () => void): Promise<number>;
   /** Writes one key. Rejects while no server can do it. */
   put(key: string): Promise<unknown>;
   /** Ends the owner as `kill -9` does. */
@@ -43,11 +46,11 @@ export interface RunningPeer extends AsyncDisposable {
 export function loadOf(
   operations: Record<Operation, (key: string) => Promise<unknown>>,
 ): RunningPeer["load"] {
-  return async (operation, underWay, seconds, warm) => {
+  return async (operation, inFlight, seconds, warm) => {
     const operate = operations[operation];
-    // Neighbours in time are far apart in the list: 7919 is a prime.
+    // A prime stride spreads consecutive operations over the keys.
     const next = (index: number) => operate(KEYS[(index * 7919) % KEYS.length]!);
-    return (await measure(underWay, seconds, next, warm)).operations;
+    return (await measure(inFlight, seconds, next, warm)).operations;
   };
 }
 
@@ -62,7 +65,7 @@ export async function versionOf(program: string, debianPackage: string): Promise
   }
 }
 
-/** Ports of this machine that nobody listens at. */
+/** Free ports on this machine. */
 export function freePorts(count: number): number[] {
   const listeners = Array.from({ length: count }, () => Deno.listen({ hostname: "127.0.0.1", port: 0 }));
   return listeners.map((listener) => {
@@ -71,7 +74,9 @@ export function freePorts(count: number): number[] {
   });
 }
 
-/** Starts a server. Nobody reads what it says: it complains when others are killed. Disposing of the process ends it. */
+/**
+ * Starts a server and discards its output, which is full of errors once its peers are killed. Disposal stops it.
+ */
 export function startServer(program: string, args: readonly string[]): Deno.ChildProcess {
   const nobody = { stdin: "null", stdout: "null", stderr: "null" } as const;
   return new Deno.Command(program, { args: [...args], ...nobody }).spawn();

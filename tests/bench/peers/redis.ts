@@ -1,8 +1,8 @@
 /**
- * Redis: a server that syncs every write before it answers, a replica that does the same, and three sentinels.
+ * Redis: a primary and a replica that both fsync every write, and three sentinels.
  *
- * The client is our own. ioredis and node-redis send a WAIT for each write, and the next write has to wait for it. This one
- * sends a WAIT for all writes of a moment, which is many times faster.
+ * The client is written for this benchmark. ioredis and node-redis send one WAIT per write, which blocks the next
+ * write. This one sends one WAIT per batch, which is many times faster.
  */
 
 import { Buffer } from "node:buffer";
@@ -22,14 +22,14 @@ import {
 } from "./peer.ts";
 
 const SENTINELS = 3;
-/** Sentinels replace a server that is silent for so long. Their default is 30 s; the nodes of etcd wait 1 s. */
+/** Sentinels fail over after this much silence. Their default is 30 s; etcd's election timeout is 1 s. */
 const DOWN_AFTER_MS = 1000;
 
 export const redis: Peer = {
   name: "redis",
   async prepare() {
     const version = await versionOf("redis-server", "redis-server");
-    return { title: `Redis ${version}, 2 copies`, start };
+    return { title: `Redis ${version}, 2 replicas`, start };
   },
 };
 
@@ -64,7 +64,7 @@ async function start(folder: string): Promise<RunningPeer> {
     }),
     put: (key) => client.put(key),
     killOwner() {
-      // The replica refuses writes until the sentinels make it the owner.
+      // The replica refuses writes until the sentinels promote it.
       client = running.use(new RedisClient(replicaPort!, 0));
       return killServer(owner);
     },
@@ -85,7 +85,7 @@ class RedisClient implements Disposable {
   readonly #puts: Batches;
   readonly #gets: Batches;
 
-  /** `replicas`: this many must have a write before it is answered. */
+  /** `replicas`: how many must have a write before it is acknowledged. */
   constructor(port: number, replicas: number) {
     this.#puts = new Batches(port, replicas === 0 ? undefined : `WAIT ${replicas} 0\r\n`);
     this.#gets = new Batches(port, undefined);
@@ -111,7 +111,10 @@ class RedisClient implements Disposable {
   }
 }
 
-/** Sends all commands of a moment together. It has two connections: one is filled while the server works on the other. */
+/**
+ * Pipelines the commands of one event loop turn. Of two connections, one fills while the server works on the
+ * other.
+ */
 class Batches implements Disposable {
   readonly #connections: readonly Connection[];
   readonly #free: Connection[];
@@ -119,7 +122,7 @@ class Batches implements Disposable {
   #callers: PromiseWithResolvers<Reply>[] = [];
   #scheduled = false;
 
-  /** `last`: a command that ends each batch; the others are answered when it is. */
+  /** `last`: a command that ends each batch. The others resolve with its reply. */
   constructor(port: number, private readonly last: string | undefined) {
     this.#connections = [new Connection(port), new Connection(port)];
     this.#free = [...this.#connections];
@@ -164,7 +167,7 @@ type Reply = Buffer | string;
 
 const CR = 0x0d;
 
-/** A connection that opens by itself, also when it has broken. */
+/** A connection that connects and reconnects on demand. */
 class Connection implements Disposable {
   #socket: Socket | undefined;
   #unread: Buffer | undefined;

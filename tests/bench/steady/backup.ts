@@ -1,4 +1,4 @@
-/** A backup, and its restore into another cluster: how long they take, and what those notice who write meanwhile. */
+/** A backup and its restore into another cluster: their durations, and their effect on write latency. */
 
 import { startPair } from "./mixed.ts";
 import { percentile } from "../failover/figures.ts";
@@ -13,7 +13,7 @@ export interface CommandFigures {
 }
 
 export const WRITES_PER_SECOND = 1000;
-/** New servers are slow until V8 has compiled them. That would flatter what comes later. */
+/** New servers are slow until V8 has optimized them, which would inflate the baseline. */
 const WARM_UP_MS = 10_000;
 const BEFORE_MS = 15_000;
 const VALUE = new Uint8Array(100);
@@ -39,9 +39,9 @@ export async function measureBackup(keyCount: number): Promise<Record<string, Co
   return { backup, "backup --verify": verify, restore };
 }
 
-/** A write counts from the moment at which it was due. */
+/** Latency counts from a write's scheduled time, to avoid coordinated omission. */
 async function besideWrites(client: Client, args: readonly string[]): Promise<CommandFigures> {
-  // A shell starts early, and waits: starting a process holds up our writes for 25 ms.
+  // A shell starts early and waits, because spawning a process stalls this one's writes for 25 ms.
   await using command = new KvProcess(args, { via: ["sh", "-c", 'kill -STOP $$; exec "$0" "$@"'] });
   const tookMs: number[] = [];
   const put = async (index: number) => void await client.put(`other-${index % 1000}`, VALUE);

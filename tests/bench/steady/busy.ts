@@ -1,4 +1,4 @@
-/** Servers that have too much to do, but live. Nobody may take them for lost. */
+/** Overloaded servers, which the master must not take for dead. */
 
 import type { Client } from "../../../core/client/api.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
@@ -9,10 +9,10 @@ import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 import { measure } from "../load.ts";
 
 export interface BusyFigures {
-  /** Versions of the ring. A copy that was too slow for a while leaves the in-sync set, and comes back. */
+  /** Ring versions. They rise when a slow follower leaves and re-enters the in-sync set. */
   readonly ringBefore: number;
   readonly ringAfter: number;
-  /** Slots that got another owner: somebody who lives was taken for lost. */
+  /** Slots with a new owner: a live node was taken for dead. */
   readonly slotsReplaced: number;
   readonly askedPerSecond: number;
   readonly answeredPerSecond: number;
@@ -30,7 +30,7 @@ const WAITING_MAX = 50_000;
 const OTHER_PROCESSES = 30;
 const FEW_PER_SECOND = 200;
 
-/** Ways to keep the servers busy. Each returns how many operations per second are asked for. */
+/** Ways to overload the servers. Each returns the offered operations per second. */
 export const BUSY = {
   "twice the load that fits": async (client: Client) => {
     const { perSecond } = await measure(IN_FLIGHT, MEASURED_SECONDS, (index) => put(client, index));
@@ -80,11 +80,12 @@ export async function keepBusy(how: keyof typeof BUSY, seconds: number): Promise
     ringBefore: before.version,
     ringAfter: after.version,
     slotsReplaced: after.slots.filter(({ epoch }, slot) => epoch > before.slots[slot]!.epoch).length,
-    ...{ askedPerSecond, answeredPerSecond },
+    askedPerSecond,
+    answeredPerSecond,
   };
 }
 
-/** False: it was not answered in time. */
+/** False on a timeout. */
 async function put(client: Client, index: number): Promise<boolean> {
   return await client.put(`key-${index % KEYS}`, VALUE).then(() => true, () => false);
 }

@@ -3,7 +3,7 @@
 // have the cores.
 //
 // Its argument is the master's address. Each line of its input is a client: the address of its data node, a get and a put
-// as gRPC messages in base64. Then come lines that ask for something, and each is answered by one line:
+// as gRPC messages in base64. Then come requests, each with a one-line reply:
 //
 //	open SECONDS       connects all, evenly over that time; each does an operation at once
 //	operate SECONDS    each client does an operation per second, one in five a put; see `figures`
@@ -110,7 +110,7 @@ func receive(conn net.Conn, message func([]byte)) {
 	}
 }
 
-// answered takes the frames of replies, and tells for each whole one whether the operation was done.
+// answered takes the frames of replies, and reports for each complete one whether the operation was done.
 func answered(answers chan<- bool) func([]byte) {
 	var rest []byte
 	return func(bytes []byte) {
@@ -126,7 +126,7 @@ func answered(answers chan<- bool) func([]byte) {
 	}
 }
 
-// isDone looks whether the only reply of the batch has an error.
+// isDone checks whether the only reply of the batch has an error.
 func isDone(batch []byte) bool {
 	_, _, start := protowire.ConsumeTag(batch)
 	reply, _ := protowire.ConsumeBytes(batch[start:])
@@ -146,11 +146,11 @@ func (c *client) open(master string) {
 	go receive(rings, func([]byte) {})
 	c.conn = open(c.node, "/kv.v1.KV/Operate")
 	go receive(c.conn, answered(c.answers))
-	// The node tells its name before anything is asked.
+	// The node sends its name before the first request.
 	<-c.answers
 }
 
-// operate returns how long each operation took from when it was due, and how many of them failed.
+// operate returns how long each operation took from its scheduled time, and how many of them failed.
 func (c *client) operate(first, until time.Time) (took []time.Duration, failed int) {
 	for due := first; due.Before(until); due = due.Add(time.Second) {
 		time.Sleep(time.Until(due))

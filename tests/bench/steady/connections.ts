@@ -1,7 +1,7 @@
-/** Thousands of clients that each do little, and a cluster for which nobody has work. */
+/** Thousands of mostly idle clients, and an idle cluster. */
 
 import { startCluster } from "../cluster.ts";
-import { usedUs } from "../processor_time.ts";
+import { usedUs } from "../cpu_time.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
@@ -13,25 +13,25 @@ import { kv } from "../../../core/rpc/messages.ts";
 import { Operation, OperationBatch, OperationKind } from "../../../proto/gen/kv/v1/kv.ts";
 import { messageWith } from "../../unit/rpc/messages.ts";
 
-/** Where Debian's packages have the sources of Go libraries. */
+/** Where Debian installs the sources of Go libraries. */
 const GO_PATH = "/usr/share/gocode";
 /** All connect within this time. */
 const OPEN_SECONDS = 10;
-/** The processor time of servers whose clients ask for nothing is measured for so long. */
-const REST_SECONDS = 5;
+/** How long the servers' CPU time is measured with idle clients. */
+const IDLE_SECONDS = 5;
 const OPERATE_SECONDS = 10;
 
 /** Figures of many clients that each do little. */
 export interface ConnectionFigures {
   readonly answeredPerSecond: number;
   readonly failed: number;
-  /** From when an operation was due. */
+  /** From an operation's scheduled time. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly longestMs: number;
-  /** Processor time of all servers for a client that is connected and asks for nothing, in each second. */
+  /** CPU time of all servers per idle client and second. */
   readonly idleClientUs: number;
-  /** Processor time of all servers for an operation. */
+  /** CPU time of all servers per operation. */
   readonly operationUs: number;
 }
 
@@ -55,7 +55,7 @@ export async function measureConnections(clients = 5000): Promise<ConnectionFigu
     await act();
     return usedUs(servers).reduce((sum, us) => sum + us) - before;
   };
-  const rest = () => used(() => new Promise((resolve) => setTimeout(resolve, REST_SECONDS * 1000)));
+  const rest = () => used(() => new Promise((resolve) => setTimeout(resolve, IDLE_SECONDS * 1000)));
   await using many = new Clients(program, cluster.masterAddresses[0]!);
   await many.tell(Array.from({ length: clients }, (_, i) => clientLine(ring, `client-${i}`)));
   const aloneUs = await rest();
@@ -73,15 +73,15 @@ export async function measureConnections(clients = 5000): Promise<ConnectionFigu
     p50Ms: P50Ms,
     p99Ms: P99Ms,
     longestMs: MostMs,
-    idleClientUs: (connectedUs - aloneUs) / REST_SECONDS / clients,
+    idleClientUs: (connectedUs - aloneUs) / IDLE_SECONDS / clients,
     operationUs: operatingUs / (Answered + Failed),
   };
 }
 
-/** The share of a core that `kv up` takes while nobody uses it. */
+/** The share of a core that an idle `kv up` takes. */
 export async function measureIdle(seconds = 30): Promise<number> {
   await using cluster = await startCluster(["up"]);
-  // V8 compiles what has run often; after that an idle cluster costs what it costs for ever.
+  // Let V8 finish compiling, to measure the steady state.
   await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
   const before = usedUs([cluster])[0]!;
   await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
@@ -140,15 +140,15 @@ class Clients implements AsyncDisposable {
     await this.#input.write(new TextEncoder().encode(lines.map((line) => `${line}\n`).join("")));
   }
 
-  /** Each question is answered by one short line. */
+  /** Sends a request. Each reply is one short line. */
   async ask(question: string): Promise<Answer> {
     await this.tell([question]);
     const { value, done } = await this.#output.read();
-    if (done) throw new Error(`the clients have ended before they answered: ${question}`);
+    if (done) throw new Error(`the clients have ended before they replied: ${question}`);
     return JSON.parse(value);
   }
 
-  /** The program ends with its input. */
+  /** The program exits at the end of its input. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#input.close();
     await this.#output.cancel();

@@ -1,4 +1,4 @@
-/** New copies of many small keys: how soon they are in sync, and what those notice who write meanwhile. */
+/** New replicas of many small keys: the time until they are in sync, and the effect on write latency. */
 
 import { build } from "hdr-histogram-js";
 import { measure } from "../load.ts";
@@ -9,9 +9,9 @@ import { TempFolder } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 
 export interface CopiesFigures {
-  /** From the start of the first standby until it is in sync, while nobody writes. */
+  /** From the start of the first standby until it is in sync, without load. */
   readonly idleSeconds: number;
-  /** The same of the second one, at a quarter of the writes that owner and first standby can take. */
+  /** The same for the second one, at a quarter of the maximum write rate. */
   readonly loadedSeconds: number;
   readonly writesPerSecond: number;
   readonly p99BeforeMs: number;
@@ -23,10 +23,10 @@ export interface CopiesFigures {
 const IN_FLIGHT = 256;
 const CAPACITY_SECONDS = 4;
 const BEFORE_MS = 10_000;
-/** Catching up gives way to the load. */
+/** Catch-up is throttled under load. */
 const PATIENCE_MS = 600_000;
 
-/** Half of the writes make new keys. A write counts from the moment at which it was due. */
+/** Half of the writes create keys. Latency counts from a write's scheduled time. */
 export async function measureCopies(keyCount: number): Promise<CopiesFigures> {
   await using folder = await TempFolder.make();
   await using ensemble = await Ensemble.start(folder.path, 1);

@@ -1,4 +1,4 @@
-/** Gets, puts and deletes for a long time, on a data node and a standby: whatever grows or stalls shows in time. */
+/** Gets, puts and deletes for a long time, on a data node and a standby, to expose leaks and stalls. */
 
 import { memoryOf } from "../cluster.ts";
 import { percentile } from "../failover/figures.ts";
@@ -10,7 +10,7 @@ import { openObserver } from "../../e2e/harness/load.ts";
 import { pause, type Server, TempFolder } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 
-/** A second in which nothing was answered counts with 0 operations. */
+/** A second without a reply counts as 0 operations. */
 export interface MixedFigures {
   readonly perSecondLeast: number;
   readonly perSecondMedian: number;
@@ -18,10 +18,10 @@ export interface MixedFigures {
   /** Each second has a 99th percentile of its writes. */
   readonly p99MedianMs: number;
   readonly p99HighestMs: number;
-  /** The longest time for which a node's event loop stood still, from the last minutes of the filling on. */
+  /** The longest event loop stall of a node, from the last minutes of the filling on. */
   readonly longestPauseMs: number;
   readonly memory: readonly { readonly name: string; readonly startMiB: number; readonly endMiB: number }[];
-  /** The files of a node, divided by the keys and values that it has. The highest of all looks. */
+  /** The highest ratio of a node's disk usage to its live keys and values. */
   readonly diskRatio: number;
   readonly failures: readonly string[];
 }
@@ -37,12 +37,12 @@ const bytes = crypto.getRandomValues(new Uint8Array(VALUE_BYTES_MAX));
 const encoder = new TextEncoder();
 const keyOf = (index: number) => encoder.encode(`key-${String(index).padStart(12, "0")}`);
 
-/** There are as many values from 100 to 1,000 bytes as from 1,000 to 10,000. */
+/** Log-uniform sizes from 100 to 10,000 bytes. */
 function anyValue(): Uint8Array {
   return bytes.subarray(0, VALUE_BYTES_MIN * (VALUE_BYTES_MAX / VALUE_BYTES_MIN) ** Math.random());
 }
 
-/** A master, a data node and a standby that is in sync, each a process. All ends with the disposal of `parts`. */
+/** Starts a master, a data node and an in-sync standby, each a process. Disposing of `parts` stops them. */
 export async function startPair(
   parts: AsyncDisposableStack,
 ): Promise<{ readonly cluster: Cluster; readonly observer: Observer }> {
@@ -90,11 +90,11 @@ async function fill(client: Client, keyCount: number): Promise<void> {
 
 interface Second {
   readonly operations: number;
-  /** Undefined if no write was answered. */
+  /** Undefined if no write was acknowledged. */
   readonly p99Ms: number | undefined;
 }
 
-/** Always has the same number of operations under way, and counts by the second what was answered. */
+/** A closed-loop load that counts its replies per second. */
 class MixedLoad {
   readonly seconds: Second[] = [];
   readonly failures: string[] = [];
@@ -135,7 +135,7 @@ class MixedLoad {
   }
 }
 
-/** Looks at the servers each second, and keeps the highest figures. */
+/** Polls the servers each second, and keeps the maxima. */
 async function watch(
   observer: Observer,
   servers: readonly Server[],
@@ -155,7 +155,7 @@ async function watch(
   return { longestPauseMs, diskRatio };
 }
 
-/** The room that files take on the disk. One that goes meanwhile takes none. */
+/** The disk usage of the files. A file that is deleted meanwhile counts as 0. */
 function bytesBelow(folder: string): number {
   let sum = 0;
   for (const { name, isDirectory } of Deno.readDirSync(folder)) {

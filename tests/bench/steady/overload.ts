@@ -1,4 +1,4 @@
-/** Measures a data node and its standby, and another client, while one program asks for ten times as much as fits. */
+/** Measures a data node, its standby and a second client while one client offers ten times the capacity. */
 
 import { startPair } from "./mixed.ts";
 import { percentile } from "../failover/figures.ts";
@@ -9,41 +9,41 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { pause } from "../../e2e/harness/process.ts";
 
 export interface OverloadFigures {
-  /** Puts per second with 256 under way: as much as fits. */
+  /** The capacity: puts per second with 256 in flight. */
   readonly bestPerSecond: number;
-  /** Less than ten times as much if the program that asks is too slow. */
+  /** Below ten times the capacity if the load generator is too slow. */
   readonly askedPerSecond: number;
-  /** Puts answered while nobody else asks, in per cent of the best rate. */
+  /** Acknowledged puts without a second client, in per cent of the capacity. */
   readonly answeredPercent: number;
   readonly p99Ms: number;
   /** Puts that failed, by the code of the error. */
   readonly errors: Readonly<Record<string, number>>;
-  /** From the end of the load until nothing is under way. */
+  /** From the end of the load until nothing is in flight. */
   readonly quietAfterMs: number;
-  /** The mean time of another program's put beside the load, divided by that without. That program is modest. */
+  /** The mean latency of a light client's puts under the overload, divided by that without it. */
   readonly slowdown: number;
-  /** The same if it sends each put as soon as the one before is answered. */
-  readonly restlessSlowdown: number;
+  /** The same for a client that sends its puts back to back. */
+  readonly backToBackSlowdown: number;
 }
 
 const TIMES = 10;
 const IN_FLIGHT = 256;
 const KEYS = 100_000;
-/** Between two puts of a modest program. */
-const MODEST_REST_MS = 10;
+/** The pause between two puts of the light client. */
+const LIGHT_PAUSE_MS = 10;
 const TICK_MS = 2;
-/** After a longer stop the load leaves out what it could not ask for. */
+/** After a longer stall, the load skips the operations that it missed. */
 const BEHIND_MS_MAX = 10;
 const VALUE = new Uint8Array(100).fill(0x76);
 
-/** The greedy program is a process of its own: the two share the servers and the processors, and nothing else. */
+/** The overloading client is a separate process, so the two clients share only the servers and the cores. */
 export async function measureOverload(seconds = 12): Promise<OverloadFigures> {
   await using parts = new AsyncDisposableStack();
   const { cluster, observer } = await startPair(parts);
   const put = (index: number) => observer.client.put(`modest-${index % KEYS}`, VALUE);
   const meansMs = async () => ({
     restless: await meanMs(put, seconds / 4, 0),
-    modest: await meanMs(put, seconds / 4, MODEST_REST_MS),
+    modest: await meanMs(put, seconds / 4, LIGHT_PAUSE_MS),
   });
   await meansMs(); // warms up
   const alone = await meansMs();
@@ -65,11 +65,11 @@ export async function measureOverload(seconds = 12): Promise<OverloadFigures> {
   const beside = await meansMs();
   const { value = "" } = await lines.read();
   await program.status;
-  const [slowdown, restlessSlowdown] = [beside.modest / alone.modest, beside.restless / alone.restless];
-  return { ...JSON.parse(value), slowdown, restlessSlowdown };
+  const [slowdown, backToBackSlowdown] = [beside.modest / alone.modest, beside.restless / alone.restless];
+  return { ...JSON.parse(value), slowdown, backToBackSlowdown };
 }
 
-/** How long a put takes, if one follows the other after a rest. */
+/** The mean latency of sequential puts, with a pause between them. */
 async function meanMs(
   put: (index: number) => Promise<unknown>,
   seconds: number,
@@ -86,8 +86,8 @@ async function meanMs(
 }
 
 /**
- * Asks at a given rate, and does not wait for answers. It shares the processors with the servers, so it does little
- * itself: to `await` a refusal would throw, which costs more than the call.
+ * An open-loop load at a fixed rate. It shares the cores with the servers, so it avoids `await`: a thrown refusal
+ * costs more than the call.
  */
 class OpenLoad {
   readonly tookMs: number[] = [];
@@ -125,7 +125,7 @@ class OpenLoad {
 async function askForTooMuch(
   master: string,
   seconds: number,
-): Promise<Omit<OverloadFigures, "slowdown" | "restlessSlowdown">> {
+): Promise<Omit<OverloadFigures, "slowdown" | "backToBackSlowdown">> {
   const client = connect(master);
   const put = (index: number) => client.put(`greedy-${index % KEYS}`, VALUE);
   const { perSecond: bestPerSecond } = await measure(IN_FLIGHT, seconds / 2, put);

@@ -4,7 +4,7 @@ import type { Random } from "../../../core/platform/ports.ts";
 import type { Target } from "./target.ts";
 import type { Group, World } from "../harness/cluster.ts";
 
-/** Something to be done to a target, and undone; after that the groups concerned still have to recover. */
+/** A fault that is injected and then undone. Afterwards the affected groups still have to recover. */
 export interface Fault {
   /** For counting: `pause active master`. */
   readonly kind: string;

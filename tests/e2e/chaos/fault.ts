@@ -10,7 +10,7 @@ import { statusOf } from "../harness/health.ts";
 import type { Host } from "../harness/network.ts";
 
 interface Action {
-  /** How often it is drawn, beside the others. */
+  /** Its relative probability. */
   readonly weight: number;
   readonly plan: (draw: Draw) => Plan;
   /** For data nodes alone, and if the cluster allows it. */
@@ -30,7 +30,7 @@ const ACTIONS = new Map<string, Action>([
   ["restart all", { weight: 1, plan: restartAll, possible: mayTakeLong }],
 ]);
 
-/** A fault that leaves the busy groups alone; undefined when nobody is left to hit. */
+/** Draws a fault that spares the groups that are still recovering; undefined if no target is left. */
 export function drawFault(random: Random, scene: Scene): Fault | undefined {
   const free = scene.targets.filter(({ group }) => !scene.busy.has(group));
   // A cut between two needs two.
@@ -51,7 +51,7 @@ function repeat<T>(item: T, times: number): T[] {
   return Array.from({ length: times }, () => item);
 }
 
-/** A killed copy comes back at once, or so late that another has taken its place, and then perhaps without its data. */
+/** A killed node returns at once, or after it was replaced, and then perhaps with an empty disk. */
 function kill({ target, random }: Draw): Plan {
   const isCopy = target.group === "copies";
   const late = !isCopy || random.below(2) === 0;

@@ -44,7 +44,7 @@ export function drain(draw: Draw): Plan {
     run: async (world) => {
       if (server === undefined) throw new Error(`${name} is no node`);
       await world.askToLeave(server);
-      // Killed before it was gone, it has come back, and does not leave any more.
+      // It was killed before it had left. After its restart it is no longer leaving.
       if (await blow.fall(server) === server) return;
       await world.drained(server);
       world.cluster.retire(server);
@@ -54,11 +54,11 @@ export function drain(draw: Draw): Plan {
 
 interface Blow {
   readonly description: string;
-  /** Returns the one that was killed and started again, if it had not ended by itself. */
+  /** Returns the server that was killed and restarted, unless it had exited by itself. */
   fall(moving: Server): Promise<Server | undefined>;
 }
 
-/** Falls on the node that comes or goes, on another one, or, in half of the cases, on nobody. */
+/** Draws whom to kill: the node that joins or leaves, another one, or in half of the cases none. */
 function drawBlow({ peer, random }: Draw): Blow {
   const ms = between(random, 0, MIDDLE_MS);
   const onWhom = random.below(4);

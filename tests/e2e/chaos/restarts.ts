@@ -1,4 +1,4 @@
-/** Restarts in order: of all nodes in turn, and of one that later comes back with the data of that moment. */
+/** Graceful restarts: a rolling restart, and a node that later returns with an old copy of its directory. */
 
 import { cpSync, rmSync } from "node:fs";
 import { between, type Draw, type Plan, type Scene, seconds } from "./draw.ts";
@@ -16,16 +16,16 @@ export function restartAll(): Plan {
   };
 }
 
-/** Each slot has another copy in sync that lives: the group has recovered, and nobody else in it is hit meanwhile. */
+/** Every slot has another live in-sync replica: the group has recovered, and gets no other fault meanwhile. */
 export function returnOlder({ target: { name, server }, random }: Draw): Plan {
   const writesMs = between(random, 0, 5000);
   const downMs = random.below(2) === 0 ? 0 : between(random, 0, 5000);
   return {
     description: `${name} restarts, and after ${seconds(writesMs)} more is killed and back after ${
       seconds(downMs)
-    } on the older copy of its folder`,
+    } on an older copy of its directory`,
     run: async (world) => {
-      if (server?.folder === undefined) throw new Error(`${name} has no folder`);
+      if (server?.folder === undefined) throw new Error(`${name} has no directory`);
       const { folder } = server;
       const copy = `${folder}-copy`;
       await server.stop();

@@ -1,3 +1,5 @@
+/** The schedule of a chaos run. */
+
 import type { Fault, Scene } from "./draw.ts";
 import { drawFault } from "./fault.ts";
 import { targets } from "./target.ts";
@@ -11,10 +13,13 @@ export interface Schedule {
   readonly seconds: number;
 }
 
-/** Faults at a steady pace while the check of histories runs. A group is hit again only when it has recovered. */
+/**
+ * Injects faults at a steady pace while the history check runs. A group gets its next fault only after it has
+ * recovered.
+ */
 export class Chaos {
   readonly counts = new Map<string, number>();
-  /** Times at which nobody could be hit. */
+  /** Turns in which no target was available. */
   missed = 0;
 
   readonly #busy = new Set<Group>();

@@ -1,10 +1,12 @@
+/** The processes that chaos can kill, pause or partition. */
+
 import type { Group, World } from "../harness/cluster.ts";
 import { activeMasters } from "../harness/health.ts";
 import type { Host } from "../harness/network.ts";
 import type { Server } from "../harness/process.ts";
 import type { ZooKeeper } from "../harness/zookeepers.ts";
 
-/** How often each kind is hit, beside the others: most depends on the nodes that hold data. */
+/** The relative probability of each kind of target. Nodes that hold data matter most. */
 export const TARGET_KINDS = {
   "data": 4,
   "standby": 2,
@@ -27,7 +29,7 @@ export interface Target {
   startAgain(): Promise<void> | void;
 }
 
-/** Everybody, as what they are at this moment. */
+/** All processes, with their current roles. */
 export async function targets({ observer, cluster, ensemble }: World): Promise<Target[]> {
   const active = await activeMasters(observer, cluster.masters);
   return [

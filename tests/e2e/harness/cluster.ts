@@ -1,3 +1,5 @@
+/** Clusters of real kv processes for tests and benchmarks. */
+
 import { activeMasters, lackOfSync, type Observer, rolesIn, statusOf } from "./health.ts";
 import { openObserver } from "./load.ts";
 import type { Host, Network } from "./network.ts";
@@ -7,7 +9,7 @@ import { ZooKeepers } from "./zookeepers.ts";
 export interface ClusterOptions {
   /** The addresses of the ZooKeeper ensemble, separated by commas. */
   readonly zk: string;
-  /** A folder for the data, made and removed by the caller. */
+  /** A data directory, which the caller creates and removes. */
   readonly folder: string;
   readonly masters?: number;
   readonly data?: number;
@@ -24,7 +26,7 @@ export class Cluster implements AsyncDisposable {
   readonly masters: Server[] = [];
   readonly dataNodes: Server[] = [];
   readonly standbys: Server[] = [];
-  /** Data nodes that have left in order and may come back. */
+  /** Data nodes that have left gracefully and may return. */
   readonly retired: Server[] = [];
   readonly root = `/e2e-${crypto.randomUUID()}`;
 
@@ -48,7 +50,7 @@ export class Cluster implements AsyncDisposable {
     return this.masters.map(({ address }) => address);
   }
 
-  /** Whatever holds copies, as it was started: any of them may be a data node or a standby by now. */
+  /** Data nodes and standbys, by their initial role. The roles may have changed since. */
   get nodes(): Server[] {
     return [...this.dataNodes, ...this.standbys];
   }
@@ -59,7 +61,7 @@ export class Cluster implements AsyncDisposable {
     await server.serving();
     const first = this.masters.length === 1;
     if (first) await server.process.ready("master");
-    // Started again, a master has the address that clients know.
+    // A master restarts at the address that clients know.
     server.listen = server.address;
     return server;
   }
@@ -81,13 +83,13 @@ export class Cluster implements AsyncDisposable {
     return server;
   }
 
-  /** Starts killed servers again, on their folders: masters at their old addresses, data nodes at new ones. */
+  /** Restarts killed servers on their directories: masters at their old addresses, data nodes at new ones. */
   async restart(...servers: Server[]): Promise<void> {
     for (const server of servers) server.startAgain();
     for (const server of servers) await server.serving();
   }
 
-  /** Restarts all nodes in turn, each when `kv admin can-stop` says yes. Calls `stopped` while one is away. */
+  /** A rolling restart of all nodes, gated by `kv admin can-stop`. Calls `stopped` while one is down. */
   async restartInTurn(stopped: (server: Server) => Promise<void> | void = () => {}): Promise<void> {
     for (const server of this.nodes) {
       await eventually(`${server.name} may stop`, async () => {
@@ -102,13 +104,13 @@ export class Cluster implements AsyncDisposable {
     }
   }
 
-  /** Starts a killed node again on an empty folder: its host has lost its disk, so to say. */
+  /** Restarts a killed node on an empty directory, as after a disk failure. */
   restartEmpty(server: Server): void {
     server.folder = this.#newFolder(server.name);
     server.startAgain();
   }
 
-  /** Strikes a node off that has left and ended. */
+  /** Moves a node that has left and exited to `retired`. */
   retire(server: Server): void {
     for (const list of [this.dataNodes, this.standbys]) {
       const place = list.indexOf(server);
@@ -117,7 +119,7 @@ export class Cluster implements AsyncDisposable {
     this.retired.push(server);
   }
 
-  /** Starts the node that has retired last again on its folder, without waiting. */
+  /** Restarts the last retired node on its directory, without waiting. */
   bringBack(): Server {
     const server = this.retired.pop()!;
     (server.kind === "data" ? this.dataNodes : this.standbys).push(server);
@@ -125,7 +127,7 @@ export class Cluster implements AsyncDisposable {
     return server;
   }
 
-  /** A data node on a new folder whose fate is the caller's to watch. */
+  /** Starts a data node on a new directory. The caller must watch and stop it. */
   spawnData(name: string): KvProcess {
     return new Server(name, "data", undefined, `${this.options.folder}/${name}`, this.#common).process;
   }
@@ -157,10 +159,10 @@ export class Cluster implements AsyncDisposable {
   #folders = 0;
 }
 
-/** A node that has lost its disk comes back as another one. Nobody here waits a minute for the one that it was. */
+/** A node that has lost its disk returns with a new ID. Tests do not wait a minute for the old one. */
 const GIVE_UP_SOON = ["--heal-after-ms", "5000"];
 
-/** A group must not be hit twice at once. `copies`: data nodes and standbys, of which one at a time may be missing. */
+/** A group gets one fault at a time. `copies` means the data nodes and standbys. */
 export type Group = typeof GROUPS[number];
 export const GROUPS = ["copies", "masters", "zookeeper"] as const;
 
@@ -189,12 +191,12 @@ export class World implements AsyncDisposable {
     return world;
   }
 
-  /** Waits until a group is as if nothing had happened: each process serves again, as what it was started as. */
+  /** Waits until every process of the group serves again in its initial role. */
   async recovered(group: Group): Promise<void> {
     await eventually(`${group} recovered`, async () => {
       const lack = await this.#lack(group);
       if (lack === undefined) return true;
-      throw new Error(`${lack}\n${this.#lastWords()}`);
+      throw new Error(`${lack}\n${this.#lastMessages()}`);
     });
   }
 
@@ -243,7 +245,7 @@ export class World implements AsyncDisposable {
     return await lackOfSync(observer, nodes, Math.min(ring.copies, nodes.length));
   }
 
-  /** Whether the ring counts on the copies of this node: it owns a slot, or is in sync with an owner. */
+  /** Whether the ring lists the node as the owner or an in-sync replica of any slot. */
   async neededByRing(id: string): Promise<boolean> {
     const ring = await this.observer.client.ring();
     return ring.slots.some(({ owner, isr }) => owner?.id === id || isr.some((member) => member.id === id));
@@ -255,8 +257,8 @@ export class World implements AsyncDisposable {
     await this.ensemble[Symbol.asyncDispose]();
   }
 
-  /** The last messages of each server, for whoever has to find out what is wrong. */
-  #lastWords(): string {
+  /** The last messages of each server, for the error message. */
+  #lastMessages(): string {
     const words = ({ name, process }: Server) =>
       `${name}: ${process.out.trim().split("\n").at(-1)}; ${
         process.err.trim().split("\n").slice(-3).join("\n  ")

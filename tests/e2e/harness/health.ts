@@ -6,9 +6,9 @@ import { routing } from "../../../core/rpc/messages.ts";
 import type { StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
 import { eventually, type Server } from "./process.ts";
 
-/** Whether a cluster is as it should be: asked of every server itself, because a ring may name the dead for a while. */
+/** Health checks of a cluster. They ask every server itself, because the ring may list dead ones for a while. */
 
-/** A server that takes longer to tell its state is not well. */
+/** A server that takes longer to report its status counts as unhealthy. */
 const ASK_MS = 1000;
 const LOOK_EVERY_MS = 100;
 
@@ -30,8 +30,8 @@ export async function activeMasters(observer: Observer, masters: readonly Server
 }
 
 /**
- * Says what keeps the nodes from being in sync. Undefined: each slot is served by the owner that the rule wants, and held by
- * `copies` processes that live, the owner included.
+ * Says why the nodes are not in sync. Undefined if each slot is served by the owner that the placement assigns,
+ * and has `copies` live replicas.
  */
 export async function lackOfSync(
   observer: Observer,
@@ -43,7 +43,7 @@ export async function lackOfSync(
     ...nodes.map((node) => statusOf(observer, node)),
   ]);
   const silent = nodes.find((_, i) => replies[i] === undefined);
-  if (silent !== undefined) return `${silent.name} does not tell its state`;
+  if (silent !== undefined) return `${silent.name} does not report its status`;
   return lackIn(ring, replies.filter((reply) => reply !== undefined), copies) ?? slotToMove(ring);
 }
 
@@ -59,10 +59,10 @@ export async function inSync(
     if (lack !== undefined) throw new Error(lack);
     return true;
   };
-  await eventually(`${copies} copies of each slot in sync`, look, LOOK_EVERY_MS, patienceMs);
+  await eventually(`${copies} replicas of each slot in sync`, look, LOOK_EVERY_MS, patienceMs);
 }
 
-/** As {@link lackOfSync}, by the answers of the nodes that live. */
+/** As {@link lackOfSync}, from the replies of the live nodes. */
 export function lackIn(
   ring: Pick<Ring, "version" | "slots">,
   living: readonly StatusReply[],
@@ -80,7 +80,7 @@ export function lackIn(
   return undefined;
 }
 
-/** The processes that live, as the ring lists them: with a label, or as standbys. Others are on their way in or out. */
+/** The live processes that the ring lists as data nodes or standbys. Others are joining or leaving. */
 export function rolesIn(
   { nodes, standbys }: Pick<Ring, "nodes" | "standbys">,
   living: readonly StatusReply[],
@@ -93,7 +93,7 @@ export function rolesIn(
   };
 }
 
-/** A slot whose owner is not the one that the rule wants: it is to be handed over yet. */
+/** A slot that still awaits its handover to the owner that the placement assigns. */
 export function slotToMove(ring: Ring): string | undefined {
   const { wanted } = placementOf(ring);
   const slot = ring.slots.findIndex(({ owner }, slot) => !sameRef(owner, wanted[slot]?.ref));

@@ -1,3 +1,5 @@
+/** Background loads that check every result, and the clients that they run on. */
+
 import { eventually } from "./process.ts";
 import type { Client, Versioned } from "../../../core/client/api.ts";
 import { createClient } from "../../../core/client/client.ts";
@@ -9,14 +11,14 @@ import type { Observer } from "./health.ts";
 
 const WORKERS = 8;
 const KEYS_PER_WORKER = 40;
-/** Between two operations of a worker: this is a load to look at, not a benchmark. */
+/** The pause between a worker's operations. This load checks results; it is not a benchmark. */
 const PAUSE_MS = 2;
 
 const decoder = new TextDecoder();
 
 /**
- * Puts and gets without a break over keys that lie all around the ring. Each key has one writer, so that a get must
- * find exactly the last value put. Every error and every wrong value is a failure.
+ * Continuous puts and gets on keys all around the ring. Each key has one writer, so a get must return exactly the
+ * last value put. Every error and every wrong value is a failure.
  */
 export class Load implements AsyncDisposable {
   readonly failures: string[] = [];
@@ -78,7 +80,7 @@ export function openClient(masters: readonly string[]): Client & Disposable {
   return Object.assign(client, { [Symbol.dispose]: dispose });
 }
 
-/** A client, and the transport below it for questions to single servers. `tls` is as in the settings. */
+/** A client, and its transport for calls to single servers. `tls` is as in the settings. */
 export function openObserver(masters: readonly string[], tls?: string): Observer & Disposable {
   const log = stderrLog("error", "test client");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
@@ -99,11 +101,11 @@ const AT_ONCE = 2000;
 /** Long enough for a failover in between. */
 const TIMEOUT_MS = 30_000;
 const VALUE_BYTES = 100;
-/** A key may hold one value or another, because its last write failed or has not been answered yet. */
+/** The key's value is uncertain, because its last write failed or is in flight. */
 const UNKNOWN = -1;
 const SHOWN = 10;
 
-/** Keys of 16 bytes with values of 100, each different from all others; knows what each must hold. */
+/** Keys of 16 bytes with unique values of 100 bytes. Tracks what each key must hold. */
 export class NumberedKeys {
   /** By the key's number: the number of the write that made its value. */
   readonly #writes: number[] = [];
@@ -127,7 +129,7 @@ export class NumberedKeys {
     }
   }
 
-  /** Writes a key to which no other write is under way. */
+  /** Writes a key that has no other write in flight. */
   async put(number: number): Promise<void> {
     const write = ++this.#count;
     this.#writes[number] = UNKNOWN;
@@ -169,14 +171,14 @@ function valueOf(number: number, write: number): string {
 }
 
 const TURN_MS = 1;
-/** Coprime to any round number of keys: neighbours in time are far apart. */
+/** Coprime to any round number of keys, so consecutive operations are spread over all of them. */
 const STRIDE = 104_729;
 
-/** Operations at a steady rate, however long answers take. */
+/** An open-loop load at a fixed rate. */
 export class SteadyLoad implements AsyncDisposable {
   readonly errors: string[] = [];
   answered = 0;
-  /** From the moment at which an operation was due until it was answered. */
+  /** The maximum latency, from an operation's scheduled time. */
   longestMs = 0;
 
   readonly #startMs = performance.now();
@@ -192,7 +194,7 @@ export class SteadyLoad implements AsyncDisposable {
     this.#running = this.#run();
   }
 
-  /** Waits until this many further operations have been answered. */
+  /** Waits until this many further operations have completed. */
   async more(operations: number): Promise<void> {
     const goal = this.answered + operations;
     await eventually(`${operations} more operations`, () => this.answered >= goal || undefined);

@@ -1,23 +1,22 @@
 /**
- * A network inside this machine, so that a test can cut off real processes. Every host is a network namespace, wired to a
- * switch (a bridge) in a namespace of its own. The machine's own network is not touched. A cut is silent, as on a real
- * network: packets vanish, and nobody is told.
+ * A private network in which tests can partition real processes. Every host is a network namespace, connected to a
+ * bridge in a namespace of its own. The machine's own network is not touched. A partition drops packets silently.
  *
- * The test must run inside the network, and a process cannot move there. So the first process starts the test once more
- * inside it, waits, and removes the network however the test ends.
+ * The test must run inside the network, and a process cannot move itself there. So the first process starts the
+ * test again inside it, waits, and removes the network however the test ends.
  */
 
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { identify } from "../../../scripts/zk_server.ts";
 
-/** All names of namespaces begin so. The number of the process that watches over them follows. */
+/** Namespace names are this prefix, then the PID of the supervising process. */
 const PREFIX = "kv-e2e-";
-/** First half of all addresses; another one where kv's tests are themselves inside such a network. */
+/** The first two octets of all addresses. Override it if the tests themselves run in such a subnet. */
 const SUBNET = Deno.env.get("KV_TEST_SUBNET") ?? "10.77";
 /** The switch needs an address of its own. Otherwise it takes that of a port, and changes it when ports come and go. */
 const SWITCH_MAC = "02:00:00:00:00:01";
-/** Nobody has it: what is sent there is lost. */
+/** No interface has this address, so packets sent to it are lost. */
 const NOBODY_MAC = "02:00:00:00:ff:ff";
 
 /** The switch, and the hosts that are plugged into it. */
@@ -26,7 +25,7 @@ export class Network {
 
   constructor(readonly name: string) {}
 
-  /** The network of the process that watches over it, made by it. */
+  /** Creates the network of the supervising process. */
   static make(pid = Deno.pid): Network {
     const network = new Network(`${PREFIX}${pid}`);
     ip("netns", "add", network.name);
@@ -66,7 +65,7 @@ export class Network {
   }
 }
 
-/** A machine of the network, so to say: processes that run in its namespace share its address. */
+/** A simulated machine: the processes in its namespace share its address. */
 export class Host {
   constructor(private readonly network: Network, readonly name: string, readonly address: string) {}
 
@@ -74,7 +73,7 @@ export class Host {
     return `${this.network.name}-${this.name}`;
   }
 
-  /** The command that runs a program on this host; the process keeps its number. */
+  /** The command prefix that runs a program on this host, under the same PID. */
   get enter(): readonly string[] {
     return enter(this.namespace);
   }
@@ -113,12 +112,12 @@ export class Host {
   }
 }
 
-/** The command that runs a program in a namespace: with the file system of the caller, which `ip netns exec` changes. */
+/** The command prefix that runs a program in a namespace. Unlike `ip netns exec`, it keeps the caller's mounts. */
 export function enter(namespace: string): readonly string[] {
   return ["nsenter", `--net=/run/netns/${namespace}`, "--"];
 }
 
-/** Removes the networks whose watching process is gone: it was killed, and could not. */
+/** Removes the networks whose supervising process was killed before it could do so. */
 export function removeAbandonedNetworks(): void {
   const numbers = namespaces().map((name) => name.slice(PREFIX.length).split("-")[0]!);
   for (const number of new Set(numbers)) {
@@ -126,7 +125,7 @@ export function removeAbandonedNetworks(): void {
   }
 }
 
-/** Why there can be no network here; undefined when there can. */
+/** Why network namespaces are unavailable here; undefined if they are available. */
 export function whyNoNetwork(): string | undefined {
   try {
     const probe = `${PREFIX}${Deno.pid}-probe`;
@@ -213,7 +212,9 @@ function present(): Network | undefined {
   return name === undefined ? undefined : new Network(name);
 }
 
-/** Runs Deno in a new network and with a folder for temporary files; both go with it. Returns its exit code. */
+/**
+ * Runs Deno in a new network with its own temporary directory, and removes both afterwards. Returns the exit code.
+ */
 async function runInside(args: readonly string[]): Promise<number> {
   await fetchLibraries();
   removeAbandonedNetworks();
@@ -225,7 +226,7 @@ async function runInside(args: readonly string[]): Promise<number> {
     env: { [VARIABLE]: network.name, TMPDIR: folder },
     stdin: "null",
   }).spawn();
-  // The child gets SIGINT of a terminal by itself, and a second one does no harm.
+  // A terminal sends SIGINT to the child too, but a second one does no harm.
   const signals = ["SIGINT", "SIGTERM"] as const;
   const listeners = signals.map((signal) => () => child.kill(signal));
   signals.forEach((signal, i) => Deno.addSignalListener(signal, listeners[i]!));
@@ -238,7 +239,7 @@ async function runInside(args: readonly string[]): Promise<number> {
   }
 }
 
-/** Inside, there is nobody to fetch them from. */
+/** The registry is unreachable from inside the network. */
 async function fetchLibraries(): Promise<void> {
   const project = fileURLToPath(new URL("../../../", import.meta.url));
   await new Deno.Command(Deno.execPath(), { args: ["install", "--quiet"], cwd: project }).output();

@@ -11,7 +11,7 @@ const BINARY_ENV: Record<string, string> = CACHE === undefined ? {} : { XDG_CACH
 
 export const kvProgram = BINARY ?? `${PROJECT}scripts/kv`;
 
-/** Long enough for a loaded machine; a wait that takes longer has failed. */
+/** The timeout of every wait. It is long enough for a loaded machine. */
 export const PATIENCE_MS = 180_000;
 /** A process that is asked to stop and does not is killed after this time. */
 const GRACE_MS = 10_000;
@@ -30,7 +30,7 @@ export interface SpawnOptions {
   readonly stdin?: string | Uint8Array;
   /** The command that runs a program somewhere else, such as on a host of a {@link Network}. */
   readonly via?: readonly string[];
-  /** Standard error goes into the pipe of standard output, so that it can be seen what came first. */
+  /** Merges standard error into standard output, to preserve their order. */
   readonly merged?: boolean;
   /** Signals go to its whole process group, as from a terminal. For wrappers that do not forward them, such as npx. */
   readonly group?: boolean;
@@ -43,7 +43,7 @@ export async function runKv(args: readonly string[], options: SpawnOptions = {})
   return { code, out: kv.out, err: kv.err };
 }
 
-/** A kv process with what it has printed so far. Disposing of it ends it, and only it. */
+/** A kv process and its output so far. Disposal stops it. */
 export class KvProcess implements AsyncDisposable {
   out = "";
   err = "";
@@ -132,13 +132,13 @@ export class KvProcess implements AsyncDisposable {
     return this.#status.code;
   }
 
-  /** Sends the signal without waiting for what comes of it; nothing when the process has ended. */
+  /** Sends the signal without waiting. Does nothing if the process has exited. */
   signal(signal: Deno.Signal): void {
     try {
       if (this.#isGroup && !this.hasEnded) Deno.kill(-this.pid, signal);
       else this.#child.kill(signal);
     } catch (error) {
-      // Deno's answer for a process that has ended; its number may be another's by now.
+      // The process has already exited.
       if (!(error instanceof TypeError || error instanceof Deno.errors.NotFound)) throw error;
     }
   }
@@ -149,7 +149,7 @@ export class KvProcess implements AsyncDisposable {
     await this.#finished;
   }
 
-  /** Asks first, for the sake of processes that it may have started. */
+  /** Sends SIGTERM first, so that it can stop its own children. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.signal("SIGTERM");
     using grace = new Patience(GRACE_MS);
@@ -184,7 +184,7 @@ function describe({ code, signal }: Deno.CommandStatus): string {
   return signal === null ? `exit code ${code}` : signal;
 }
 
-/** A time limit as a promise that can be raced; dispose of it to stop the timer. */
+/** A timeout as a promise that can be raced. Dispose of it to stop the timer. */
 class Patience implements Disposable {
   exhausted = false;
   readonly end: Promise<void>;
@@ -208,7 +208,7 @@ export type Kind = "master" | "data" | "standby";
 
 const ANNOUNCED = /^(ready|waiting) (\w+) (\S+)$/;
 
-/** The last words of a server about what it is. */
+/** The state and role that a server printed last. */
 export interface Announced {
   readonly state: "ready" | "waiting";
   readonly role: string;
@@ -222,7 +222,7 @@ export class Server {
   address = "";
   /** As in {@link SpawnOptions}, from the next start on. */
   program: string | undefined;
-  /** Where it listens: at a free port, once known at this one, if clients must find it there again. */
+  /** Its listen address. The port is fixed if clients must find it again after a restart. */
   listen: string;
 
   constructor(
@@ -254,7 +254,7 @@ export class Server {
       : { state: state as Announced["state"], role: role!, address: address! };
   }
 
-  /** Lets it end in order. */
+  /** Stops it gracefully. */
   async stop(): Promise<void> {
     this.process.signal("SIGTERM");
     const code = await this.process.ended();
@@ -266,7 +266,7 @@ export class Server {
     this.process = this.#spawn();
   }
 
-  /** Waits until it has said what it is. */
+  /** Waits until it has printed its state and role. */
   async serving(): Promise<void> {
     this.address = (await this.process.line(ANNOUNCED))[3]!;
   }
@@ -279,7 +279,7 @@ export class Server {
   }
 }
 
-/** A person at the terminal waits until something has appeared since the last step, then types. */
+/** One step at a terminal: wait until some text appears, then type. */
 export interface Typing {
   readonly after: string;
   readonly type: string;
@@ -296,7 +296,7 @@ export async function shellAtTerminal(
 ): Promise<string> {
   const child = new Deno.Command("script", {
     args: ["-qec", '"$KV" shell --addr "$ADDR"', "/dev/null"],
-    // A dumb terminal, as those who run tests may have, has no arrow keys.
+    // The tests may run in a dumb terminal, which has no arrow keys.
     env: { ...BINARY_ENV, KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateFolder, TERM: "xterm" },
     stdin: "piped",
     stdout: "piped",
@@ -331,7 +331,7 @@ export async function shellAtTerminal(
   return shown.replaceAll(/\x1b\[[0-9;]*[A-Za-z]|\r/g, "");
 }
 
-/** Looks again and again until `probe` returns something; rejects with its last error, or `what`, when patience ends. */
+/** Polls until `probe` returns a value. On a timeout it rejects, with the last error as the cause. */
 export async function eventually<T>(
   what: string,
   probe: () => Promise<T | undefined> | T | undefined,
@@ -353,11 +353,11 @@ export async function eventually<T>(
   throw new Error(`not within ${patienceMs} ms: ${what}`, { cause: last });
 }
 
-/** A temporary folder that goes with its scope. */
+/** A temporary directory that is removed on disposal. */
 export class TempFolder implements AsyncDisposable {
   private constructor(readonly path: string) {}
 
-  /** In the folder `dir`, or where the system has temporary files. */
+  /** Creates it in `dir`, or else in the system's temporary directory. */
   static async make(dir?: string): Promise<TempFolder> {
     const made = await Deno.makeTempDir({ prefix: "kv-e2e-", ...(dir === undefined ? {} : { dir }) });
     return new TempFolder(await Deno.realPath(made));
@@ -368,7 +368,7 @@ export class TempFolder implements AsyncDisposable {
   }
 }
 
-/** How long a fault lasts, and how far apart faults are: the one thing here that is a matter of time alone. */
+/** Sleeps. Use it only for the duration and spacing of faults; wait for conditions with {@link eventually}. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -1,3 +1,5 @@
+/** Real ZooKeeper ensembles for tests: on loopback ports, or with each server in its own network namespace. */
+
 import { eventually } from "./process.ts";
 import { Ensemble as Servers } from "../../../scripts/zk_ensemble.ts";
 import { javaCommand, ZooKeeperServer } from "../../../scripts/zk_server.ts";
@@ -44,7 +46,7 @@ export class ZooKeepers implements AsyncDisposable {
     }
   }
 
-  /** As the setting `zk` wants them. */
+  /** In the format of the setting `zk`. */
   get addresses(): string {
     return this.members.map(({ server }) => server.address).join(",");
   }
@@ -81,7 +83,7 @@ export class Ensemble implements AsyncDisposable {
     }
   }
 
-  /** As the setting `zk` wants them. */
+  /** In the format of the setting `zk`. */
   get addresses(): string {
     return this.servers.addresses;
   }

@@ -1,4 +1,4 @@
-/** The rules of the house. Each function returns its complaints, a line for each. */
+/** The structural rules of the source. Each function returns one line per violation. */
 
 import type { Found, Source } from "./source.ts";
 
@@ -6,8 +6,8 @@ export const FILE_LINES_MAX = 700;
 export const FUNCTION_LINES_MAX = 70;
 
 /**
- * Which folder may import from which: every edge points downwards, from commands to platform. `proto` is the
- * generated code. What is not listed is forbidden.
+ * Which directory may import from which. Every edge points downwards, from commands to platform. `proto` is the
+ * generated code. Anything not listed is forbidden.
  */
 export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "main.ts": ["commands", "core/platform"],

@@ -1,4 +1,7 @@
-/** Holds the lines of the house: layers, sizes, ports, types, folders. Each rule is also shown to fail. */
+/**
+ * Enforces the structure of the source: layers, sizes, ports, types and directories. Each rule is also shown to
+ * fail.
+ */
 
 import { assertEquals } from "@std/assert";
 import {

@@ -1,4 +1,4 @@
-/** Processor time of processes: what counts where several of them share the cores of one machine. */
+/** CPU time per process, which says more than throughput when several processes share the cores. */
 
 /** A process that a benchmark watches. */
 export interface Watched {
@@ -6,7 +6,7 @@ export interface Watched {
   readonly pid: number;
 }
 
-/** How much each process has used so far, all threads, in microseconds. Deno lets a program with all rights alone see it. */
+/** The CPU time of each process so far, over all threads, in microseconds. Needs --allow-all to read /proc. */
 export function usedUs(processes: readonly Pick<Watched, "pid">[]): number[] {
   return processes.map(({ pid }) => {
     let ns = 0;
@@ -17,7 +17,7 @@ export function usedUs(processes: readonly Pick<Watched, "pid">[]): number[] {
   });
 }
 
-/** Writes a line: how much each process has used for an operation since `before`. */
+/** Formats each process's CPU time per operation since `before`. */
 export function usedLine(
   processes: readonly Watched[],
   before: readonly number[],
@@ -26,5 +26,5 @@ export function usedLine(
   const parts = usedUs(processes).map((us, i) =>
     `${processes[i]!.name} ${((us - before[i]!) / operations).toFixed(1)} us`
   );
-  return `  processor time per operation: ${parts.join(", ")}`;
+  return `  CPU time per operation: ${parts.join(", ")}`;
 }
