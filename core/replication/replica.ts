@@ -275,7 +275,7 @@ export class Replica {
     const { engine, log } = this.parts;
     const { lastEpoch, lastLsn, keys } = engine.slot(slot);
     try {
-      await engine.rescue.setAside(slot);
+      await engine.rescue.setAside(slot, (slotMs) => this.parts.ownership.clocks.toWallMs(slot, slotMs));
       const why = "it may have acknowledged writes that the owner of the slot lacks";
       log("error", "a copy is kept in the folder aside/", { slot, lastEpoch, lastLsn, keys, why });
     } catch (error) {
