@@ -138,7 +138,12 @@ async function importDatabase(context: Context, url: string): Promise<void> {
 /** Loads the library of a database only when it is needed. */
 async function openSource({ io, flags, config }: Context, url: string): Promise<Source> {
   const endpoint = endpointOf(url, flags);
-  const options = { timeoutMs: config.timeoutMs, warn: (text: string) => io.err(`warning: ${text}`) };
+  const warned = new Set<string>();
+  const warn = (text: string) => {
+    if (!warned.has(text)) io.err(`warning: ${text}`);
+    warned.add(text);
+  };
+  const options = { timeoutMs: config.timeoutMs, warn };
   return endpoint.kind === "redis"
     ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
     : await (await import("./import/etcd.ts")).openEtcd(endpoint, options);

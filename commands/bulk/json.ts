@@ -65,9 +65,12 @@ export function objectOf(value: unknown, what: string): Fields {
   throw new FieldError(`${what} is not a JSON object`);
 }
 
+/** Building these names for every line would be slow. */
+const BASE64_NAMES = { key: "keyBase64", value: "valueBase64", prefix: "prefixBase64" } as const;
+
 /** The inverse of `jsonField`: the bytes of `name` as UTF-8 text, or of `${name}Base64`. */
-export function bytesField(fields: Fields, name: string): Uint8Array {
-  const [text, base64] = [fields[name] ?? undefined, fields[`${name}Base64`] ?? undefined];
+export function bytesField(fields: Fields, name: keyof typeof BASE64_NAMES): Uint8Array {
+  const [text, base64] = [fields[name] ?? undefined, fields[BASE64_NAMES[name]] ?? undefined];
   if (base64 !== undefined) {
     if (text !== undefined) throw new FieldError(`it has both "${name}" and "${name}Base64"`);
     try {

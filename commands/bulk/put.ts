@@ -12,11 +12,11 @@ export interface Entry {
   readonly ttlMs?: number | undefined;
 }
 
-/** A node works on one batch while the other waits for the disks. More would only delay other clients. */
-const BATCHES_IN_FLIGHT = 2;
 const BATCH_KEYS_MAX = 128;
 /** Keeps the bytes in flight far below the limit at which the client refuses calls. */
 const BATCH_BYTES_MAX = 4 * 2 ** 20;
+/** About two batches are in flight: a node works on one while the other waits for the disks. More would delay other clients. */
+const BATCHES_AHEAD = 1.5;
 
 /** Splits items into batches that are bounded in number and in bytes. A larger item gets a batch of its own. */
 export function* inBatches<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
@@ -36,6 +36,8 @@ export function* inBatches<T>(items: Iterable<T>, bytesOf: (item: T) => number):
 interface Batch {
   /** By key, as a binary string: its last entry in the batch. */
   readonly entries: ReadonlyMap<string, Entry>;
+  /** Its size as a share of a full batch. */
+  readonly load: number;
   /** Never rejects. */
   readonly settled: Promise<unknown>;
 }
@@ -86,11 +88,12 @@ export class BulkPut {
 
   async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
     for await (const group of groups) {
-      for (const batch of inBatches(group, ({ key, value }) => key.length + value.length)) {
+      for (const batch of inBatches(group, sizeOf)) {
         const entries = new Map(batch.map((entry) => [readBinary(entry.key), entry]));
         // Two puts of one key must not be in flight together: a retry could reorder them.
         const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
-        while (inFlight.length === BATCHES_IN_FLIGHT || inFlight.some(overlaps)) {
+        const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;
+        while (isFull() || inFlight.some(overlaps)) {
           await inFlight.shift()!.settled;
         }
         if (this.#failure !== undefined) return;
@@ -99,7 +102,12 @@ export class BulkPut {
           if (this.#failure === undefined) this.written += batch.length - entries.size;
           this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
         });
-        inFlight.push({ entries, settled });
+        const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
+        inFlight.push({
+          entries,
+          settled,
+          load: Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX),
+        });
       }
     }
   }
@@ -116,4 +124,8 @@ export class BulkPut {
       this.#failure ??= new KvError(code, `${keyName(key)}: ${messageOf(cause)}`, {}, { cause });
     }
   }
+}
+
+function sizeOf({ key, value }: Entry): number {
+  return key.length + value.length;
 }

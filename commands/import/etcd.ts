@@ -31,6 +31,8 @@ const PAGE_BYTES = 4 * 2 ** 20;
 const PAGE_KEYS_MAX = 1000;
 /** A page of so many values of etcd's default maximum size fits into a reply. */
 const SMALL_PAGE_KEYS = 16;
+const COMPACTED =
+  "etcd was compacted. The import continues at the newest revision, so it is not one snapshot";
 const HAS_LEASE = "it is attached to a lease, which kv cannot keep alive";
 
 export function openEtcd(endpoint: Endpoint, options: SourceOptions): Promise<Source> {
@@ -44,7 +46,6 @@ class EtcdSource implements Source {
   /** The revision that both passes read; 0 until the next page has chosen one. */
   #revision = 0;
   #hasReplied = false;
-  #hasWarned = false;
 
   constructor(private readonly endpoint: Endpoint, private readonly options: SourceOptions) {
     this.#client = new Client(addressOf(endpoint), guarded(credentialsOf(endpoint)), {
@@ -97,7 +98,7 @@ class EtcdSource implements Source {
         const { code, details } = cause as ServiceError;
         if (code === status.OUT_OF_RANGE && this.#revision !== 0) {
           this.#revision = 0;
-          if (isPartWritten) this.#warnOfCompaction();
+          if (isPartWritten) this.options.warn(COMPACTED);
         } else if (!isTokenNew && (code === status.UNAUTHENTICATED || /auth store is old/.test(details))) {
           [this.#token, isTokenNew] = [undefined, true];
         } else if (code === status.RESOURCE_EXHAUSTED && limit > 1) {
@@ -109,14 +110,6 @@ class EtcdSource implements Source {
         }
       }
     }
-  }
-
-  #warnOfCompaction(): void {
-    if (this.#hasWarned) return;
-    this.#hasWarned = true;
-    this.options.warn(
-      "etcd was compacted. The import continues at the newest revision, so it is not one snapshot",
-    );
   }
 
   async #logIn(): Promise<string> {

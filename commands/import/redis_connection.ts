@@ -42,8 +42,11 @@ export class RedisConnection implements Disposable {
     this.#client = newClient(endpoint, server);
     this.#client.on("error", (error) => this.#fail(messageOf(error)));
     this.#stopWatchdog = systemClock.every(Math.ceil(timeoutMs / TICKS_PER_TIMEOUT), () => {
-      if (this.#inFlight === 0 || ++this.#silentTicks <= TICKS_PER_TIMEOUT) return;
-      this.#fail(`no reply for ${timeoutMs} ms (--timeout-ms)`);
+      // With its `timeout` setting, Redis would close this connection while another shard is being read.
+      if (this.#inFlight === 0) this.send("PING").catch(() => {});
+      else if (++this.#silentTicks > TICKS_PER_TIMEOUT) {
+        this.#fail(`no reply for ${timeoutMs} ms (--timeout-ms)`);
+      }
     });
   }
 

@@ -20,5 +20,6 @@ export interface SourceKey {
 export interface SourceOptions {
   /** How long the database may stay silent. */
   readonly timeoutMs: number;
+  /** Prints each text once. */
   warn(text: string): void;
 }

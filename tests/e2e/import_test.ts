@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { eventually, TempFolder } from "./harness/process.ts";
+import { eventually, pause, TempFolder } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
 import { TestAuthority } from "../unit/rpc/certificates.ts";
 
@@ -87,7 +87,7 @@ test(
   REDIS,
   async (stack) => {
     // Without HELLO it is like a server before version 6.
-    const { cli, url } = await startRedis(stack, "--rename-command", "HELLO", "");
+    const { cli, fill, url } = await startRedis(stack, "--rename-command", "HELLO", "");
     await cli("MSET", "a", "0", "twice", "0");
     await cli("-n", 3, "SET", "b", "3", "PX", 600_000);
     const all = await imported([url]);
@@ -97,6 +97,13 @@ test(
       true,
     ]);
     assertMatch((await imported([`${url}/3`])).err, /keys of database 0 are left out\n1 keys were put/);
+
+    await cli("CONFIG", "SET", "timeout", 1);
+    await fill(600); // so that the import waits for its puts, with idle connections
+    const idle = await imported([url, "--timeout-ms", "3000"], () => pause(2500));
+    assertEquals(idle.code, 0, idle.err);
+    await cli("CONFIG", "SET", "timeout", 0);
+    await cli("DEL", ...Array.from({ length: 600 }, (_, i) => `k${i + 1}`));
 
     await cli("-n", 3, "SET", "twice", "3");
     await cli("LPUSH", "list", "1");
