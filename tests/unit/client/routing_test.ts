@@ -338,7 +338,7 @@ Deno.test("a reply that cannot be understood is no success", async () => {
   const error = await assertRejects(
     () => world.run(client.put(KEY_A, "1")),
     KvError,
-    "outcome 0 is not known",
+    "outcome 0 is unknown to this client",
   );
   assertEquals(error.code, "outcome-unknown");
 });
