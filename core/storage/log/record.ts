@@ -69,6 +69,12 @@ export const Outcome = {
   Added: 6,
   /** The key was deleted because its TTL ran out. */
   Expired: 7,
+  /** The transaction has committed. */
+  Done: 8,
+  /** The batch has run, and its results are in the client's row of the space `Replies`. */
+  Replied: 9,
+  /** An inquiry came before the batch, which therefore never runs. */
+  NotDone: 10,
 } as const;
 export type Outcome = typeof Outcome[keyof typeof Outcome];
 

@@ -12,6 +12,8 @@ export const FUNCTION_LINES_MAX = 70;
 export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "main.ts": ["commands", "core/platform"],
   "commands": [
+    "core/redis",
+    "core/keyspace",
     "core/migration",
     "core/node",
     "core/master",
@@ -26,6 +28,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
   "core/migration": ["core/cluster", "core/storage", "core/coordination", "core/ring", "core/platform"],
   "core/node": [
+    "core/txn",
     "core/keyspace",
     "core/cluster",
     "core/replication",
@@ -40,9 +43,19 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/replication": ["core/keyspace", "core/storage", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/client": ["core/rpc", "core/ring", "core/platform", "proto"],
   "core/cluster": ["core/coordination", "core/rpc", "core/ring", "core/platform", "proto"],
+  "core/txn": [
+    "core/replication",
+    "core/keyspace",
+    "core/storage",
+    "core/rpc",
+    "core/ring",
+    "core/platform",
+    "proto",
+  ],
+  "core/redis": ["core/client", "core/keyspace", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/keyspace": ["core/platform", "proto"],
   "core/check": ["core/platform"],
-  "core/storage": ["core/ring", "core/platform"],
+  "core/storage": ["core/keyspace", "core/ring", "core/platform"],
   "core/coordination": ["core/platform"],
   "core/rpc": ["core/platform", "proto"],
   "core/ring": ["core/platform", "proto"],

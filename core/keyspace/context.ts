@@ -1,0 +1,86 @@
+/**
+ * What a command over several keys may do. It runs synchronously, and may be run several times: if a row cannot be had in
+ * this turn, the run is a trial whose effects, messages and reply are dropped. So it must change nothing outside its context.
+ *
+ * Keys, arguments and page names are binary strings: one character per byte.
+ */
+
+import type { Garbage } from "./garbage.ts";
+import type { Row } from "./rows.ts";
+
+/**
+ * The rows of all slots, as if they were in one place. Here `expiresAtMs` is Unix time by the clock of the key's slot.
+ * `space` is a database or `Space.System`. Every access checks the user's rights, and may throw an {@link Abort}.
+ */
+export interface Rows {
+  /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
+  read(space: number, key: string): Row | undefined;
+  /** Replaces or deletes the row, and nothing else: the caller sees to the pages of a collection. */
+  write(space: number, key: string, row: Row | undefined): void;
+  /**
+   * A page of the collection at this key, which must have been read.
+   *
+   * @param upcoming pages that the caller is likely to read next; called only if pages must be fetched from another node
+   */
+  readPage(
+    space: number,
+    key: string,
+    page: string,
+    upcoming?: () => Iterable<string>,
+  ): Uint8Array | undefined;
+  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void;
+  writeGarbage(space: number, key: string, garbage: Garbage): void;
+  /** Whether two keys lie in one slot, so that pages can pass from one to the other without being copied. */
+  shareSlot(a: string, b: string): boolean;
+  /** The clock of the key's slot. It stands still during a run. */
+  clock(space: number, key: string): ClockReading;
+  /** The version that a native get would return; 0 if the key does not exist, Infinity if it has none yet. */
+  version(space: number, key: string): number;
+  /** A position in the log of the key's slot, at which the key was as it is read here. */
+  position(space: number, key: string): number;
+  /** Whether the key has certainly not been written since this position. */
+  isUnchangedSince(space: number, key: string, position: number): boolean;
+}
+
+/**
+ * Bounds on a slot's clock, in whole milliseconds. They are equal, or nearly, for the slot that runs the command. Set and
+ * report TTLs from `latestMs`, and take what remains of one from `earliestMs`: then no key expires early.
+ */
+export interface ClockReading {
+  readonly earliestMs: number;
+  readonly latestMs: number;
+}
+
+export interface Context {
+  readonly rows: Rows;
+  readonly limits: { readonly keyBytesMax: number; readonly valueBytesMax: number };
+  /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
+  readonly nowMs: number;
+  /** Uniform in [0, 1). */
+  random(): number;
+  /**
+   * Accounts for work, in units of about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages
+   * are accounted for already. Throws an {@link Abort} when the command has used up its budget.
+   */
+  spend(units: number): void;
+  /** Sends the message when the command commits. Returns the number of subscribers. */
+  publish(channel: string, message: string): number;
+  /** Sends a keyspace notification when the command commits, if one is wanted. `kind` is Redis' class letter, such as `$`. */
+  notify(kind: string, event: string, space: number, key: string): void;
+  /** Ends this run, and runs the command again when the promise has settled. */
+  retryAfter(ready: Promise<unknown>): never;
+}
+
+/** Ends a run at once. Commands and scripts must let it pass. */
+export class Abort extends Error {
+  override name = "Abort";
+}
+
+/** Rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */
+export class Refusal extends Abort {
+  override name = "Refusal";
+  /** @param message names the limit or the right */
+  constructor(readonly code: "too-large" | "forbidden" | "invalid", message: string) {
+    super(message);
+  }
+}

@@ -1,0 +1,95 @@
+/** A Redis command: a function, and a row of the command table. Routing, `COMMAND` and the manual derive from the row. */
+
+import { Abort, type Context } from "../context.ts";
+import type { Protocol, Reply } from "./reply.ts";
+
+/** A command's name and arguments, as binary strings. */
+export type Args = readonly string[];
+
+/** A context, with the state of the connection that sent the command. */
+export interface Session extends Context {
+  /** `SELECT` changes it, within a MULTI or a script. */
+  db: number;
+  protocol: Protocol;
+  /** Runs another command, as MULTI and scripts do. An error becomes its reply, and a command that would block times out. */
+  call(args: Args): Reply;
+  /** The row of a command, by its name in any case. */
+  commandNamed(name: string): RedisCommand | undefined;
+  /** The texts of scripts that came with the command. */
+  readonly scripts: readonly string[];
+}
+
+/** What `COMMAND` reports, as far as kv uses it. */
+export type Flag =
+  | "write"
+  | "readonly"
+  | "denyoom"
+  | "fast"
+  | "blocking"
+  | "noscript"
+  | "pubsub"
+  | "may_replicate"
+  | "admin"
+  | "no_auth"
+  | "no_multi";
+
+export interface CommandSpec {
+  /** In lower case. */
+  readonly name: string;
+  /** The number of words, with the name; negative: at least that many. */
+  readonly arity: number;
+  /** Without `write` or `may_replicate` it changes nothing. */
+  readonly flags: readonly Flag[];
+  /** The positions of its keys: first, last (negative: from the end), step. Undefined: it has none at fixed positions. */
+  readonly keys?: readonly [first: number, last: number, step: number];
+  /** For keys whose positions depend on the arguments; it replaces `keys` in routing. Never throws. */
+  readonly findKeys?: (args: Args) => readonly string[];
+  /** Its section in Redis' documentation, such as `string`. */
+  readonly group: string;
+}
+
+export interface RedisCommand extends CommandSpec {
+  /** The arity has been checked. Throws `CommandError` for an error reply. */
+  readonly run: (session: Session, args: Args) => Reply | Blocked;
+}
+
+/** The result of a blocking command that has found nothing. The front end tries it again when one of the keys changes. */
+export class Blocked {
+  constructor(
+    /** In the current database. All have been read. */
+    readonly keys: readonly string[],
+    /** 0: no limit. */
+    readonly timeoutMs: number,
+    readonly timeoutReply: Reply,
+    /** The command for further tries, if it differs: `XREAD` resolves `$` once. */
+    readonly retry?: Args,
+    /** The reply within MULTI or a script, if it differs from `timeoutReply`. */
+    readonly nestedReply: Reply = timeoutReply,
+  ) {}
+}
+
+/** The node lacks a script that was named by its SHA-1. Nothing is done, and the front end sends the text. */
+export class ScriptMissing extends Abort {
+  override name = "ScriptMissing";
+}
+
+/** The keys that a command declares. */
+export function keysOf({ keys, findKeys }: CommandSpec, args: Args): readonly string[] {
+  if (findKeys !== undefined) return findKeys(args);
+  if (keys === undefined) return [];
+  const [first, last, step] = keys;
+  const end = last < 0 ? args.length + last : Math.min(last, args.length - 1);
+  const found: string[] = [];
+  for (let i = first; i <= end; i += step) found.push(args[i]!);
+  return found;
+}
+
+/** Whether the command has an acceptable number of words. */
+export function hasArity({ arity }: CommandSpec, args: Args): boolean {
+  return arity < 0 ? args.length >= -arity : args.length === arity;
+}
+
+/** Whether the command may have an effect, so that it must be applied at most once. */
+export function mayWrite({ flags }: CommandSpec): boolean {
+  return flags.includes("write") || flags.includes("may_replicate");
+}

@@ -1,0 +1,59 @@
+/** Rows: the unit of storage. A row is named by its slot, its space and its key, and has a type. */
+
+/** Spaces 0 to 15 are Redis' databases; native calls see database 0. No request can name a higher space. */
+export const DATABASES = 16;
+
+/** The spaces above the databases. The numbers are stored. */
+export const Space = {
+  /** Pages of collections. They lie in the slot of their collection's key. */
+  Pages: 16,
+  /** Subtrees of deleted collections, until their pages have been deleted. */
+  Garbage: 17,
+  /** The reply to the last write batch of each front end, by client ID. */
+  Replies: 18,
+  /** What this slot has delegated, by holder. */
+  Grants: 19,
+  /** Effects on keys of other slots that have not been written back, by LSN. */
+  Outbox: 20,
+  /** Cluster-wide state of commands, such as the libraries of `FUNCTION LOAD`. Its keys hash to slots like a database's. */
+  System: 21,
+} as const;
+
+/** The numbers are stored. Rows outside the databases are strings. */
+export const RowType = { String: 0, Hash: 1, List: 2, Set: 3, SortedSet: 4, Stream: 5 } as const;
+export type RowType = typeof RowType[keyof typeof RowType];
+
+/** By {@link RowType}, as Redis' `TYPE` names them. */
+export const TYPE_NAMES = ["string", "hash", "list", "set", "zset", "stream"] as const;
+
+export interface Row {
+  readonly type: RowType;
+  /** Never modified. */
+  readonly value: Uint8Array;
+  /** 0: never. */
+  readonly expiresAtMs: number;
+}
+
+/** A change of one row. Here `expiresAtMs` goes by the clock of the row's slot. */
+export interface Effect {
+  readonly space: number;
+  /** A binary string. */
+  readonly key: string;
+  /** Undefined: the row is deleted. */
+  readonly row: Row | undefined;
+  /** It is deleted because its TTL has elapsed. */
+  readonly expired: boolean;
+}
+
+/** A row's space and key as one string, for maps: one character, then the key. */
+export type RowName = string;
+
+/** The name of a row within its slot. */
+export function rowName(space: number, key: string): RowName {
+  return String.fromCharCode(space) + key;
+}
+
+/** Whether rows of this space lie in the slot that their key hashes to. Only these can be delegated. */
+export function isKeySpace(space: number): boolean {
+  return space < DATABASES || space === Space.System;
+}

@@ -1,0 +1,74 @@
+/** What front ends hand to the transaction layer, and what they get back. */
+
+import type { Context } from "../keyspace/context.ts";
+import type { RowName } from "../keyspace/rows.ts";
+import type { KvError } from "../platform/errors.ts";
+import type { Caller } from "../platform/ports.ts";
+import type { WriteIdentity } from "../replication/write.ts";
+import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
+
+/** The unit of atomicity: a Redis command, a MULTI, a script, or the commit of a native transaction. */
+export interface Atomic {
+  /** The keys that it declares. It may touch others. */
+  readonly keys: readonly RowName[];
+  /** Commands of one connection keep their order: if one is not done, neither are the later ones. */
+  readonly connection: number;
+  /** From an earlier attempt; 0: none. */
+  readonly age: number;
+  /** It runs at this slot, and is never redirected. */
+  readonly stay: boolean;
+  /** Returns its result for the client. It may be called several times; see {@link Context}. */
+  run(context: Context): Uint8Array;
+}
+
+/**
+ * - `read`: it has no ID, and no effects but expiries.
+ * - `write`: its results are logged with its effects. A front end has one in flight per slot and client ID, and sends it once.
+ * - `inquiry`: it has the ID and hash of an earlier `write`, and no commands. If that has not run, it never will.
+ * - `transaction`: one command that waits until its deadline, and may be retried like any native write. Only its outcome is
+ *   logged: `Done` if it returns no bytes, else `ConditionFailed`, and then it must have written nothing.
+ * - `reserve`: as `read`, and the keys stay pinned briefly, for the next attempt of a transaction of the same age.
+ */
+export type BatchKind = "read" | "write" | "inquiry" | "transaction" | "reserve";
+
+/** Commands that run at one slot, and make at most one record. */
+export interface Batch {
+  readonly kind: BatchKind;
+  readonly slot: number;
+  readonly caller: Caller;
+  readonly commands: readonly Atomic[];
+  /** Validated by the front end. */
+  readonly identity: WriteIdentity;
+  /** Tells this batch from another one under the same ID. Not 0. */
+  readonly requestHash: number;
+  /** By the monotonic clock. After it, the batch no longer starts. */
+  readonly untilMs: number;
+  /** Its client has gone, so it no longer starts. */
+  isAbandoned(): boolean;
+}
+
+export interface BatchReply {
+  /** `Outcome.Replied`: see `results`. `Outcome.NotDone`: no command had an effect. Otherwise see {@link BatchKind}. */
+  readonly outcome: number;
+  /** One for each command. Empty if only the outcome was logged. */
+  readonly results: readonly CommandResult[];
+  /** The age to send with the next attempt of a transaction whose condition failed. */
+  readonly age: number;
+}
+
+/** Exactly one of the two is called, once. */
+export interface BatchWaiter {
+  done(reply: BatchReply): void;
+  /** Only after `outcome-unknown` may this attempt have had an effect. */
+  failed(error: KvError): void;
+}
+
+/** Where published messages go. */
+export interface Subscribers {
+  /** The number of subscriptions that a message on this channel would reach. */
+  count(channel: string): number;
+  publish(channel: string, message: string): void;
+  /** Whether any keyspace notification of this class is wanted. */
+  wants(kind: string): boolean;
+  notify(kind: string, event: string, db: number, key: string): void;
+}
