@@ -49,6 +49,7 @@ export class Channel {
   readonly clock: Clock;
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs: number | undefined;
+  #repliedAtMs = -Infinity;
   /** The channel closes when its last call ends. */
   #closing = false;
 
@@ -66,6 +67,11 @@ export class Channel {
     return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
   }
 
+  /** Whether a stream of this method may merely be queued: the server has recently replied on its connection. */
+  mayBeQueued(path: string): boolean {
+    return !DIRECT_PATHS.has(path) && this.clock.monotonicMs() - this.#repliedAtMs < OPEN_TIMEOUT_MS;
+  }
+
   call(path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
     const options = { deadline: this.clock.wallMs() + timeoutMs };
     this.#waitingSinceMs ??= this.clock.monotonicMs();
@@ -79,7 +85,8 @@ export class Channel {
         options,
         (error, reply) => {
           this.#ended(call);
-          if (error?.code !== Status.DEADLINE_EXCEEDED) this.#waitingSinceMs = undefined;
+          if (!error) this.#replied();
+          else if (error.code !== Status.DEADLINE_EXCEEDED) this.#waitingSinceMs = undefined;
           if (error) reject(errorOf(error, this.address));
           else resolve(known(reply, "the reply to a call that succeeded"));
         },
@@ -116,6 +123,7 @@ export class Channel {
   }
 
   closeWhenIdle(): void {
+    if (this.#closing) return;
     this.#closing = true;
     if (this.#calls.size === 0) this.#client.close();
   }
@@ -123,6 +131,11 @@ export class Channel {
   close(): void {
     for (const call of this.#calls) call.cancel(transportClosed());
     this.closeWhenIdle();
+  }
+
+  #replied(): void {
+    this.#waitingSinceMs = undefined;
+    this.#repliedAtMs = this.clock.monotonicMs();
   }
 
   #probe(): Promise<boolean> {
@@ -135,7 +148,7 @@ export class Channel {
     const call = this.#client.makeBidiStreamRequest<Buffer, Buffer>(path, same, same, this.#metadata);
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     call.on("metadata", () => {
-      this.#waitingSinceMs = undefined;
+      this.#replied();
       listener.accepted();
     });
     call.on("data", (bytes: Buffer) => listener.message(asBytes(bytes)));

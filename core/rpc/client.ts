@@ -4,9 +4,17 @@ import { KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, Cancel, Incoming, Method, Outgoing, Transport } from "../platform/ports.ts";
 import { Channel } from "./channel.ts";
 import { asKvError, cannotHandle, transportClosed } from "./errors.ts";
-import { asBuffer, asBytes, encodeMessage, OPEN_TIMEOUT_MS } from "./messages.ts";
+import { asBuffer, asBytes, encodeMessage, kv, OPEN_TIMEOUT_MS } from "./messages.ts";
 import type { TransportOptions } from "./options.ts";
 import type { Wire } from "./wire.ts";
+
+/**
+ * Servers forward these calls in any number. They get a connection of their own, so that a queue of them never delays
+ * the calls by which the cluster detects failures.
+ */
+const FORWARDED_PATHS: ReadonlySet<string> = new Set(
+  [kv.get, kv.put, kv.delete, kv.add].map(({ path }) => path),
+);
 
 /** A transport that only makes calls. */
 export function clientTransport(options: TransportOptions): Transport {
@@ -22,9 +30,10 @@ export function clientTransport(options: TransportOptions): Transport {
   };
 }
 
-/** Keeps one channel per address. */
+/** Keeps the channels to all servers. */
 class RpcClient {
-  readonly #channels = new Map<Address, Channel>();
+  /** By address, with a suffix for forwarded calls. */
+  readonly #channels = new Map<string, Channel>();
   #closed = false;
 
   constructor(private readonly options: TransportOptions) {
@@ -36,7 +45,7 @@ class RpcClient {
   }
 
   async call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A> {
-    const channel = this.#channelTo(to);
+    const channel = this.#channelTo(to, method.path);
     const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
     const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
       this.#dropIfStuck(channel);
@@ -51,7 +60,7 @@ class RpcClient {
 
   stream<Q, A>(to: Address, method: Method<Q, A>, replies: Incoming<A>): Outgoing<Q> {
     try {
-      const channel = this.#channelTo(to);
+      const channel = this.#channelTo(to, method.path);
       return new ClientStream(channel, method, replies, () => this.#dropIfStuck(channel));
     } catch (error) {
       queueMicrotask(() => replies.closed(asKvError(error)));
@@ -65,10 +74,11 @@ class RpcClient {
     this.#channels.clear();
   }
 
-  #channelTo(address: Address): Channel {
+  #channelTo(address: Address, path: string): Channel {
     if (this.#closed) throw transportClosed();
-    let channel = this.#channels.get(address);
-    if (channel === undefined) this.#channels.set(address, channel = new Channel(address, this.options));
+    const name = FORWARDED_PATHS.has(path) ? `${address} forwarded` : address;
+    let channel = this.#channels.get(name);
+    if (channel === undefined) this.#channels.set(name, channel = new Channel(address, this.options));
     return channel;
   }
 
@@ -77,8 +87,8 @@ class RpcClient {
    * A new connection notices sooner that the network works again.
    */
   #dropIfStuck(channel: Channel): void {
-    if (!channel.isStuck || this.#channels.get(channel.address) !== channel) return;
-    this.#channels.delete(channel.address);
+    if (!channel.isStuck) return;
+    for (const [name, each] of this.#channels) if (each === channel) this.#channels.delete(name);
     channel.closeWhenIdle();
   }
 }
@@ -86,7 +96,7 @@ class RpcClient {
 /** The client's end of a stream. It is open until `replies.closed` is called. */
 class ClientStream<Q, A> implements Outgoing<Q> {
   readonly #wire: Wire;
-  readonly #cancelOpenTimer: Cancel;
+  #cancelOpenTimer: Cancel;
   /** Why this end cancelled the stream. */
   #reason: KvError | undefined;
   #open = true;
@@ -108,10 +118,15 @@ class ClientStream<Q, A> implements Outgoing<Q> {
         replies.closed(this.#reason ?? error);
       },
     }, () => this.#guard(() => replies.fellBack?.()));
-    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, () => {
+    const checkOpen = () => {
+      if (channel.mayBeQueued(method.path)) {
+        this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);
+        return;
+      }
       this.cancel(new UnreachableError(`${channel.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
       timedOut();
-    });
+    };
+    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);
   }
 
   send(message: Q): boolean {

@@ -162,9 +162,10 @@ const ABSENCES: readonly (readonly [pattern: RegExp, words: string])[] = [
   [/wrong version number/, "the server does not use TLS: leave out --tls and KV_TLS"],
   [/altnames/, "its certificate is not a server certificate"],
   [/certificate/i, "its certificate is not signed by the CA in ca.crt"],
+  [/TLS alert/, "it closes the connection because it uses TLS: set KV_TLS to your certificate directory"],
   [
-    /Last error: Failed to connect|TLS alert/,
-    "it closes the connection. If it uses TLS, set KV_TLS to your certificate directory",
+    /Last error: Failed to connect/,
+    "it closes the connection: it is an HTTP port, such as that of the status page, or it needs KV_TLS",
   ],
 ];
 

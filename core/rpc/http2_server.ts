@@ -19,10 +19,13 @@ import { Status } from "./errors.ts";
 import { WINDOW_BYTES } from "./messages.ts";
 
 /**
- * SETTINGS_MAX_CONCURRENT_STREAMS: clients queue their calls above it. A connection is authenticated by its certificate
- * or by its first valid token. The limit then leaves room for unary calls beside the largest number of watches.
+ * The unary calls that a connection may have in flight. The server announces the limit (SETTINGS_MAX_CONCURRENT_STREAMS),
+ * so clients queue further calls. Thousands at once would stall the event loop until leases lapse. A connection is
+ * authenticated by its certificate or by its first valid token.
  */
-export const CONCURRENT_STREAMS = { authenticated: CONNECTION_STREAMS_MAX + 200, anonymous: 100 } as const;
+export const CONCURRENT_CALLS = { authenticated: 256, anonymous: 100 } as const;
+/** Watches stay open, so each raises the announced limit of an authenticated connection. It rises in steps of this size. */
+const LIMIT_STEP = 64;
 
 /**
  * A connection may reset this many streams, or have them refused, in a burst and per second. The limits lie below those
@@ -36,11 +39,19 @@ const REFUSALS: ReadonlySet<number> = new Set([Status.UNAUTHENTICATED, Status.PE
 const TIMEOUT_HOURS_MAX = 576;
 const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3600 };
 
-/** Returns the function that hands a connection to `grpc`. `isUser` checks the value of an authorization header. */
+/** The questions that this layer asks of the server above it. */
+export interface StreamClassifier {
+  /** Whether this value of an authorization header has a user's token. */
+  isUser(authorization: string): boolean;
+  /** Whether calls of this method stay open. */
+  isStreaming(path: string): boolean;
+}
+
+/** Returns the function that hands a connection to `grpc`. */
 export function http2Entrance(
   grpc: Server,
   clock: Clock,
-  isUser: (authorization: string) => boolean,
+  classifier: StreamClassifier,
 ): (socket: Socket) => void {
   const injector = grpc.createConnectionInjector(ServerCredentials.createInsecure());
   // grpc-js 1.14 has no option for a server's window, and no access to its sessions.
@@ -48,7 +59,7 @@ export function http2Entrance(
   const server = known(http2Server, "the HTTP/2 server of the connection injector");
   server.on("session", (session) => {
     deferClose(session).setLocalWindowSize(WINDOW_BYTES);
-    new SessionGuard(session, clock, isUser);
+    new SessionGuard(session, clock, classifier);
   });
   return (socket) => {
     // The session is created synchronously, with the settings of this moment.
@@ -59,13 +70,16 @@ export function http2Entrance(
 
 function initialLimit(socket: Socket): number {
   const isAnonymous = (socket as Partial<TLSSocket>).authorized === false;
-  return isAnonymous ? CONCURRENT_STREAMS.anonymous : CONCURRENT_STREAMS.authenticated;
+  return isAnonymous ? CONCURRENT_CALLS.anonymous : CONCURRENT_CALLS.authenticated;
 }
 
 /** Sees each stream of a connection before grpc-js does. */
 class SessionGuard {
+  /** The announced limit. It never falls. */
   #limit: number;
   #open = 0;
+  /** The open streams that are not unary calls. */
+  #streaming = 0;
   #lastStreamId = 0;
   /** A leaky bucket of the streams that were reset or refused, and the time of its last update. */
   #wasted = 0;
@@ -75,7 +89,7 @@ class SessionGuard {
   constructor(
     private readonly session: ServerHttp2Session,
     private readonly clock: Clock,
-    private readonly isUser: (authorization: string) => boolean,
+    private readonly classifier: StreamClassifier,
   ) {
     this.#limit = initialLimit(session.socket);
     session.prependListener("stream", (stream, headers) => this.#opened(stream, headers));
@@ -88,12 +102,24 @@ class SessionGuard {
     stream.once("close", () => this.#closed(stream));
     trackGrpcBuffers(stream);
     capTimeout(headers);
-    if (this.#limit === CONCURRENT_STREAMS.anonymous && this.isUser(headers.authorization ?? "")) {
-      this.#limit = CONCURRENT_STREAMS.authenticated;
-      if (this.session.destroyed) return;
-      this.session.settings({ maxConcurrentStreams: this.#limit });
-      this.session.ping(() => {}); // Deno sends new settings only together with another frame
+    if (this.classifier.isStreaming(headers[":path"] ?? "")) {
+      this.#streaming++;
+      stream.once("close", () => this.#streaming--);
     }
+    if (this.#isAnonymous && !this.classifier.isUser(headers.authorization ?? "")) return;
+    const forStreams = LIMIT_STEP * Math.ceil(Math.min(this.#streaming, CONNECTION_STREAMS_MAX) / LIMIT_STEP);
+    this.#raiseLimit(CONCURRENT_CALLS.authenticated + forStreams);
+  }
+
+  get #isAnonymous(): boolean {
+    return this.#limit === CONCURRENT_CALLS.anonymous;
+  }
+
+  #raiseLimit(limit: number): void {
+    if (limit <= this.#limit || this.session.destroyed) return;
+    this.#limit = limit;
+    this.session.settings({ maxConcurrentStreams: limit });
+    this.session.ping(() => {}); // Deno sends new settings only together with another frame
   }
 
   #closed(stream: ServerHttp2Stream): void {
@@ -102,7 +128,7 @@ class SessionGuard {
       const nowMs = this.clock.monotonicMs();
       this.#wasted = 1 + Math.max(0, this.#wasted - (nowMs - this.#wastedAtMs) * WASTE_PER_SECOND / 1000);
       this.#wastedAtMs = nowMs;
-      if (this.#wasted > Math.min(WASTE_BURST, this.#limit)) this.#drain();
+      if (this.#wasted > (this.#isAnonymous ? CONCURRENT_CALLS.anonymous : WASTE_BURST)) this.#drain();
     }
     if (this.#isDraining && this.#open === 0) this.session.destroy();
   }

@@ -85,6 +85,7 @@ export class RpcServer implements Services {
   readonly #streams = new Map<{ cancel(error: Error): void }, () => void>();
   /** By path: starts a direct stream. */
   readonly #direct = new Map<string, (wire: ServerWire, origin: Origin) => void>();
+  readonly #streamingPaths = new Set<string>();
   /** Calls and streams whose reply has not been sent completely. */
   #openCalls = 0;
   /** Called when #openCalls falls to 0. */
@@ -154,6 +155,7 @@ export class RpcServer implements Services {
       call.once(ENDED, this.#opened());
       begin(grpcWire(call), { connection: call.getPeer(), peer: this.#peerOf(call) });
     };
+    this.#streamingPaths.add(method.path);
     this.#register(method.path, byGrpc, method.requestStream ? "bidi" : "serverStream");
     this.#direct.set(method.path, (wire, origin) => {
       begin(method.requestStream ? wire : expectOneRequest(wire), origin);
@@ -163,7 +165,10 @@ export class RpcServer implements Services {
   /** Call this after all methods are bound. */
   async listen(address: Address): Promise<Listener> {
     const connections = await acceptConnections(address, {
-      grpc: http2Entrance(this.#grpc, this.options.clock, (header) => this.#isUser(header)),
+      grpc: http2Entrance(this.#grpc, this.options.clock, {
+        isUser: (header) => this.#isUser(header),
+        isStreaming: (path) => this.#streamingPaths.has(path),
+      }),
       direct: (socket) => this.#serveDirect(socket),
     }, this.options);
     let closing: Promise<void> | undefined;

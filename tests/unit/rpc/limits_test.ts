@@ -21,7 +21,7 @@ import { unsentReplies } from "../../../core/rpc/buffers.ts";
 import { guarded } from "../../../core/rpc/credentials.ts";
 import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { errorFromStatus, errorToStatus } from "../../../core/rpc/errors.ts";
-import { CONCURRENT_STREAMS } from "../../../core/rpc/http2_server.ts";
+import { CONCURRENT_CALLS } from "../../../core/rpc/http2_server.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
 import { grpcSender } from "../../../core/rpc/wire.ts";
 import { TestAuthority } from "./certificates.ts";
@@ -76,14 +76,15 @@ Deno.test("limits: calls with a token queue above the announced limit, and a wro
   const users = [{ name: "app", admin: false, tokenHash: hashOfToken("secret"), rules: [] }];
   rings.offer({ ...createRing({ msn: 13, hash: "fnv1a32", levels: 2 }, "c", "w", "n"), users });
   const certificates = authority.open("node");
-  let [running, handled] = [0, 0];
+  let [running, most, handled] = [0, 0, 0];
   const all = Promise.withResolvers<void>();
   const server = await newTransport({ certificates }).listen(
     "127.0.0.1:0",
     (services) =>
       services.unary(kv.add, async () => {
-        if (++running === 3 * CONCURRENT_STREAMS.anonymous) all.resolve();
+        if (++running === CONCURRENT_CALLS.authenticated) all.resolve();
         await all.promise;
+        most = Math.max(most, running--);
         return { sum: ++handled, version: 1 };
       }),
     access,
@@ -101,13 +102,14 @@ Deno.test("limits: calls with a token queue above the announced limit, and a wro
   assertEquals(refusal.code, Status.UNAUTHENTICATED);
   const packed = refusal.metadata.get("grpc-status-details-bin")[0] as Buffer;
   assertEquals(errorFromStatus({ ...refusal, packed }, "x").code, "forbidden");
-  // All are in flight at once only if the token has raised the connection's limit.
+  // The handler replies only if the token has raised the limit of the connection.
   const schemes = ["Bearer", "bearer", "BEARER "];
   const calls = Array.from(
-    { length: 3 * CONCURRENT_STREAMS.anonymous },
+    { length: 2 * CONCURRENT_CALLS.authenticated },
     (_, i) => add(`${schemes[i % 3]} secret`),
   );
   assertEquals([new Set(await Promise.all(calls)), handled], [new Set([null]), calls.length]);
+  assertEquals(most, CONCURRENT_CALLS.authenticated);
   client.close();
   await server.close();
 });
@@ -120,7 +122,7 @@ Deno.test("limits: a watch too many is refused alone, and neither it nor a flood
   });
   const session = server.connect();
   const [{ maxConcurrentStreams }] = await once(session, "remoteSettings");
-  assertEquals(maxConcurrentStreams, CONCURRENT_STREAMS.authenticated);
+  assertEquals(maxConcurrentStreams, CONCURRENT_CALLS.authenticated);
   const watch = () => request(session, routing.watchRing.path);
   const watches = Array.from({ length: CONNECTION_STREAMS_MAX }, watch);
   assertEquals(await statusOf(watch()), Status.RESOURCE_EXHAUSTED);
@@ -211,4 +213,20 @@ Deno.test("deadlines: a handler sees that its caller has disconnected, by either
     await failed;
     await until(() => call.timeLeftMs() === 0);
   }
+});
+
+Deno.test("limits: forwarded calls that fill their connection do not delay other calls", async () => {
+  let running = 0;
+  await using server = await start((services) => {
+    services.unary(kv.delete, () => (running++, new Promise(() => {})));
+    services.unary(routing.ping, () => ({ role: "data", active: false, ringVersion: 1, node: undefined }));
+  });
+  const client = newTransport();
+  const request = { ...key("a"), condition: undefined, writeId: undefined };
+  const send = () => client.call(server.address, kv.delete, request, 60_000);
+  const calls = Promise.allSettled(Array.from({ length: CONCURRENT_CALLS.authenticated + 10 }, send));
+  await until(() => running === CONCURRENT_CALLS.authenticated);
+  assertEquals((await client.call(server.address, routing.ping, {}, 10_000)).role, "data");
+  client.close();
+  await calls;
 });
