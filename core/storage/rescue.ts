@@ -100,7 +100,7 @@ export class Rescue {
     slot.checkIdle();
     // JSON may be longer than the data.
     admit(2 * slot.bytes);
-    slot.busy = "it is being set aside";
+    slot.busy = "it is being quarantined";
     try {
       disk.makeFolder(this.folder);
       const text = joined(lines(slot, entries, toWallMs));

@@ -1,6 +1,4 @@
-/**
- * Plants violations of each kind. The checker must find each one, name its kind, and name the write that it is about.
- */
+/** Histories with a violation of each kind. The checker must find each, and name its kind and its culprit. */
 
 import { assert, assertEquals } from "@std/assert";
 import { checkByVersion } from "../../../core/check/by_version.ts";
@@ -22,7 +20,7 @@ import {
 interface Planted {
   readonly name: string;
   readonly kind: ViolationKind;
-  /** Place of the culprit in the history. */
+  /** The index of the culprit in the history. */
   readonly culprit: number;
   readonly history: readonly KeyOperation[];
 }
@@ -261,7 +259,7 @@ for (const { name, kind, culprit, history } of PLANTED) {
   });
 }
 
-/** Counts the violations of each kind. A lost or doubled write counts once, however many answers show it. */
+/** Counts the violations of each kind. A lost or duplicated write counts once, however many replies show it. */
 function counts(history: readonly KeyOperation[]): Partial<Record<ViolationKind, number>> {
   const verdict = checkByVersion(history);
   if (verdict.kind !== "violation") return {};

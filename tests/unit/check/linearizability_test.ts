@@ -260,7 +260,7 @@ function randomRequest(random: SeededRandom, value: string, version: number, lsn
   return kind === 0 ? get : kind === 1 ? put(value, condition) : remove(condition);
 }
 
-/** Changes one answer, so that the history may no longer be explained. */
+/** Changes one reply, so that the history may no longer be linearizable. */
 function tamper(random: SeededRandom, history: readonly KeyOperation[]): KeyOperation[] {
   const at = random.below(history.length);
   return history.map((operation, i) => {

@@ -1,4 +1,4 @@
-/** Plants mistakes in what clients were told of a number, and in what a watch has told of a key. */
+/** Injects errors into the history of a counter and into the events of a watch. The checkers must find them. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { checkCounter } from "../../../core/check/counter.ts";

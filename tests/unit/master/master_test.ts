@@ -1,4 +1,4 @@
-/** The active master at work: what it sees, decides and writes, when nodes come, die, propose and leave. */
+/** The active master in the simulation: what it decides and writes when nodes join, die, propose and leave. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { formatRegistration, parseRegistration } from "../../../core/cluster/registry.ts";
@@ -417,7 +417,7 @@ Deno.test("master: a process repairs its registration if an older one overwrote 
   await world.until("the master has told its label again", () => written().label === 0);
 });
 
-/** Whom the active master takes for lost, and that it does not blame others for its own sleep. */
+/** The failure detector: which nodes count as lost, and that the master's own stalls are not blamed on them. */
 
 const WELL = { stuck: false, unusable: [], unconfirmed: [], ringVersion: 1, ringNonce: "", clusterId: "" };
 
@@ -430,7 +430,7 @@ const NODES = ["d1", "d2"].map((id, i) => ({
 const RING = ringOf(1, NODES, (slot) => NODES[slot % NODES.length]);
 const REGISTERED = NODES.map(({ ref, address }) => ({ ref, address, path: address, version: 0 }));
 
-/** A master that has met two nodes. */
+/** A master that has reached two nodes. */
 async function watching() {
   const world = new World();
   const [master, ...nodes] = ["m1", ...NODES.map(({ ref }) => ref.id)].map((name) =>
@@ -442,7 +442,7 @@ async function watching() {
     });
   }
   const clock = new SimClock(master!, new SeededRandom("clock"));
-  /** Everybody who was ever taken for lost. */
+  /** Every node that was ever considered lost. */
   const lost = new Set<string>();
   const watch = new NodeWatch({
     clock,
@@ -497,7 +497,7 @@ Deno.test("failure detector: a node without a registration survives one slow rep
 Deno.test("failure detector: a master that was paused itself declares no node lost", async () => {
   const { world, watch, master, lost } = await watching();
   for (const pausedMs of [450, 700, 1000, 2000, 5000]) {
-    // While questions are under way. An event loop looks at the time before it looks for answers.
+    // Stall while inspections are in flight. An event loop runs its timers before it reads replies.
     world.network.onMessage = ({ reply }) => reply || master.pause();
     world.network.settings.latencyMsMin = 400;
     await world.runUntil(() => master.paused);
@@ -524,7 +524,7 @@ Deno.test("failure detector: missing nodes are awaited while others still arrive
   const names = ["d1", "late"];
   follow(...names);
   await world.runMs(3000);
-  // One after the other, further processes come up: 4 s apart.
+  // More processes start, 4 s apart.
   for (let i = 0; clock.monotonicMs() < 29_000; i++) {
     assertEquals([...watch.lost()], [], `after ${clock.monotonicMs()} ms`);
     const process = new SimProcess(world.scheduler, `n${i}`);
@@ -540,7 +540,7 @@ Deno.test("failure detector: missing nodes are awaited while others still arrive
 
 Deno.test("failure detector: a master that is starved of CPU declares no node lost", async () => {
   const { world, watch, master, nodes, lost } = await watching();
-  // Some answers come too late for the limit of the call, since both ends are held up; and the others complain.
+  // Both ends stall, so some replies miss the call's timeout, and the other nodes report their suspicion.
   Object.assign(world.network.settings, { spike: 0.3, spikeMs: 300 });
   for (let i = 0; i < 60; i++) {
     master.pause();

@@ -1,4 +1,4 @@
-/** The master's decisions about those who come, come back, and go. */
+/** The master's decisions about nodes that join, return and leave. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { candidates, relist, withLevel } from "../../../core/master/members.ts";

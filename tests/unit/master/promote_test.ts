@@ -1,4 +1,4 @@
-/** Failover: who gets the slots of a lost data node, and who never does. */
+/** Failover: which nodes get the slots of a lost data node, and which never do. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Watched } from "../../../core/master/node_watch.ts";
@@ -226,9 +226,9 @@ Deno.test("failure detector: silence needs a second witness or time, and a new m
   assertEquals(judge(10_300, { ...well, answer }), "stuck");
 });
 
-/** An owner forced on slots by an operator: when it is refused, and what the ring becomes. */
+/** Forced owners: when the request is refused, and how the ring changes. */
 
-/** Data nodes a and b without copies, and a standby that has none of b's slots. */
+/** Data nodes a and b without replicas, and a standby that has none of b's slots. */
 function lonely(): World {
   const world = cluster(["a", "b"]);
   world.start("s", "standby");

@@ -1,4 +1,4 @@
-/** Masters in the simulated world, with nodes that register and answer as told, and store nothing. */
+/** Simulated masters, with scripted nodes that register and reply but store nothing. */
 
 import { assert, assertEquals } from "@std/assert";
 import { type NodeRole, pathsBelow, type Registered } from "../../../core/cluster/registry.ts";
@@ -41,7 +41,7 @@ import { messageWith } from "../rpc/messages.ts";
 const CONFIG: Config = { ...defaultConfig(), msn: 13, healAfterMs: 5000 };
 export const PATHS = pathsBelow(CONFIG.root);
 
-/** Registers, takes rings, answers Inspect. */
+/** Registers, accepts rings, and replies to Inspect. */
 export class FakeNode implements Program {
   readonly stopped = new Promise<undefined>(() => {});
   readonly rings = new RingKeeper();
@@ -115,7 +115,7 @@ export class MasterWorld {
   readonly masters: Machine<Master>[] = [];
   readonly nodes = new Map<string, Machine<FakeNode>>();
   readonly troubles: string[] = [];
-  /** Lines of the logs. */
+  /** The log lines so far. */
   readonly said: string[] = [];
 
   constructor(seed: number) {
@@ -141,7 +141,7 @@ export class MasterWorld {
     return machine;
   }
 
-  /** A new node, running. Started again, it is the same node in a higher incarnation. */
+  /** Starts a new node. After a restart it is the same node with a higher incarnation. */
   addNode(id: string, role: NodeRole, zone?: string): Machine<FakeNode> {
     const machine = new Machine<FakeNode>(
       this.#surroundings,
@@ -166,7 +166,7 @@ export class MasterWorld {
     return found && ringFromJson(found.data);
   }
 
-  /** Lets the world run until it is so; returns after how many milliseconds. */
+  /** Runs the simulation until the condition holds, and returns the elapsed milliseconds. */
   async until(what: string, done: () => boolean, withinMs = 20_000): Promise<number> {
     const { scheduler } = this;
     const startMs = scheduler.nowMs;
@@ -210,7 +210,7 @@ export class MasterWorld {
   }
 }
 
-/** A cluster as the master's decisions see it: a ring, who is registered, who lives. For the tests of the decisions. */
+/** A cluster for testing the master's decisions: a ring, the registrations, and the live processes. */
 
 export const SETTINGS = { msn: 137, hash: "fnv1a32", levels: 2 } as const;
 
@@ -231,9 +231,9 @@ export interface Living {
 export class World {
   ring: Ring;
   copies = 3;
-  /** The dead have not answered for so long. */
+  /** How long the dead nodes have been silent. */
   silentMs = 1000;
-  /** By id: at most one process runs on a folder. */
+  /** By node ID: at most one process runs on a data directory. */
   readonly living = new Map<string, Living>();
   /** Processes that have ended, and whose sessions have not yet. */
   readonly departed: Living[] = [];
@@ -258,7 +258,7 @@ export class World {
     return process;
   }
 
-  /** Dead at once, for the coordinator too. */
+  /** Kills the nodes, and ends their coordinator sessions at once. */
   kill(...ids: string[]): void {
     for (const id of ids) this.living.delete(id);
   }
@@ -315,7 +315,7 @@ export class World {
     );
   }
 
-  /** Carries out the next decision; false if there is none. Only nodes that the master would ask answer. */
+  /** Applies the next decision; false if there is none. Only the nodes that the master would inspect reply. */
   step(): boolean {
     const { view, answers } = this;
     const asked = new Set(toAsk(view).map(keyOf));
@@ -333,7 +333,7 @@ export class World {
     return this;
   }
 
-  /** The next ring, if it may follow. */
+  /** Moves to the next ring, and asserts that it is a valid successor. */
   become(next: Ring): void {
     checkRing(next);
     for (const [slot, after] of next.slots.entries()) {

@@ -53,7 +53,7 @@ async function listing(valueBytes = 10, names = NAMES) {
   return { engine, list, count, hooks, refusing, walk };
 }
 
-Deno.test("lists: the keys of all slots in order, page by page, of which none is long", async () => {
+Deno.test("lists: merge the keys of all slots in order, in pages of limited size", async () => {
   const { engine, count, walk } = await listing();
   const pages = await walk();
   assertEquals(pages.flat(), NAMES);
@@ -76,14 +76,14 @@ Deno.test("lists: the keys of all slots in order, page by page, of which none is
   await engine.close();
 });
 
-Deno.test("lists: a page with long values has few of them", async () => {
+Deno.test("lists: a page is limited in bytes", async () => {
   const { engine, walk } = await listing(60_000, NAMES.slice(0, 30));
   const pages = await walk({ until: bytesOf("key02") });
   assertEquals(pages.map(({ length }) => length), [5, 5, 5, 5]);
   await engine.close();
 });
 
-Deno.test("lists: what is there all the time comes once, whatever is written between two pages", async () => {
+Deno.test("lists: a key that exists throughout is listed once, whatever is written between pages", async () => {
   const { engine, list } = await listing();
   const seen: string[] = [];
   for (let from: Uint8Array = bytesOf(""), page = 0;; page++) {
@@ -101,9 +101,9 @@ Deno.test("lists: what is there all the time comes once, whatever is written bet
   await engine.close();
 });
 
-Deno.test("lists: a slot that is not served is refused, with the reason, and the others come", async () => {
+Deno.test("lists: a slot that is not served is refused with the reason, and the others are listed", async () => {
   const { engine, list, count, refusing } = await listing();
-  refusing.set(2, new KvError("unavailable", "its promises have run out"));
+  refusing.set(2, new KvError("unavailable", "its lease has lapsed"));
   const { entries, refused } = await list({ slots: [1, 2, 8], limit: 100 });
   assertEquals(refused.map(({ slot, code }) => [slot, code]).sort(), [
     [2, ErrorCode.UNAVAILABLE],
@@ -115,7 +115,7 @@ Deno.test("lists: a slot that is not served is refused, with the reason, and the
   await engine.close();
 });
 
-Deno.test("lists: a page ends early if its values come slowly, and the next one goes on there", async () => {
+Deno.test("lists: a page ends early if reading is slow, and the next one continues there", async () => {
   const { engine, list } = await listing();
   const read = engine.read.bind(engine);
   engine.read = (...what) => ((engine.options.clock as TestClock).advance(3), read(...what));

@@ -212,7 +212,7 @@ Deno.test("document: the worst-case size exceeds that of random rings", () => {
   }
 });
 
-/** A ring document as parsed JSON, to be spoilt. */
+/** A ring document as parsed JSON, for a test to corrupt. */
 interface Draft {
   [name: string]: unknown;
   settings: Record<string, unknown>;
@@ -373,12 +373,12 @@ Deno.test("history: a node's saved ring is the latest one of its own cluster, or
   assertEquals(new SavedRing(clock, crashed, "node", log).load("cluster"), undefined);
 });
 
-/** Gives the node an earlier content, as a coordinator has that was restored from an old copy. */
+/** Rolls the coordinator's node back, as a restore from an old backup would. */
 async function restore(coordinator: SimCoordinator, path: string, data: string): Promise<void> {
   const session = await coordinator.open();
   for (let done = false; !done;) {
     const { stat } = (await session.get(path))!;
-    // Somebody may have written in between.
+    // The master may have written in between.
     done = await session.set(path, data, stat.version).then(() => true, () => false);
   }
   await session.close();
@@ -436,7 +436,7 @@ for (const how of ["its master goes on", "another master takes over"] as const) 
   });
 }
 
-/** Starts the masters and the named nodes again, as after a power cut, while the coordinator has another content. */
+/** Restarts the masters and the named nodes, as after a power loss, with other content in the coordinator. */
 async function afterPowerCut(
   stage: Stage,
   change: (coordinator: SimCoordinator) => Promise<void>,
@@ -616,7 +616,7 @@ Deno.test("history: a node that was absent when an old ring was accepted quarant
   assert(kept.some((content) => new TextDecoder().decode(content).includes('"value":"2"')));
 });
 
-/** The coordinator and the data node go back in time. Only the standby has the newest write, and has to set it aside. */
+/** The coordinator and the data node are rolled back. Only the standby has the newest write, and must quarantine it. */
 async function olderRingChosen(beforeStandby: (stage: Stage) => Promise<void>): Promise<Stage> {
   const stage = new Stage({
     name: "older ring",

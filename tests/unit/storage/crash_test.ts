@@ -14,12 +14,12 @@ import {
 } from "./script.ts";
 import { bytesOf, seeded, TestClock } from "./world.ts";
 
-/** Groups synced off the event loop, too, so that the power may fail while a sync runs and others are appended. */
+/** All groups sync in the thread pool, so that the power can fail during a sync while other records are appended. */
 const ASIDE = { syncNowBytesMax: 0 };
 
 /**
- * Plays the steps with the power failing in every change that the disk is asked for, and looks at every combination
- * of what may be left then. Returns how many there were. Small sectors, as the records are small.
+ * Runs the steps with a power loss in every disk write, and checks every state that the disk may be left in. Returns
+ * the number of states. Sectors are small because the records are.
  */
 async function everyPowerLoss(
   steps: readonly Step[],

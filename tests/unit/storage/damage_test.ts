@@ -24,7 +24,7 @@ import {
 
 const newDisk = () => new SimDisk(new TestClock(), seeded(7));
 
-/** The content of each slot; undefined if it is damaged. */
+/** The content of each slot; undefined if it is corrupt. */
 function bySlot(engine: Engine): (string | undefined)[] {
   return Array.from({ length: SETTINGS.msn }, (_, slot) => {
     if (engine.slot(slot).damage !== undefined) return undefined;
@@ -76,7 +76,7 @@ async function usedDisk(): Promise<{ disk: SimDisk; truth: (string | undefined)[
   return { disk: disk.kill(), truth: bySlot(engine), marksAt };
 }
 
-/** Until a mark covers the last group: the timer starts anew once when groups came since it was set. */
+/** Waits until a mark covers the last group. The timer restarts once if groups came after it was set. */
 async function quiet(clock: TestClock): Promise<void> {
   clock.advance(1000);
   clock.advance(1000);
@@ -225,7 +225,7 @@ Deno.test("storage: every truncation of the synced log is detected and never ser
       assert(damaged.length > 0, `${path} cut to ${size}`);
     }
   }
-  // Of the log the checkpoint vouches for the carried tails, and each segment for the ones before it.
+  // The manifest proves that the rewritten tails existed, and each segment that the earlier ones did.
   const stuck = newDisk();
   const engine = await openOn(stuck);
   const durable = new Promise<void>((resolve) => engine.onDurable(() => resolve()));
@@ -477,7 +477,7 @@ function pass(disk: SimDisk, seconds: number): void {
   for (let i = 0; i < seconds * 10; i++) (disk.clock as TestClock).advance(100);
 }
 
-/** An engine with entries of slots 1 to 3, some of them replaced or removed, all in files on the disk. */
+/** An engine with entries in slots 1 to 3, some overwritten or deleted, all written to the data files. */
 async function filledToScrub(disk: SimDisk): Promise<Engine> {
   const engine = await openOn(disk, SCRUB);
   await written(engine, () => {

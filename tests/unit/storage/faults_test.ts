@@ -73,7 +73,7 @@ Deno.test("storage: losing a mark that was only in the page cache is not mistake
   await written(engine, () => put(engine, 1, "a", "1"));
   for (let turn = 0; turn < 10; turn++) await disk.clock.sleep(0); // lets the end of the group pass
   const before = logBytes(disk);
-  // The log has gone quiet, as the second look finds: a mark is written, and not synced.
+  // The second check finds the log quiescent, so a mark is written but not synced.
   for (let look = 0; look < 2; look++) (disk.clock as TestClock).advance(1000);
   assert(logBytes(disk) > before);
   const killed = disk.kill();
@@ -177,7 +177,7 @@ Deno.test("storage: no power loss brings parts of a rejected group back", async 
   disk.faults.capacityBytes = Infinity;
   (disk.clock as TestClock).advance(200);
   run.put(1, "a", "2");
-  // The group is written, its sync under way.
+  // The group is written, and its sync is in progress.
   for (const written = disk.changes; disk.changes < written + 2;) await Promise.resolve();
   const every = new EveryChoice();
   const left: SimDisk[] = [];
@@ -335,13 +335,13 @@ function logBytes(disk: SimDisk): number {
 const LIMITS = { segmentBytes: 2000, checkpointBytes: 40_000, reserveBytes: 60_000, compactBytesMin: 4000 };
 const VALUE = "x".repeat(1000);
 
-/** A disk of 800 kB with an engine that has taken puts as long as there was room; returns how many. */
+/** Fills a disk of 800 kB with puts, and returns their number. */
 async function fill(): Promise<{ disk: SimDisk; engine: Engine; puts: number }> {
   const disk = new SimDisk(new TestClock(), seeded(3));
   disk.faults.capacityBytes = 800_000;
   const engine = await openOn(disk, LIMITS);
   let puts = 0;
-  // Checkpoints let go of the log: it is full when nothing is taken much later either.
+  // Checkpoints free log space, so the disk is full only if puts are still refused much later.
   for (let refusals = 0; refusals < 20;) {
     if (await taken(engine, () => put(engine, puts % 13, `k${puts}`, VALUE))) {
       puts++;
@@ -365,13 +365,13 @@ async function taken(engine: Engine, write: () => void): Promise<boolean> {
   }
 }
 
-/** Time passes, and what is under way ends. */
+/** Lets time pass and the work in progress finish. */
 async function pass(disk: SimDisk): Promise<void> {
   (disk.clock as TestClock).advance(1000);
   await settled();
 }
 
-/** Deletes most keys, each as soon as it is taken. */
+/** Deletes most keys, retrying each until it is accepted. */
 async function empty(disk: SimDisk, engine: Engine, puts: number): Promise<void> {
   for (let i = 0; i < puts; i++) {
     if (i % 20 === 0) continue;
@@ -382,7 +382,7 @@ async function empty(disk: SimDisk, engine: Engine, puts: number): Promise<void>
   }
 }
 
-/** Puts as much again as half of what there was, each as soon as it is taken. */
+/** Puts half as many keys again, retrying each until it is accepted. */
 async function fillAgain(disk: SimDisk, engine: Engine, puts: number): Promise<void> {
   for (let i = 0; i < puts / 2; i++) {
     for (let tries = 0; !await taken(engine, () => put(engine, i % 13, `again${i}`, VALUE)); tries++) {

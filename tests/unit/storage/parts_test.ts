@@ -449,7 +449,7 @@ Deno.test("data file: reads back what was appended, whenever blocks are written 
   assert(refused > 0);
 });
 
-/** False: there was no room. */
+/** Returns false if the disk is full. */
 function flushes(file: DataFile): boolean {
   try {
     file.flush();

@@ -1,4 +1,4 @@
-/** Values that the page cache lacks are fetched beside the event loop before anybody reads them. */
+/** Values that are not in the page cache are fetched off the event loop before they are read. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";

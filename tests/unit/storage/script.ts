@@ -8,7 +8,7 @@ import { bytesOf, commitAll, contentOf, openOn, recordFor, seeded, textOf } from
 
 type Entries = Map<string, [key: string, version: number, value: string]>;
 
-/** The content of a slot behind its last replacement, or at the start. */
+/** The content of a slot after its last replacement, or at the start. */
 interface Base {
   readonly lsn: number;
   readonly epoch: number;
@@ -20,9 +20,9 @@ interface Base {
 
 interface Slot {
   base: Base;
-  /** The records behind the base. */
+  /** The records after the base. */
   log: LogRecord[];
-  /** All that the slot may hold as long as it is not known whether another copy has taken its place. */
+  /** The states that the slot may hold while it is unknown whether a replacement has become durable. */
   either: string[] | undefined;
 }
 
@@ -31,7 +31,7 @@ const NOTHING: Base = { lsn: 0, epoch: 0, entries: new Map(), forgotten: "", cli
 /** For each slot the texts of what it may hold. */
 export type Content = ReadonlyMap<number, readonly string[]>;
 
-/** The naive twin of the storage: keeps every slot's log, and works everything out of it anew each time. */
+/** A naive model of the storage: it keeps every slot's log, and recomputes everything from it each time. */
 export class Twin {
   readonly #slots = new Map<number, Slot>();
 
@@ -41,7 +41,7 @@ export class Twin {
     else slot.log.push(record);
   }
 
-  /** Another copy takes the place of the slot's; until `replaced` it may be either. */
+  /** Starts to replace the slot's replica. Until `replaced`, either one is valid. */
   replace(number: number, base: Base): void {
     const slot = this.#slot(number);
     const either = [textOfSlot(number, base), textOfSlot(number, folded(slot.base, slot.log))];
@@ -85,7 +85,7 @@ function textOfSlot(number: number, { lsn, epoch, entries, forgotten, clients }:
   return JSON.stringify([number, lsn, epoch, [...entries.values()].sort(), forgotten, clients]);
 }
 
-/** Whether the engine's content, see `contentOf`, is such a one. */
+/** Whether the engine's content (see `contentOf`) is one of the allowed ones. */
 function fits(found: string, content: Content): boolean {
   const slots = new Map((JSON.parse(found) as [number][]).map((slot) => [slot[0], JSON.stringify(slot)]));
   return Array.from({ length: 13 }, (_, slot) => slot).every((slot) =>
@@ -140,9 +140,9 @@ export interface Sent {
   readonly results?: Uint8Array;
 }
 
-/** A run of the engine beside its twin, which knows what the disk may hold after a power loss. */
+/** Runs the engine beside its model, which knows what the disk may hold after a power loss. */
 export class Run {
-  /** The content of the storage after each appended record or replaced copy. */
+  /** The content of the storage after each appended record or replaced replica. */
   readonly contents: Content[] = [];
   /** contents[acknowledged..] are allowed after a power loss. */
   acknowledged = 0;
@@ -160,14 +160,14 @@ export class Run {
   append(slot: number, fields: Partial<LogRecord>): void {
     const record = recordFor(this.engine, slot, fields);
     this.engine.append(record);
-    // It took the record, so whatever was to take the place of the copy has.
+    // The engine accepted the record, so any pending replacement has finished.
     this.twin.replaced(slot);
     this.twin.append(record);
     const appended = this.#note();
     this.engine.whenSynced(() => this.acknowledged = Math.max(this.acknowledged, appended));
   }
 
-  /** Has another copy take the place of the slot's: resolves when it has. */
+  /** Replaces the slot's replica with a snapshot, and resolves when that is durable. */
   async fetch(slot: number, sent: Sent): Promise<void> {
     const kept = this.twin.entries(slot, this.engine.slot(slot).committedLsn);
     const entries: Entries = new Map();
@@ -297,7 +297,7 @@ export function randomStep(random: Random): Step {
   };
 }
 
-/** A snapshot as another copy of the slot might send it. */
+/** A snapshot as another replica of the slot might send it. */
 function randomSnapshot(run: Run, slot: number, random: Random): Sent {
   const { committedLsn, lastEpoch } = run.engine.slot(slot);
   const known = run.twin.entries(slot, committedLsn);
@@ -335,7 +335,7 @@ function ordinaryStep(slot: number, random: Random): Step {
   return (run) => run.durable();
 }
 
-/** Cuts some of what is not committed, and begins an epoch. */
+/** Truncates some uncommitted records, and starts an epoch. */
 function cutStep(slot: number, share: number): Step {
   return (run) => {
     const { lastLsn, tail } = run.engine.slot(slot);
@@ -361,7 +361,7 @@ export function part(
   return new DataRecordEncoder().encode(kind, slot, version, 0, key, value, 0, 0).slice();
 }
 
-/** Resolves when the snapshot has taken the place of the slot's copy. */
+/** Resolves when the snapshot has replaced the slot's replica. */
 export function fetched(engine: Engine, slot: number, sent: Sent): Promise<void> {
   const { lsn, epoch, since, entries, results = new Uint8Array(0) } = sent;
   const incoming = engine.incomingSnapshot(slot, since);

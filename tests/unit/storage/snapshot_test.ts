@@ -36,7 +36,7 @@ const incoming = (disk: SimDisk) => disk.paths().filter((path) => path.includes(
 
 const NEW: Sent = { lsn: 20, epoch: 3, since: 0, entries: [["a", 7, "A"], ["b", 19, "B"]] };
 
-Deno.test("snapshot: takes the place of the copy when all of it is here and durable; the log goes on behind it", async () => {
+Deno.test("snapshot: replaces the replica once it is complete and durable, and the log continues after it", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "old", "1"));
@@ -59,7 +59,7 @@ Deno.test("snapshot: takes the place of the copy when all of it is here and dura
   await again.close();
 });
 
-Deno.test("snapshot: until all of it is here the copy stays as it is, also when no more comes", async () => {
+Deno.test("snapshot: leaves the replica unchanged while it is incomplete or abandoned", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => ["keep", "change"].forEach((key) => put(engine, 1, key, "1")));
@@ -81,7 +81,7 @@ Deno.test("snapshot: until all of it is here the copy stays as it is, also when 
   await again.close();
 });
 
-Deno.test("snapshot: a part that rots while it waits for the others is damage", async () => {
+Deno.test("snapshot: a part that becomes corrupt in the spool file marks the slot as corrupt", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const snapshot = engine.incomingSnapshot(1, 0);
@@ -92,7 +92,7 @@ Deno.test("snapshot: a part that rots while it waits for the others is damage", 
   await engine.close();
 });
 
-Deno.test("snapshot: leaves out what is deleted meanwhile, also if another slot has its row by then", async () => {
+Deno.test("snapshot: omits keys deleted meanwhile, even if another slot has reused their row", async () => {
   const engine = await openOn(newDisk());
   await written(engine, () => ["a", "b", "c"].forEach((key) => put(engine, 1, key, key)));
   const { records } = engine.outgoingSnapshot(1, 0);
@@ -103,7 +103,7 @@ Deno.test("snapshot: leaves out what is deleted meanwhile, also if another slot 
   await engine.close();
 });
 
-Deno.test("snapshot: of what has changed, other entries stay; one to be kept that is not there is damage", async () => {
+Deno.test("snapshot: an incremental one keeps unchanged entries, and a missing one is corruption", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const told: [number, string][] = [];
@@ -122,7 +122,7 @@ Deno.test("snapshot: of what has changed, other entries stay; one to be kept tha
   await again.close();
 });
 
-Deno.test("snapshot: a full disk refuses its parts; without room for a checkpoint it waits for that", async () => {
+Deno.test("snapshot: a full disk refuses its parts, and the installation waits for space for a checkpoint", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -147,7 +147,7 @@ Deno.test("snapshot: a full disk refuses its parts; without room for a checkpoin
   await again.close();
 });
 
-Deno.test("drop: as if there had never been anything of the slot, in memory, in the files, and after a start", async () => {
+Deno.test("drop: leaves no trace of the slot in memory, in the files, or after a restart", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   const client = { clientId: "client-id-a-----", sequence: 1, lowestUnfinished: 1, outcome: 1 };
@@ -184,7 +184,7 @@ Deno.test("drop: as if there had never been anything of the slot, in memory, in 
   await last.close();
 });
 
-Deno.test("drop: heals damage; without room for a checkpoint it waits for that", async () => {
+Deno.test("drop: clears corruption, and waits for space for a checkpoint", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -202,7 +202,7 @@ Deno.test("drop: heals damage; without room for a checkpoint it waits for that",
   await engine.close();
 });
 
-Deno.test("snapshot: a damaged file is rewritten when no slot is damaged any more", async () => {
+Deno.test("snapshot: a corrupt file is rewritten once no slot is corrupt", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, { cacheBytesMax: 0 });
   await written(engine, () => {
@@ -224,7 +224,7 @@ Deno.test("snapshot: a damaged file is rewritten when no slot is damaged any mor
   await engine.close();
 });
 
-Deno.test("engine: when all is synced, and how long the oldest append has been waiting", async () => {
+Deno.test("engine: reports when all records are synced, and the age of the oldest unsynced one", async () => {
   const disk = newDisk();
   const clock = disk.clock as TestClock;
   const engine = await openOn(disk, { syncNowBytesMax: 0 });
@@ -245,7 +245,7 @@ Deno.test("engine: when all is synced, and how long the oldest append has been w
   await engine.close();
 });
 
-Deno.test("engine: a truncation, and other records at its LSNs, in one group and over several", async () => {
+Deno.test("engine: a truncation and new records at its LSNs, in one group and across several", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, { syncNowBytesMax: 0 });
   const told: [string, number, number][] = [];
@@ -287,7 +287,7 @@ async function withTail(disk: SimDisk): Promise<Engine> {
   return engine;
 }
 
-Deno.test("salvage: of a good copy the tail counts too, and the lineage begins with a base of its epoch", async () => {
+Deno.test("salvage: commits the tail of an intact replica, and starts the lineage at its epoch's base LSN", async () => {
   const disk = newRescueDisk();
   let engine = await withTail(disk);
   assertEquals([engine.slot(SLOT).committedLsn, engine.slot(SLOT).lastLsn], [2, 4]);
@@ -307,7 +307,7 @@ Deno.test("salvage: of a good copy the tail counts too, and the lineage begins w
   await engine.close();
 });
 
-Deno.test("salvage: a crash at any point leaves the good copy, or one that can be salvaged again", async () => {
+Deno.test("salvage: a crash at any point leaves the salvaged replica, or one that can be salvaged again", async () => {
   const disk = newRescueDisk();
   const engine = await withTail(disk);
   await engine.close();
@@ -324,7 +324,7 @@ Deno.test("salvage: a crash at any point leaves the good copy, or one that can b
   }
 });
 
-Deno.test("salvage: an entry that was kept, and rots before a checkpoint, is damage after a crash", async () => {
+Deno.test("salvage: a kept entry that becomes corrupt before the checkpoint is detected after a crash", async () => {
   const disk = newRescueDisk();
   const engine = await openOn(disk);
   await written(engine, () => put(engine, SLOT, "a", "1".repeat(5000)));
@@ -342,14 +342,14 @@ Deno.test("salvage: an entry that was kept, and rots before a checkpoint, is dam
   await engine.close();
 });
 
-Deno.test("salvage: a slot of which nothing is here begins empty", async () => {
+Deno.test("salvage: a slot without data starts empty", async () => {
   const engine = await openOn(newRescueDisk());
   assertEquals(await engine.rescue.salvage(SLOT, 2), { kept: 0, lost: [] });
   assertEquals([engine.slot(SLOT).committedLsn, engine.slot(SLOT).lastEpoch], [2 * 10 ** 9, 2]);
   await engine.close();
 });
 
-Deno.test("aside: a file keeps what was committed, what may have been, and what cannot be read", async () => {
+Deno.test("quarantine: the file lists committed, uncommitted and unreadable entries", async () => {
   const disk = newRescueDisk();
   const engine = await withTail(disk);
   put(engine, 5, "another slot", "x");
@@ -373,7 +373,7 @@ Deno.test("aside: a file keeps what was committed, what may have been, and what 
   await engine.close();
 });
 
-Deno.test("aside: on a full disk nothing is left behind that looks whole", async () => {
+Deno.test("quarantine: a full disk leaves no file that looks complete", async () => {
   const disk = newRescueDisk();
   const engine = await withTail(disk);
   disk.faults.capacityBytes = 0;
@@ -401,7 +401,7 @@ function filledUp(given: IncomingSnapshot): number {
   }
 }
 
-Deno.test("snapshot: its parts are refused when both they and the new copy do not fit; what was taken fits", async () => {
+Deno.test("snapshot: parts are refused unless both they and the new replica fit on the disk", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, SMALL);
   await written(engine, () => put(engine, 1, "a", "1"));
@@ -417,7 +417,7 @@ Deno.test("snapshot: its parts are refused when both they and the new copy do no
   await engine.close();
 });
 
-Deno.test("snapshot: if others fill the disk meanwhile, its parts make room for the checkpoint; a start does, too", async () => {
+Deno.test("snapshot: if the disk fills meanwhile, deleting the spool file frees space for the checkpoint, also at startup", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, SMALL);
   await written(engine, () => put(engine, 1, "a", "1"));

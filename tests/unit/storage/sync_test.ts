@@ -1,4 +1,4 @@
-/** Bytes count as synced only after a sync that ended well, and that locks their file only briefly. */
+/** Bytes count as synced only after a successful sync, and a sync locks their file only briefly. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { systemDisk } from "../../../core/platform/disk.ts";
@@ -11,7 +11,7 @@ import { BlockCache, DataFile } from "../../../core/storage/entries/data_file.ts
 import { SimDisk } from "../../sim/world/disk.ts";
 import { commitAll, openOn, put, recordFor, seeded, SETTINGS, TestClock, textOf, written } from "./world.ts";
 
-/** Tells of each sync of a data file, which begins when the promise is kept. */
+/** Reports each sync of a data file, and starts it when the promise resolves. */
 class WatchedDisk extends SimDisk {
   beforeSync: (file: DiskFile) => Promise<void> = () => Promise.resolve();
 
@@ -26,7 +26,7 @@ class WatchedDisk extends SimDisk {
 
 const newDisk = () => new WatchedDisk(new TestClock(), seeded(3));
 
-/** Lets what is under way go on until that is so. */
+/** Lets the work in progress run until the condition holds. */
 async function until(condition: () => boolean): Promise<void> {
   for (let turn = 0; !condition(); turn++) {
     assert(turn < 10_000, "it never is");
@@ -55,7 +55,7 @@ Deno.test("data file: after a failed sync, no later one succeeds", async () => {
   const disk = newDisk();
   const file = newFile(disk);
   file.append(new Uint8Array(100));
-  // A system tells of an error once; a second sync, also one that is under way already, would end well.
+  // The kernel reports an error once. A second sync would succeed, even one that is already in progress.
   let syncs = 0;
   disk.faults.syncFails = () => ++syncs === 1;
   const both = [file.sync(), file.sync()].map((sync) => assertRejects(() => sync, DiskError, "fdatasync"));
@@ -178,7 +178,7 @@ Deno.test("system disk: positional reads and writes, and named faults", async ()
     release();
     lock()();
     assertEquals([warnings.length, systemDisk.exists(`${folder}/lock`)], [0, false]);
-    // A file system that cannot lock folders.
+    // A file system that cannot lock directories.
     const { tryLockSync } = Deno.FsFile.prototype;
     Deno.FsFile.prototype.tryLockSync = function (exclusive) {
       if (this.statSync().isDirectory) throw new Deno.errors.BadResource("Bad file descriptor (os error 9)");
@@ -222,7 +222,7 @@ Deno.test("system disk: a large file that got a hard link meanwhile keeps its co
     } finally {
       Deno.removeSync = removeSync;
     }
-    // Files are freed one after the other: when the next one has no room any more, it is done with this one.
+    // Files are freed one at a time, so once the next one's space is gone, this one is done.
     const next = systemDisk.open(path, "new");
     next.truncate(20 << 20);
     systemDisk.remove(path);

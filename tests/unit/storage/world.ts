@@ -54,7 +54,7 @@ export class TestClock implements Clock {
   }
 }
 
-/** Lets all end that waits for nothing but the {@link TestClock}. */
+/** Lets all work finish that waits only for the {@link TestClock}. */
 export async function settled(): Promise<void> {
   for (let turn = 0; turn < 2000; turn++) await Promise.resolve();
 }
@@ -111,7 +111,7 @@ export function openOn(
   });
 }
 
-/** Where the log ends in the segment: behind it are zeros, see `LogWriter`. */
+/** Where the log ends in the segment. Zeros follow: see `LogWriter`. */
 export function logEnd(disk: SimDisk, path: string): number {
   const { salt } = JSON.parse(textOf(disk.content(`${FOLDER}/identity.json`)));
   const { start, end } = scanSegment(disk.content(path), path, 0, salt);
@@ -198,7 +198,7 @@ export function contentOf(engine: Engine): string {
   return JSON.stringify(slots);
 }
 
-/** A disk of one folder in memory, that fails on demand: enough for what keeps one small file. */
+/** An in-memory disk with one directory, which fails on demand. It suffices for code that keeps one small file. */
 export class MemoryDisk implements Disk {
   readonly files = new Map<string, Uint8Array>();
   /** The next calls of this name throw it. */
@@ -292,7 +292,18 @@ export function fieldsOf(record: LogRecord): LogRecord {
   const { kind, slot, epoch, lsn, key, hash, value } = record;
   const { clientId, sequence, lowestUnfinished, outcome, requestHash, dueMs } = record;
   return {
-    ...{ kind, slot, epoch, lsn, key, hash, value },
-    ...{ clientId, sequence, lowestUnfinished, outcome, requestHash, dueMs },
+    kind,
+    slot,
+    epoch,
+    lsn,
+    key,
+    hash,
+    value,
+    clientId,
+    sequence,
+    lowestUnfinished,
+    outcome,
+    requestHash,
+    dueMs,
   };
 }
