@@ -32,9 +32,9 @@ interface NodeDump {
 /** A node with its keys, each line ended, and an empty line after them. */
 export function nodeText({ node, entries }: NodeDump): string {
   const lines = entries.map(({ key, value, slot }) =>
-    `    key: ${oneLine(key)} value: ${oneLine(value)} slot: ${slot}\n`
+    `    key: ${oneLine(key)} value: ${oneLine(value)} label: ${slot}\n`
   );
-  return `-------Data node ${node.address} with label ${node.label}-------\n${lines.join("")}\n`;
+  return `-------Data server ${node.address} with label ${node.label}-------\n${lines.join("")}\n`;
 }
 
 function nodeJson({ node, entries }: NodeDump): string {

@@ -4,6 +4,7 @@ import type { ServerOptions } from "../cluster/session.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing, VERSION } from "../cluster/rings.ts";
 import { Executor } from "./executor.ts";
+import { bindDump } from "./dump.ts";
 import { Expiry } from "./expiry.ts";
 import { Lists } from "./lists.ts";
 import { Watches } from "./watches.ts";
@@ -220,6 +221,7 @@ export class DataNode {
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
     this.#expiry = new Expiry(engine, ownership, executor, clock);
     new Lists(engine, ownership, config.msn).bind(services);
+    bindDump(services, engine, ownership);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
     bindRouting(services, this.#rings, clock, { ping: () => this.#ping(), status: () => this.#status() });

@@ -29,7 +29,7 @@ function refuse(what: string): never {
 
 /** A line of JSON: the protobuf JSON form of the message. */
 export function ringToJson(ring: Ring): string {
-  return JSON.stringify(RingMessage.toJSON(ringToMessage(ring)));
+  return JSON.stringify(RingMessage.toJSON({ ...ringToMessage(ring), replicas: undefined }));
 }
 
 /** A server reads the same document again and again, to see whether it has changed. */
@@ -90,7 +90,17 @@ export function ringToMessage(ring: Ring): RingMessage {
   const nodes = ring.nodes.map(({ standIn = false, zone = "", ...node }) => ({ ...node, standIn, zone }));
   const standbys = ring.standbys.map(({ zone = "", ...standby }) => ({ ...standby, zone }));
   const { users = [], versionsAbove = 0 } = ring;
-  return { ...ring, nodes, standbys, assigned, slots: runs, forced, users: [...users], versionsAbove };
+  return {
+    ...ring,
+    replicas: ring.copies - 1,
+    nodes,
+    standbys,
+    assigned,
+    slots: runs,
+    forced,
+    users: [...users],
+    versionsAbove,
+  };
 }
 
 function assignedRuns(labels: readonly number[]): AssignedRun[] {
@@ -113,7 +123,7 @@ function sameEntry(a: SlotEntry, b: SlotEntry): boolean {
 
 /** @throws KvError `invalid` if the message breaks an invariant of {@link Ring} */
 export function ringFromMessage(message: RingMessage): Ring {
-  const { settings, forced, users, versionsAbove, ...others } = message;
+  const { settings, forced, users, versionsAbove, replicas: _, ...others } = message;
   if (settings === undefined) return refuse("settings are missing");
   checkSettings(settings as ClusterSettings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {

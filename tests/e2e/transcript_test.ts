@@ -26,12 +26,12 @@ not found
 created
 created
 created
--------Data node ADDRESS with label 0-------
-    key: c value: 3 slot: 34
-    key: e value: 4 slot: 2
+-------Data server ADDRESS with label 0-------
+    key: c value: 3 label: 34
+    key: e value: 4 label: 2
 
--------Data node ADDRESS with label 68-------
-    key: b value: 2 slot: 85
+-------Data server ADDRESS with label 68-------
+    key: b value: 2 label: 85
 
 `;
 
@@ -60,12 +60,12 @@ get key: bench:ds, err: <nil>, val: 98
 get key: bench:ca, err: <nil>, val: 97
 get key: bench:st, err: not found, val: 
 DUMPING ALL!!!
--------Data node ADDRESS with label 0-------
-    key: bench:os value: 100 slot: 5
-    key: bench:ds value: 98 slot: 119
+-------Data server ADDRESS with label 0-------
+    key: bench:os value: 100 label: 5
+    key: bench:ds value: 98 label: 119
 
--------Data node ADDRESS with label 68-------
-    key: bench:ca value: 97 slot: 76
+-------Data server ADDRESS with label 68-------
+    key: bench:ca value: 97 label: 76
 
 `;
 

@@ -24,12 +24,12 @@ import { SeededRandom } from "../../sim/world/random.ts";
 import { FakeClient, kv, nameOf } from "./fake.ts";
 
 const DUMP_OF_SEQUENTIAL = `DUMPING ALL!!!
--------Data node 127.0.0.1:43309 with label 0-------
-    key: bench:os value: 100 slot: 5
-    key: bench:ds value: 98 slot: 119
+-------Data server 127.0.0.1:43309 with label 0-------
+    key: bench:os value: 100 label: 5
+    key: bench:ds value: 98 label: 119
 
--------Data node 127.0.0.1:39755 with label 68-------
-    key: bench:ca value: 97 slot: 76
+-------Data server 127.0.0.1:39755 with label 68-------
+    key: bench:ca value: 97 label: 76
 
 `;
 
@@ -78,7 +78,7 @@ Deno.test("concurrent: a writer and three numbered readers, then the dump", asyn
   );
   assertEquals(gets.length, 14);
   assertEquals(lines.length, 18);
-  assertStringIncludes(after!, "    key: bench:os value: 97 slot: 5\n");
+  assertStringIncludes(after!, "    key: bench:os value: 97 label: 5\n");
 });
 
 Deno.test("an operation that fails is printed with its error, the rest is done, and the exit code tells", async () => {

@@ -62,7 +62,7 @@ Deno.test("json: one document for each result", async () => {
       label: 0,
       entries: [{ key: "c", valueBase64: "/wA=", version: 2, slot: 34 }],
     },
-    { address: "127.0.0.1:39755", label: 68, entries: [{ key: "a", value: "1", version: 1, slot: 69 }] },
+    { address: "127.0.0.1:39755", label: 68, entries: [{ key: "a", value: "1", version: 1, label: 69 }] },
   ]);
 });
 
@@ -72,7 +72,7 @@ Deno.test("dump prints what it has before the error of a node that does not answ
   client.failing.set("list", new UnreachableError("127.0.0.1:1 does not answer"));
   const [code, stdout, stderr] = await run(client, ["dump"]);
   assertEquals([code, stderr], [3, "kv: 127.0.0.1:1 does not answer\n"]);
-  assertStringIncludes(String(stdout), "    key: c value: 3 slot: 34\n");
+  assertStringIncludes(String(stdout), "    key: c value: 3 label: 34\n");
 });
 
 Deno.test("keys are the UTF-8 bytes of what was typed", async () => {

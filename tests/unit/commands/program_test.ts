@@ -250,7 +250,7 @@ Deno.test("a dumped node has its keys in the order of its files, then of their b
   const { stdout } = await kv(client, ["dump"]);
   const slots = [...stdout.matchAll(/slot: (\d+)/g)].map(([, slot]) => slot);
   assertEquals(slots, ["105", "13", "130", "134", "34", "2"]);
-  assertStringIncludes(stdout, '    key: "two\\nlines" value: 1 slot: ');
+  assertStringIncludes(stdout, '    key: "two\\nlines" value: 1 label: ');
 });
 
 Deno.test("durations are in the largest unit that fits", () => {

@@ -52,12 +52,12 @@ created
 created
 created
 updated
--------Data node 127.0.0.1:43309 with label 0-------
-    key: c value: 3 slot: 34
-    key: e value: 4 slot: 2
+-------Data server 127.0.0.1:43309 with label 0-------
+    key: c value: 3 label: 34
+    key: e value: 4 label: 2
 
--------Data node 127.0.0.1:39755 with label 68-------
-    key: b value: 2 slot: 85
+-------Data server 127.0.0.1:39755 with label 68-------
+    key: b value: 2 label: 85
 
 `,
   );

@@ -18,6 +18,8 @@ export enum ErrorCode {
   CLIENT_FORGOTTEN = 6,
   DISK_FULL = 7,
   DAMAGED = 8,
+  /** NOT_AUTHORISED - No release sends it; see FORBIDDEN. */
+  NOT_AUTHORISED = 9,
   REFUSED = 10,
   INTERNAL = 11,
   UNREACHABLE = 12,
@@ -305,6 +307,24 @@ export interface Stretch {
   /** Empty: to the end of what is watched. */
   until: Uint8Array;
   entries: ListedEntry[];
+}
+
+export interface DumpRequest {
+  /** Empty: all slots that the node owns. */
+  slots: number[];
+  /** Leave the values out. */
+  keysOnly: boolean;
+}
+
+export interface DumpEntry {
+  key: Uint8Array;
+  value: Uint8Array;
+  version: number;
+  slot: number;
+}
+
+export interface DumpPage {
+  entries: DumpEntry[];
 }
 
 export interface GetRingRequest {
@@ -2072,6 +2092,161 @@ export const Stretch = {
   },
 };
 
+function createBaseDumpRequest(): DumpRequest {
+  return { slots: [], keysOnly: false };
+}
+
+export const DumpRequest = {
+  encode(message: DumpRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.keysOnly !== false) {
+      writer.uint32(16).bool(message.keysOnly);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DumpRequest): DumpRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.keysOnly = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseDumpEntry(): DumpEntry {
+  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, slot: 0 };
+}
+
+export const DumpEntry = {
+  encode(message: DumpEntry, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(32).uint32(message.slot);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DumpEntry): DumpEntry {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpEntry();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.version = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseDumpPage(): DumpPage {
+  return { entries: [] };
+}
+
+export const DumpPage = {
+  encode(message: DumpPage, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.entries) {
+      DumpEntry.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DumpPage): DumpPage {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpPage();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.entries.push(DumpEntry.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseGetRingRequest(): GetRingRequest {
   return {};
 }
@@ -3167,6 +3342,19 @@ export const KVDefinition = {
       requestType: WatchRequest,
       requestStream: true,
       responseType: WatchReply,
+      responseStream: true,
+      options: {},
+    },
+    /**
+     * The entries of the slots that this node owns, slot by slot, each slot as it was at one moment. It leaves out the
+     * keys that the caller may not read. A slot that moves before its turn ends the stream with WRONG_OWNER. A client so
+     * slow that compaction removes a value that it still needs gets UNAVAILABLE. List can resume; Dump cannot.
+     */
+    dump: {
+      name: "Dump",
+      requestType: DumpRequest,
+      requestStream: false,
+      responseType: DumpPage,
       responseStream: true,
       options: {},
     },

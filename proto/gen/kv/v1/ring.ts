@@ -182,6 +182,10 @@ export interface Ring {
   standbys: RingStandby[];
   /** Copies of each slot, that of the owner included. */
   copies: number;
+  /** `copies` less the owner, for clients that were written before `copies`. Servers send it, and do not store it. */
+  replicas?:
+    | number
+    | undefined;
   /** For how long a follower's promise not to serve holds, in milliseconds. Never changes. */
   promiseMs: number;
   /** Which label is to own which slots, where that was evened out: all slots, ascending; empty: the rule says it. */
@@ -1135,6 +1139,7 @@ function createBaseRing(): Ring {
     previousNonce: "",
     standbys: [],
     copies: 0,
+    replicas: undefined,
     promiseMs: 0,
     assigned: [],
     forced: [],
@@ -1175,6 +1180,9 @@ export const Ring = {
     }
     if (message.copies !== 0) {
       writer.uint32(128).uint32(message.copies);
+    }
+    if (message.replicas !== undefined) {
+      writer.uint32(80).uint32(message.replicas);
     }
     if (message.promiseMs !== 0) {
       writer.uint32(88).uint32(message.promiseMs);
@@ -1274,6 +1282,13 @@ export const Ring = {
 
           message.copies = reader.uint32();
           continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.replicas = reader.uint32();
+          continue;
         case 11:
           if (tag !== 88) {
             break;
@@ -1337,6 +1352,7 @@ export const Ring = {
         ? object.standbys.map((e: any) => RingStandby.fromJSON(e))
         : [],
       copies: isSet(object.copies) ? globalThis.Number(object.copies) : 0,
+      replicas: isSet(object.replicas) ? globalThis.Number(object.replicas) : undefined,
       promiseMs: isSet(object.promiseMs) ? globalThis.Number(object.promiseMs) : 0,
       assigned: globalThis.Array.isArray(object?.assigned)
         ? object.assigned.map((e: any) => AssignedRun.fromJSON(e))
@@ -1379,6 +1395,9 @@ export const Ring = {
     }
     if (message.copies !== 0) {
       obj.copies = Math.round(message.copies);
+    }
+    if (message.replicas !== undefined) {
+      obj.replicas = Math.round(message.replicas);
     }
     if (message.promiseMs !== 0) {
       obj.promiseMs = Math.round(message.promiseMs);

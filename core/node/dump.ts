@@ -1,0 +1,103 @@
+/** The call `Dump`: streams the entries of this node's slots, each slot as it was at one moment. */
+
+import type { Caller, Incoming, Outgoing, Services } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkSlots } from "../ring/keys.ts";
+import { asKvError } from "../rpc/errors.ts";
+import { kv } from "../rpc/messages.ts";
+import type { Engine } from "../storage/engine.ts";
+import { frozenEntries, type FrozenEntry } from "../storage/entries/frozen_slot.ts";
+import type { DumpEntry, DumpPage, DumpRequest } from "../../proto/gen/kv/v1/kv.ts";
+
+/** A page ends with the entry that brings the bytes read to this size. That also bounds the work of one turn. */
+const PAGE_BYTES = 256 << 10;
+/** An upper bound for an entry's bytes besides its key and value. */
+const ENTRY_OVERHEAD_BYTES = 32;
+/** A turn also ends after this time: reading values from the disk blocks the event loop. */
+const TURN_MS = 8;
+const EMPTY = new Uint8Array(0);
+
+/** The part of `Ownership` that a dump needs. */
+type DumpedSlots = Pick<Ownership, "owned" | "refuse"> & {
+  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm">>;
+};
+
+/** Serves `Dump` for the slots that this node owns. */
+export function bindDump(services: Services, engine: Engine, slots: DumpedSlots): void {
+  services.stream(kv.dump, (pages, caller) => new DumpStream(engine, slots, pages, caller));
+}
+
+/** One dump. It sends only while the client reads, and leaves out the keys that the caller may not read. */
+export class DumpStream implements Incoming<DumpRequest> {
+  #hasRequest = false;
+  #isClosed = false;
+  /** Ends the wait for a slow client. */
+  #resume: () => void = () => {};
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly slots: DumpedSlots,
+    private readonly pages: Outgoing<DumpPage>,
+    private readonly caller: Caller,
+  ) {}
+
+  message(request: DumpRequest): void {
+    if (this.#hasRequest) return;
+    this.#hasRequest = true;
+    this.#run(request).then(
+      () => this.#isClosed || this.pages.end(),
+      (error) => this.#isClosed || this.pages.cancel(asKvError(error)),
+    );
+  }
+
+  drained(): void {
+    this.#resume();
+  }
+
+  closed(): void {
+    this.#isClosed = true;
+    this.#resume();
+  }
+
+  async #run({ slots, keysOnly }: DumpRequest): Promise<void> {
+    const { clock, settings } = this.engine.options;
+    checkSlots(slots, settings.msn);
+    let entries: DumpEntry[] = [];
+    let bytes = 0;
+    let turnEndMs = clock.monotonicMs() + TURN_MS;
+    for (const slot of slots.length > 0 ? slots : [...this.slots.owned]) {
+      for (const { key, value, version } of await this.#freeze(slot)) {
+        if (this.caller.refusal("read", key) === undefined) {
+          entries.push({ key, value: keysOnly ? EMPTY : value, version, slot });
+        }
+        bytes += key.length + value.length + ENTRY_OVERHEAD_BYTES;
+        if (bytes < PAGE_BYTES && clock.monotonicMs() < turnEndMs) continue;
+        await this.#send(entries);
+        await clock.sleep(0);
+        if (this.#isClosed) return;
+        [entries, bytes, turnEndMs] = [[], 0, clock.monotonicMs() + TURN_MS];
+      }
+    }
+    await this.#send(entries);
+  }
+
+  /** As for a get, the leases are checked after the state was taken. */
+  async #freeze(slot: number): Promise<Iterable<FrozenEntry>> {
+    const owner = () => this.slots.owners.get(slot) ?? this.slots.refuse(slot);
+    await new Promise<void>((resolve, failed) => owner().confirm({ failed }, resolve));
+    if (this.#isClosed) return [];
+    const { entries, slots } = this.engine.recovered;
+    const frozen = frozenEntries(entries, slots[slot]!);
+    owner().checkAnswer();
+    return frozen;
+  }
+
+  /** Resolves when the client can take another page, or has gone. */
+  async #send(entries: DumpEntry[]): Promise<void> {
+    if (entries.length === 0 || this.#isClosed) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#resume = resolve;
+    if (!this.pages.send({ entries })) await promise;
+  }
+}
