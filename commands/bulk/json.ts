@@ -40,13 +40,17 @@ function parseObject(text: string): Fields {
   try {
     parsed = JSON.parse(text);
   } catch {
-    throw new FieldError(
-      text.trim() === "{"
-        ? "an object must be on one line. jq -c . converts it"
-        : "not valid JSON; the line may be cut off",
-    );
+    throw new FieldError(`not valid JSON: ${syntaxProblem(text.trim())}`);
   }
   return objectOf(parsed, "the line");
+}
+
+/** The parser's own message quotes the input, which may be a secret. */
+function syntaxProblem(text: string): string {
+  if (!text.startsWith("{")) return "each line must be one object, which begins with {";
+  if (text === "{") return "an object must be on one line. jq -c . converts it";
+  if (/,\s?}$|,$/.test(text)) return "it has a trailing comma";
+  return text.endsWith("}") ? "check its quotes, commas and numbers" : "the line is cut off";
 }
 
 function syntaxChars(text: string): number {

@@ -98,7 +98,7 @@ export function connectionHint(message: string, { tls, kind }: Endpoint): string
   const mayNeedCertificate = tls.cert === undefined &&
     !/ECONNREFUSED|ENOTFOUND|resolution|name/i.test(message);
   return mayNeedCertificate
-    ? ". If it requires a client certificate, add --source-cert and --source-key"
+    ? ". Check that this port uses TLS. If it requires a client certificate, add --source-cert and --source-key"
     : "";
 }
 

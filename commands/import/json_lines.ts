@@ -18,6 +18,7 @@ const KNOWN_FIELDS = new Set(["key", "keyBase64", "value", "valueBase64", "ttlMs
 /** Ignoring such a field would keep a key for ever that was meant to expire. */
 const LOOKS_LIKE_TTL =
   /^p?ttl|ttl$|expir|^exp$|^[ep]x(at)?$|^lease|^maxage|^timetolive|^timeout|^lifetime|^validuntil/;
+const BLANK_OR_COMMENT = /^\s*(#|\/\/|$)/;
 const IGNORED_FIELDS_NAMED_MAX = 10;
 
 /** The lines of a file; of standard input for "-". */
@@ -40,7 +41,7 @@ export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[
 }
 
 /**
- * Yields what `accept` makes of each line that is not blank. It may throw, or return undefined to skip the line.
+ * Yields what `accept` makes of each line that is not blank or a comment. It may throw, or return undefined to skip the line.
  *
  * @throws InputError
  */
@@ -54,7 +55,7 @@ export async function* entriesOf(
   try {
     for await (const lines of batches) {
       for (const line of lines) {
-        if (!/\S/.test(line.text())) continue;
+        if (BLANK_OR_COMMENT.test(line.text())) continue;
         const ignore = (name: string) => {
           if (ignored.has(name) || ignored.size === IGNORED_FIELDS_NAMED_MAX) return;
           ignored.add(name);
@@ -88,5 +89,6 @@ function entryOf(fields: Fields, ignore: (name: string) => void): Entry {
   }
   const ttlMs = fields["ttlMs"] ?? undefined;
   if (ttlMs === undefined || typeof ttlMs === "number" && ttlMs > 0) return { key, value, ttlMs };
+  if (typeof ttlMs === "string") throw new FieldError('"ttlMs" is a string. Write a number, without quotes');
   throw new FieldError('"ttlMs" is not a number above 0. Leave it out for a key that does not expire');
 }

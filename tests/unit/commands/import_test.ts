@@ -62,7 +62,8 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
     ['{"key":"b","value":"","ttlMs":1e400}', /100 years/],
     ['[{"key":"b","value":""}]', /JSON array/],
     ["null", /not a JSON object/],
-    ['{"key":"b","val', /not valid JSON/],
+    ['{"key":"b","val', /not valid JSON: the line is cut off/],
+    ['{"key":"b","value":""},', /trailing comma/],
     ['{"kvBackup":1}', /kv restore/],
     [Buffer.from(line("b", "café"), "latin1"), /not UTF-8/],
   ];
@@ -84,7 +85,7 @@ Deno.test("import: a file as people save it; other fields are named once; --skip
   const noted = (key: string) => `  {"key":"${key}", "value":"2", "note":"", "version":7, "ttlMs":null} `;
   await Deno.writeTextFile(
     file,
-    `\ufeff${line("a").trim()}\r\n\r\n${noted("b")}\r \n${line("long")}${noted("c")}`,
+    `\ufeff${line("a").trim()}\r\n\r\n${noted("b")}\r # a comment\n${line("long")}${noted("c")}`,
   );
   const { code, err } = await cluster.kv(["import", file, "--prefix", "p:", "--skip"]);
   assertEquals([code, cluster.texts()], [0, { "p:a": "x", "p:b": "2", "p:c": "2" }]);
