@@ -1,4 +1,4 @@
-/** `kv admin`: finds the action, and checks its words and flags. The actions are in `admin/`. */
+/** `kv admin`: finds the action, and checks its arguments and flags. The actions are in `admin/`. */
 
 import { bringBack } from "./admin/bring_back.ts";
 import { canStop, drain, rebalance } from "./admin/members.ts";
@@ -15,9 +15,9 @@ import {
 import { known } from "../core/platform/assert.ts";
 
 interface Action {
-  /** Words beside its name; in brackets those that may be left out. */
+  /** The arguments after its name; optional ones are in brackets. */
   readonly words: readonly string[];
-  /** Flags of it alone. */
+  /** The flags of {@link actionFlags} that it accepts. */
   readonly flags: readonly string[];
   readonly run: Command["run"];
 }
@@ -38,50 +38,56 @@ const ACTIONS: ReadonlyMap<string, Action> = new Map<string, Action>([
 
 const actionFlags: readonly Flag[] = [
   flag("no-wait", "drain, rebalance: do not wait until it is done"),
-  flag("undo", "rebalance: each slot goes to the nearest label again"),
+  flag("undo", "rebalance: return each slot to the nearest label"),
   flag(
     "accept-data-loss",
-    "force-owner: you know that answered writes may be lost for good; it does nothing without this flag",
+    "force-owner: accept that acknowledged writes may be lost; required",
   ),
-  flag("owner-is-dead", "force-owner: you are sure that the owner's process has ended. kv does not ask it"),
+  flag(
+    "owner-is-dead",
+    "force-owner: assert that the owner's process has exited, so that kv does not ask it",
+  ),
   flag("accept-empty", "force-owner: if the node has no data of a slot, the slot starts empty"),
-  flag("absent", "bring-back: also keys that have no value now"),
+  flag("absent", "bring-back: also write keys that do not exist now"),
   flag("yes", "rebalance, force-owner, salvage, bring-back, accept-ring: do not ask"),
-  flag("by WHO", "force-owner, salvage: your name, which kv records (default: the name of your home folder)"),
+  flag(
+    "by WHO",
+    "force-owner, salvage: your name, which kv records (default: the name of your home directory)",
+  ),
 ];
 
 export const adminCommand: Command = {
-  summary: "remove a server, even out the load, repair",
+  summary: "remove a server, balance the load, or repair a cluster",
   usage: "admin drain|can-stop|rebalance|force-owner|salvage|bring-back|accept-ring WORDS [flags]",
   description: `Changes and repairs a cluster. NODE is the address of a data node or standby, as in kv status.
 
-Every day:
-  drain NODE     removes the node: others take over its data, then it ends. Clients go on meanwhile
-  can-stop NODE  tells whether you may stop this node or master now, or which keys would be
+Routine:
+  drain NODE     removes the node: other nodes take over its data, then it exits. Clients continue
+  can-stop NODE  reports whether you may stop this node or master now, or which keys would be
                  unavailable without it. The exit code is 0 for yes and 1 for no
   rebalance      gives every data node the same number of slots, also when nodes join or leave later.
-                 kv plan rebalance shows what will move; --undo takes it back
+                 kv plan rebalance shows what will move; --undo reverts it
 
-When data is lost or damaged; kv status says which command helps:
+After data loss or corruption; kv status says which command helps:
   force-owner SLOTS NODE
-                 if no server has a complete copy of the slots any more: this node becomes their
-                 owner. Answered writes that it does not have are lost for good. SLOTS is 7, or 0..34,
-                 or 0..34,130, or label:68 for all unavailable slots of the data node with this label.
-                 The former owner must confirm that it has stopped, or you say --owner-is-dead
-  salvage SLOTS  if the only copy of a slot is damaged: saves everything that can still be read, and
+                 if no server has a complete replica of the slots: makes NODE their owner.
+                 Acknowledged writes that it lacks are lost. SLOTS is 7, or 0..34, or 0..34,130, or
+                 label:68 for all unavailable slots of the data node with this label.
+                 The former owner must confirm that it has stopped, unless you add --owner-is-dead
+  salvage SLOTS  if the only replica of a slot is corrupt: keeps everything that can still be read, and
                  prints the lost keys that kv knows of
   bring-back ASIDE
-                 ASIDE is the folder aside/ in a node's data folder, or a file in it. It has old
-                 writes that may be lost elsewhere. This writes those again that nobody has changed
-                 since
+                 ASIDE is the directory aside/ in a node's data directory, or a file in it. It holds
+                 quarantined writes that the cluster may have lost. Writes them again, with their
+                 TTLs, where no client has changed the key since
   accept-ring [NODE]
                  if ZooKeeper has lost data or was restored from an old backup: restores the newest
-                 state that the nodes know, or the one that this node knows. Start all nodes before.
+                 state that the nodes know, or the state of NODE. Start all nodes first.
                  kv admin accept-ring zookeeper keeps the state that ZooKeeper has
 
-rebalance, force-owner, salvage, bring-back and accept-ring first show what they will do, and ask you.
-Exit codes: 1 you did not say yes; 3 nothing was done; 4 begun, but no progress for 30 s: kv status
-shows the rest; 5 no answer: perhaps it was done; 6 refused, with the reason.`,
+rebalance, force-owner, salvage, bring-back and accept-ring show what they will do, and ask first.
+Exit codes: 1 you did not confirm; 3 nothing was done; 4 started but unfinished (no progress for 30 s,
+or some keys of bring-back failed); 5 no reply, so the outcome is unknown; 6 refused, with the reason.`,
   examples: [
     "kv admin drain 127.0.0.1:9701",
     "kv admin can-stop 127.0.0.1:9701",
@@ -97,9 +103,9 @@ shows the rest; 5 no answer: perhaps it was done; 6 refused, with the reason.`,
   async run(context) {
     const [name, ...words] = context.args;
     const action = known(ACTIONS.get(name!), "the action");
-    const least = action.words.filter((word) => !word.startsWith("[")).length;
-    if (words.length < least || words.length > action.words.length) {
-      throw new UsageError(`type it as in: kv admin ${[name, ...action.words].join(" ")}`);
+    const required = action.words.filter((word) => !word.startsWith("[")).length;
+    if (words.length < required || words.length > action.words.length) {
+      throw new UsageError(`usage: kv admin ${[name, ...action.words].join(" ")}`);
     }
     const others = actionFlags.map((flag) => flag.name).filter((flag) => !action.flags.includes(flag));
     refuseTyped(context.typed, others, (flag) => `${flag} is not for kv admin ${name}`);

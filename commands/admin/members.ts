@@ -1,4 +1,4 @@
-/** `kv admin drain`, `can-stop` and `rebalance`: servers leave, and share the load. */
+/** `kv admin drain`, `can-stop` and `rebalance`: removing servers, and balancing their load. */
 
 import { confirmed, untilDone } from "./steps.ts";
 import { type Context, ExitCode, printResult } from "../framework/command.ts";
@@ -10,10 +10,10 @@ import { KvError } from "../../core/platform/errors.ts";
 import { placementOf } from "../../core/ring/placement.ts";
 import { type NodeRef, type Ring, sameRef } from "../../core/ring/ring.ts";
 
-/** If a node is listed after so long, and not marked as leaving, the master has refused to drain it. */
+/** A node that is still not marked as leaving after this time will not drain: the master has refused. */
 const REFUSED_MS = 10_000;
 
-/** Lets a node leave, and waits until it has. */
+/** Drains a node, and waits until it has left the ring. */
 export async function drain(context: Context): Promise<number> {
   const { io, args: [name], flags, connect } = context;
   const client = await connect();
@@ -29,7 +29,7 @@ export async function drain(context: Context): Promise<number> {
   return ExitCode.done;
 }
 
-/** Undefined when the node has left the ring, and owns and copies nothing that counts. */
+/** The remaining work; undefined once the node has left the ring and every in-sync set. */
 function leftToDrain(
   { nodes, standbys, slots }: Ring,
   { id }: NodeRef,
@@ -38,26 +38,26 @@ function leftToDrain(
 ): string | undefined {
   const member = [...nodes, ...standbys].find(({ ref }) => ref.id === id);
   const owned = slots.filter(({ owner }) => owner?.id === id).length;
-  const copied = slots.filter(({ isr }) => isr.some((ref) => ref.id === id)).length - owned;
-  if (member === undefined && owned + copied === 0) return undefined;
+  const followed = slots.filter(({ isr }) => isr.some((ref) => ref.id === id)).length - owned;
+  if (member === undefined && owned + followed === 0) return undefined;
   if (sameForMs >= REFUSED_MS && member !== undefined && !member.leaving) {
-    throw new KvError("refused", `${address} does not leave; its log tells why`);
+    throw new KvError("refused", `${address} is not leaving; its log has the reason`);
   }
-  const copies = countOf(copied, "copy", "copies");
-  return `${address}: ${countOf(owned, "slot")} to hand over, ${copies} to replace`;
+  const replicas = countOf(followed, "replica");
+  return `${address}: ${countOf(owned, "slot")} to hand over, ${replicas} to replace`;
 }
 
 /** Prints `yes`, or `no` and why; exit code 0 or 1. */
 export async function canStop(context: Context): Promise<number> {
   const view = await viewOf(await context.connect());
-  const { address, reasons } = judge(view, context.args[0]!);
+  const { address, reasons } = obstaclesToStop(view, context.args[0]!);
   const may = reasons.length === 0;
   const text = may ? `yes: ${address} may stop\n` : reasons.map((reason) => `no: ${reason}\n`).join("");
   printResult(context, { address, canStop: may, reasons }, text);
   return may ? ExitCode.done : ExitCode.notFound;
 }
 
-function judge(view: ClusterView, name: string): { address: string; reasons: string[] } {
+function obstaclesToStop(view: ClusterView, name: string): { address: string; reasons: string[] } {
   const address = name.startsWith(":") ? `127.0.0.1${name}` : name;
   if (view.masters.some((each) => each.address === address)) {
     return { address, reasons: reasonsAgainstMasterStop(view, address) };
@@ -66,7 +66,7 @@ function judge(view: ClusterView, name: string): { address: string; reasons: str
   return { address: member.address, reasons: reasonsAgainstStop(view, member.ref) };
 }
 
-/** Gives the data nodes even shares, or takes that back, and waits until all has moved. */
+/** Gives the data nodes equal shares of the slots, or reverts that, and waits until all slots have moved. */
 export async function rebalance(context: Context): Promise<number> {
   const { io, flags, connect } = context;
   const client = await connect();
@@ -77,7 +77,7 @@ export async function rebalance(context: Context): Promise<number> {
   const decided = await client.admin.rebalance(undo);
   const wait = !flags.boolean("no-wait");
   if (wait) {
-    // The client may not have heard of the new ring yet.
+    // The client may not have received the new ring yet.
     const left = (ring: Ring) => leftToMove(ring.version < decided.version ? decided : ring);
     await untilDone(() => client.ring(), left, io);
   }

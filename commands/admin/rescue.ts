@@ -1,6 +1,6 @@
 /**
- * `kv admin force-owner`, `salvage` and `accept-ring`: the ways out when data is lost or damaged. Each first says what
- * would be lost, and asks.
+ * `kv admin force-owner`, `salvage` and `accept-ring`: recovery from lost or corrupt data. Each prints what would be
+ * lost, and asks for confirmation.
  */
 
 import { confirmed, untilDone } from "./steps.ts";
@@ -24,12 +24,12 @@ import { jsonField } from "../../core/platform/text.ts";
 import { type Ring, sameRef } from "../../core/ring/ring.ts";
 import type { CopyState, SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
-/** Makes a node the owner of slots of which no complete copy is alive. */
+/** Makes a node the owner of slots that have no complete replica left. */
 export async function forceOwner(context: Context): Promise<number> {
   const { args: [what, name], flags, connect } = context;
   if (!flags.boolean("accept-data-loss")) {
     throw new UsageError(
-      "answered writes that the node does not have will be lost for good. If you accept that, add " +
+      "acknowledged writes that the node lacks will be lost permanently. If you accept that, add " +
         "--accept-data-loss. If not, start one of the servers that kv status names",
     );
   }
@@ -43,7 +43,7 @@ export async function forceOwner(context: Context): Promise<number> {
   return ExitCode.done;
 }
 
-/** `label:68`: the unavailable slots of the data node with this label; else slots by their numbers. */
+/** `label:68`: the unavailable slots of the data node with this label; otherwise slot numbers and ranges. */
 function slotsMeant(view: ClusterView, text: string): number[] {
   const { ring } = view;
   const label = /^label:(\d+)$/.exec(text)?.[1];
@@ -66,26 +66,28 @@ function forceExplanation({ ring }: ClusterView, address: string, copies: readon
   const members = new Set(slots.flatMap((slot) => ring.slots[slot]!.isr.map((ref) => nameOf(ring, ref))));
   return [
     `${slotsName(slots)}: ${address} will own them, with the data that it has:`,
-    ...copies.map((copy) => `  slot ${copy.slot}: ${copyText(copy)}`),
-    `Answered writes that only these servers have are lost for good: ${[...members].join(", ") || "none"}.`,
-    "Clients may have read them. If a client sends such a write again, it may take effect twice.",
-    "If one of these servers comes back, it keeps its data of these slots in the folder aside/ of its data folder.",
+    ...copies.map((copy) => `  slot ${copy.slot}: ${replicaText(copy)}`),
+    `Acknowledged writes that only these servers have are lost for good: ${
+      [...members].join(", ") || "none"
+    }.`,
+    "Clients may have read them. If a client retries such a write, it may take effect twice.",
+    "If one of these servers comes back, it quarantines its replicas of these slots in aside/ of its data directory.",
   ].join("\n");
 }
 
-function copyText({ keys, bytes, lastEpoch, lastLsn, unusable }: CopyState): string {
-  if (unusable !== "") return `a damaged copy, of which it will save what can be read: ${unusable}`;
+function replicaText({ keys, bytes, lastEpoch, lastLsn, unusable }: CopyState): string {
+  if (unusable !== "") return `a corrupt replica, of which it will keep what can be read: ${unusable}`;
   if (lastLsn === 0) return "no data: the slot starts empty (needs --accept-empty)";
   return `${countOf(keys, "key")}, ${size(bytes)}; its log ends at ${lastLsn} of epoch ${lastEpoch}`;
 }
 
-/** Lets owners go on with damaged copies if there is no better one, without the data that cannot be read. */
+/** Lets owners serve corrupt replicas, without the unreadable data, where no better replica exists. */
 export async function salvage(context: Context): Promise<number> {
   const { args: [text], connect } = context;
   const client = await connect();
   const view = await viewOf(client);
   const named = slotsNamed(text!, view.ring.settings.msn);
-  const groups = Map.groupBy(named, (slot) => ownerOfDamaged(view, slot));
+  const groups = Map.groupBy(named, (slot) => ownerOfCorrupt(view, slot));
   const explained: string[] = [];
   for (const [owner, slots] of groups) {
     explained.push(salvageExplanation(view, owner, await client.admin.copies(owner.ref, slots)));
@@ -96,7 +98,7 @@ export async function salvage(context: Context): Promise<number> {
     const reports = await forceAndWait(context, client, view.ring, to, slots).catch((error) => {
       if (done.length === 0) throw error;
       const failure = `${slotsName(done)}: done. ${slotsName(slots)}: ${messageOf(error)}`;
-      throw new UnfinishedError(`${failure}. Look at kv status, and salvage the rest again`);
+      throw new UnfinishedError(`${failure}. Check kv status, and salvage the remaining slots`);
     });
     printReports(context, to, slots, reports);
     done.push(...slots);
@@ -105,25 +107,27 @@ export async function salvage(context: Context): Promise<number> {
 }
 
 /**
- * The owner of the slot, which must be alive, and must have a damaged copy. It is the same object for all its slots.
+ * The owner of the slot, which must be alive and have a corrupt replica. It is the same object for all its slots.
  *
  * @throws KvError
  */
-function ownerOfDamaged(view: ClusterView, slot: number): Member {
+function ownerOfCorrupt(view: ClusterView, slot: number): Member {
   const { nodes, standbys, slots } = view.ring;
   const ref = slots[slot]!.owner;
   if (ref === undefined) {
-    throw new KvError("refused", `slot ${slot} never had an owner, so there is no copy of it`);
+    throw new KvError("refused", `slot ${slot} never had an owner, so it has no replica`);
   }
   const owner = [...nodes, ...standbys].find((each) => sameRef(each.ref, ref));
   if (owner === undefined || !view.isAlive(ref)) {
     throw new KvError(
       "refused",
-      `the owner of slot ${slot}, ${nameOf(view.ring, ref)}, does not answer: start it on its folder first`,
+      `the owner of slot ${slot}, ${
+        nameOf(view.ring, ref)
+      }, does not answer: start it on its data directory first`,
     );
   }
   if (view.reportOn(slot)?.damaged === true) return owner;
-  const what = `the copy of slot ${slot} on ${owner.address} is not damaged, as far as kv knows`;
+  const what = `the replica of slot ${slot} on ${owner.address} is not known to be corrupt`;
   throw new KvError("refused", what);
 }
 
@@ -138,12 +142,12 @@ function salvageExplanation(
       .map((each) => nameOf(ring, each)),
   );
   return [
-    `${slotsName(slots)}: ${address} will go on with everything that can still be read of its copies:`,
-    ...copies.map(({ slot, unusable }) => `  slot ${slot}: ${unusable || "its copy is good"}`),
-    "The rest is lost for good. kv prints the lost keys that it knows of. Writes in damaged parts of the log are lost",
+    `${slotsName(slots)}: ${address} will serve everything that can still be read from its replicas:`,
+    ...copies.map(({ slot, unusable }) => `  slot ${slot}: ${unusable || "its replica is intact"}`),
+    "The rest is lost for good. kv prints the lost keys that it knows of. Writes in corrupt parts of the log are lost",
     "without a trace.",
     ...(others.size === 0 ? [] : [
-      `If you can, start ${[...others].join(" or ")} instead: a better copy may be there.`,
+      `If you can, start ${[...others].join(" or ")} instead: it may have a better replica.`,
     ]),
   ].join("\n");
 }
@@ -188,15 +192,20 @@ function printReports(
   reports: readonly SalvageReport[],
 ): void {
   const documents = reports.map(({ keysKept, keysLost, lost, lastEpoch, lastLsn, unusable }, i) => ({
-    ...{ slot: slots[i], keysKept, keysLost, lost: lost.map((key) => jsonField("key", key)) },
-    ...{ lastEpoch, lastLsn, ...(unusable === "" ? {} : { unusable }) },
+    slot: slots[i],
+    keysKept,
+    keysLost,
+    lost: lost.map((key) => jsonField("key", key)),
+    lastEpoch,
+    lastLsn,
+    ...(unusable === "" ? {} : { unusable }),
   }));
   const text = reports.map((report, i) => `slot ${slots[i]}: ${reportText(report)}`).join("");
   printResult(context, { address, slots: documents }, `${text}${slotsName(slots)}: served by ${address}\n`);
 }
 
 function reportText({ keysKept, keysLost, lost, lastEpoch, lastLsn, unusable }: SalvageReport): string {
-  const damage = unusable === "" ? "" : `; it was damaged: ${unusable}`;
+  const damage = unusable === "" ? "" : `; it was corrupt: ${unusable}`;
   const gone = keysLost === 0 ? "" : `, ${countOf(keysLost, "key")} lost`;
   const end = `its log ended at ${lastLsn} of epoch ${lastEpoch}`;
   const more = lost.length < keysLost ? `  and ${keysLost - lost.length} more\n` : "";
@@ -226,7 +235,7 @@ export async function acceptRing(context: Context): Promise<number> {
   const explanation = [
     `Master ${halted.address} has stopped its work, because ZooKeeper seems to have old data: ${halted.reply?.halted}`,
     `kv will write ${whose} to ZooKeeper.`,
-    "Start all nodes that can be started before you go on. A missing one may know a newer state; without it, answered",
+    "Start all nodes that can be started before you go on. A missing one may know a newer state; without it, acknowledged",
     "writes may be lost. Slots that have moved since that state may begin empty. Their keys are in aside/ then, and",
     "kv admin bring-back writes them again.",
   ].join("\n");

@@ -25,7 +25,7 @@ Deno.test("plan: text and JSON", async () => {
   );
 });
 
-Deno.test("plan: what makes no sense is a usage error, what cannot be is refused", async () => {
+Deno.test("plan: a meaningless request is a usage error, an impossible one is refused", async () => {
   const told = new Told();
   const client = clientOf(told);
   assertEquals((await kv(client, ["plan", "jion"])).code, 2);
@@ -63,7 +63,7 @@ Deno.test("drain: asks the node and waits until it has gone", async () => {
   };
   const [code, stdout, stderr] = await run(client, "admin", "drain", "b:1");
   assertEquals([code, stdout, client.asked], [0, "drained b:1\n", ["drain b"]]);
-  assertStringIncludes(String(stderr), "b:1: 68 slots to hand over, 0 copies to replace\n");
+  assertStringIncludes(String(stderr), "b:1: 68 slots to hand over, 0 replicas to replace\n");
   assertEquals(await run(clientOf(new Told()), "admin", "drain", "b", "--no-wait"), [
     0,
     "draining b:1\n",
@@ -71,7 +71,7 @@ Deno.test("drain: asks the node and waits until it has gone", async () => {
   ]);
 });
 
-Deno.test("drain: what the node refuses is told", async () => {
+Deno.test("drain: the node's refusal is reported", async () => {
   const client = clientOf(new Told());
   client.onAsked = () => {
     throw new KvError("refused", "it is the last data node");
@@ -79,7 +79,7 @@ Deno.test("drain: what the node refuses is told", async () => {
   assertEquals(await run(client, "admin", "drain", "b"), [6, "", "kv: it is the last data node\n"]);
 });
 
-Deno.test("accept-ring: only when a master has stopped to write, and then the verdict names it", async () => {
+Deno.test("accept-ring: only when a master has stopped writing, and then the verdict names it", async () => {
   const told = new Told();
   const client = clientOf(told);
   const refused = await kv(client, ["admin", "accept-ring", "--yes"]);
@@ -140,7 +140,7 @@ Deno.test("rebalance: says what moves and asks; then it asks the master and wait
   assertEquals((await kv(client, ["plan", "join", "--undo"])).code, 2);
 });
 
-Deno.test("admin: wrong words are usage errors", async () => {
+Deno.test("admin: wrong arguments are usage errors", async () => {
   const client = new FakeClient();
   for (
     const words of [["drian", "a"], ["drain"], ["drain", "a", "b"], ["can-stop", "a", "--no-wait"], [
@@ -152,7 +152,7 @@ Deno.test("admin: wrong words are usage errors", async () => {
   }
 });
 
-Deno.test("force-owner: explains, asks the master for each slot as it stands, and tells what became of it", async () => {
+Deno.test("force-owner: explains, asks the master for each slot as it stands, and reports the result", async () => {
   const [, client] = lonely();
   const { code, stdout, stderr } = await kv(client, [...FORCE, "--yes", "--owner-is-dead", "--by", "alice"]);
   assertEquals(code, 0);
@@ -175,7 +175,7 @@ Deno.test("force-owner: explains, asks the master for each slot as it stands, an
   ]);
 });
 
-Deno.test("status --output json tells who has forced an owner on slots", async () => {
+Deno.test("status --output json reports who has forced an owner on slots", async () => {
   const [, client] = lonely();
   const verdictLine = async () =>
     JSON.parse((await kv(client, ["status", "--output", "json"])).stdout.split("\n")[0]!);
@@ -185,7 +185,7 @@ Deno.test("status --output json tells who has forced an owner on slots", async (
   assertEquals((await verdictLine()).forced, forced);
 });
 
-Deno.test("force-owner: without the word or a yes nothing is done", async () => {
+Deno.test("force-owner: without --accept-data-loss or a confirmation nothing is done", async () => {
   const [, client] = lonely();
   const { code, stderr } = await kv(client, FORCE.slice(0, 4));
   assertEquals([code, /--accept-data-loss/.test(stderr)], [2, true]);
@@ -203,7 +203,7 @@ Deno.test("force-owner: without the word or a yes nothing is done", async () => 
   assertEquals(client.asked.length, 1);
 });
 
-Deno.test("salvage: of damaged copies alone, by the owner itself; status names it", async () => {
+Deno.test("salvage: only corrupt replicas, by their owner; status names it", async () => {
   const [told, client] = lonely();
   told.tell(7, { serving: false, damaged: true, reason: "a checksum does not match" });
   client.servers = told.servers;
@@ -232,7 +232,7 @@ Deno.test("salvage: of damaged copies alone, by the owner itself; status names i
   assertEquals([request.slots, request.node.id], [[{ slot: 7, epoch: 1, isrSeq: 1 }], "a"]);
 });
 
-Deno.test("salvage: of several owners, those that were done before a failure are told", async () => {
+Deno.test("salvage: with several owners, a failure reports the slots that are done", async () => {
   const told = new Told();
   for (const slot of [7, 40]) {
     told.tell(slot, { serving: false, damaged: true, reason: "a checksum does not match" });
@@ -255,10 +255,10 @@ Deno.test("salvage: of several owners, those that were done before a failure are
   };
   const { code, stderr } = await kv(client, ["admin", "salvage", "7,40", "--yes"]);
   assertEquals(code, 4);
-  assertStringIncludes(stderr, "slot 7: done. slot 40: the master has gone. Look at kv status");
+  assertStringIncludes(stderr, "slot 7: done. slot 40: the master has gone. Check kv status");
 });
 
-Deno.test("what was begun and is not seen to end has an exit code of its own", async () => {
+Deno.test("a change that has started but is not seen to finish has its own exit code", async () => {
   const slow = await hasty(() => kv(clientOf(new Told()), ["admin", "drain", "s"]));
   assertEquals([slow.code, slow.stdout], [6, ""], "a node that is not let go");
   const told = new Told();
@@ -283,7 +283,7 @@ Deno.test("what was begun and is not seen to end has an exit code of its own", a
   );
 });
 
-Deno.test("force-owner: a node that falls silent after it was made the owner is no failure without effect", async () => {
+Deno.test("force-owner: a node that stops replying after it became the owner gives the exit code for unfinished", async () => {
   const [, client] = lonely();
   client.onAsked = () => {
     client.copyOf = () => {
@@ -295,7 +295,7 @@ Deno.test("force-owner: a node that falls silent after it was made the owner is 
   assertStringIncludes(stderr, "the change has begun; kv status shows whether it is done: no answer");
 });
 
-Deno.test("bring-back: a key that fails does not keep back the others, and is named", async () => {
+Deno.test("bring-back: a key that fails does not hold back the others, and is named", async () => {
   const client = new FakeClient();
   const keys = ["unread", "gone", "unwritten", "last"];
   const path = await Deno.makeTempFile();
@@ -319,7 +319,7 @@ Deno.test("bring-back: a key that fails does not keep back the others, and is na
   }
 });
 
-Deno.test("bring-back: writes what nobody has changed since, says what stays, and refuses other files", async () => {
+Deno.test("bring-back: writes the keys that no client has changed since, lists the others, and refuses other files", async () => {
   const client = new FakeClient();
   // Versions 1 to 5. The owner went on alone after 3.
   for (const key of ["old", "same", "deleted", "newer", "newer too"]) await client.put(key, `${key} here`);
