@@ -74,8 +74,8 @@ After data loss or corruption; kv status says which command helps:
                  Acknowledged writes that it lacks are lost. SLOTS is 7, or 0..34, or 0..34,130, or
                  label:68 for all unavailable slots of the data node with this label.
                  The former owner must confirm that it has stopped, unless you add --owner-is-dead
-  salvage SLOTS  if the only replica of a slot is corrupt: keeps everything that can still be read, and
-                 prints the lost keys that kv knows of
+  salvage SLOTS  if the only replica of a slot is corrupt: keeps everything that can still be read,
+                 and prints the lost keys that kv knows of
   bring-back ASIDE
                  ASIDE is the directory aside/ in a node's data directory, or a file in it. It holds
                  quarantined writes that the cluster may have lost. Writes them again, with their

@@ -12,9 +12,9 @@ export const exportCommand: Command = {
   summary: "print keys as JSON lines",
   usage: "export [PREFIX] > FILE",
   description:
-    `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not UTF-8
-go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if there is one. kv import reads
-the output. It is not a snapshot: a key that exists throughout is printed exactly once.
+    `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not
+UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if there is one. kv import
+reads the output. It is not a snapshot: a key that exists throughout is printed exactly once.
 An export that fails after its first line prints a count and exits with 5.`,
   examples: ["kv export > all.jsonl", "kv export user: > users.jsonl"],
   arity: [0, 1],
