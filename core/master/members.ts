@@ -31,7 +31,7 @@ export interface Refusal {
  */
 export function join(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { data } = candidates(view);
-  const foreign = foreignNode(view, data, answers);
+  const foreign = tooOld(view, data) ?? foreignNode(view, data, answers);
   if (foreign !== undefined) return foreign;
   const candidate = data.find(({ ref }) => isHealthy(answers, ref));
   if (candidate === undefined) return undefined;
@@ -74,7 +74,7 @@ function withStandby(ring: Ring, added: Registered | RingNode): Ring {
 /** Lists the new standbys that have replied, as many as fit into the ring document. */
 export function listStandbys(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { standbys: unlisted } = candidates(view);
-  const foreign = foreignNode(view, unlisted, answers);
+  const foreign = tooOld(view, unlisted) ?? foreignNode(view, unlisted, answers);
   if (foreign !== undefined) return foreign;
   let listed = view.ring;
   for (const candidate of unlisted.filter(({ ref }) => isHealthy(answers, ref))) {
@@ -104,6 +104,16 @@ function isHealthy(answers: Inspections, ref: NodeRef): boolean {
   return answerOf(answers, ref)?.stuck === false;
 }
 
+/** Refuses a process below the ring's feature level. It would acknowledge records that it cannot apply. */
+function tooOld({ ring }: View, asking: readonly Registered[]): Refusal | undefined {
+  const candidate = asking.find(({ level = 1 }) => level < ring.level);
+  if (candidate === undefined) return undefined;
+  const reason =
+    `the cluster has feature level ${ring.level}, and this node's version of kv supports only level ` +
+    `${candidate.level ?? 1}; start the node with a newer version`;
+  return { candidate, reason };
+}
+
 /**
  * Refuses a process whose data directory belongs to another cluster. If the coordinator's ring is blank, the process
  * may be right, so the master halts instead.
@@ -129,6 +139,8 @@ function foreignNode(
  */
 export function relist(view: View, answers: Inspections): RingChange | Refusal | undefined {
   const { ring } = view;
+  const old = tooOld(view, returned(view));
+  if (old !== undefined) return old;
   const answering: Registered[] = [];
   for (const each of returned(view)) {
     if (answerOf(answers, each.ref) === undefined) continue;

@@ -126,7 +126,7 @@ export class Replica {
   /** The disk has no room for both: the present copy is deleted if nothing of it is needed. */
   #makeRoom(slot: number, { since }: IncomingSnapshot): void {
     const { engine, log } = this.parts;
-    if (since > 0 || engine.slot(slot).keys === 0) return;
+    if (since > 0 || engine.slot(slot).rows === 0) return;
     engine.drop(slot).catch((error) =>
       log("debug", "a copy is not deleted yet", { slot, error: messageOf(error) })
     );

@@ -11,15 +11,17 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
  * upgrades possible.
  */
 export const LEVEL = 3;
-/** The level that a cluster reaches by itself. Higher levels are entered on demand, so a downgrade works until then. */
-export const AUTOMATIC_LEVEL = 2;
+/** The level that a cluster reaches by itself, once all its nodes support it. */
+export const AUTOMATIC_LEVEL = 3;
 /** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
-/**
- * From this level on, a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. A restore enters
- * it.
- */
+/** From this level on, a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. */
 export const FINE_SKIPPING_LEVEL = 3;
+/**
+ * From this level on, a log may have `Many` records, which transactions and Redis commands need. An older node would
+ * acknowledge such a record and ignore it.
+ */
+export const TRANSACTIONS_LEVEL = 3;
 
 export interface Ring {
   /** Increases with every write. */

@@ -8,7 +8,8 @@ import { type Cancel, DiskError, isRefusal, type World } from "../platform/ports
 import { replaceFile } from "../platform/replace_file.ts";
 import type { DataFile } from "./entries/data_file.ts";
 import type { DataFiles } from "./entries/data_files.ts";
-import type { Entries, SlotState } from "./entries/entries.ts";
+import type { Entries } from "./entries/entries.ts";
+import type { SlotState } from "./entries/slot_state.ts";
 import { readSessions, type SavedSessions, writeSessions } from "./entries/sessions.ts";
 import { type GroupCommit, type LogWriter, segmentPath, type Step } from "./log/group_commit.ts";
 import { bufferOf, type EncodedRecord } from "./log/record.ts";
@@ -315,9 +316,9 @@ export class Checkpoints {
 const MAGIC = 0x5043564b; // "KVCP"
 
 /** The format of the whole data directory. It also increases when the log or the data files change. */
-const FORMAT = 6;
-/** Still readable. It differs only in that its logs skip no LSNs. */
-const FORMER_FORMAT = 5;
+const FORMAT = 7;
+/** Formats from this one on are read as they are: 6 has only strings in space 0, and 5 also skips no LSNs. */
+const OLDEST_FORMAT = 5;
 const HEAD_BYTES = 16;
 
 interface ManifestFile {
@@ -334,6 +335,7 @@ export interface ManifestSlot {
   readonly blurredThroughLsn: number;
   /** The log holds durable records through this LSN. */
   readonly durableLsn: number;
+  /** The number of rows in all spaces. */
   readonly keys: number;
   readonly digest: number;
   readonly damage: Damage | undefined;
@@ -366,7 +368,7 @@ export const EMPTY_MANIFEST: Manifest = {
 
 /** Captures the slot's current state. The client sessions are copied on write, and serialized later. */
 function manifestSlot(state: SlotState): ManifestSlot {
-  const { sessions, slot, committedLsn, committedEpoch, blurredThroughLsn, keys, digest, damage } = state;
+  const { sessions, slot, committedLsn, committedEpoch, blurredThroughLsn, rows, digest, damage } = state;
   const { durableLsn } = state.logged();
   sessions.hold();
   return {
@@ -375,7 +377,7 @@ function manifestSlot(state: SlotState): ManifestSlot {
     committedEpoch,
     blurredThroughLsn,
     durableLsn,
-    keys,
+    keys: rows,
     digest,
     damage,
     get sessions() {
@@ -437,7 +439,7 @@ function encodeSlot(slot: ManifestSlot, out: ByteWriter): void {
 export function decodeManifest(content: Uint8Array): Manifest {
   const from = new ByteReader(bodyOf(content));
   const format = from.u32();
-  if (format !== FORMAT && format !== FORMER_FORMAT) throw otherFormat(format);
+  if (format < OLDEST_FORMAT || format > FORMAT) throw otherFormat(format);
   const decodeFile = () => ({ index: from.u32(), generation: from.u32(), size: from.f64() });
   return {
     incarnation: from.f64(),

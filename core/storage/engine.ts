@@ -1,31 +1,43 @@
 /** The storage engine: the only part of this directory that the rest of a data node calls. */
 
+import { RowType } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { type Cancel, type Clock, type Disk } from "../platform/ports.ts";
+import { type Cancel, type Disk } from "../platform/ports.ts";
 import type { Histogram } from "../platform/metrics.ts";
-import { slotOf } from "../ring/keys.ts";
+import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { ClusterSettings } from "../ring/ring.ts";
 import { Checkpoints } from "./checkpoint.ts";
+import { DiskReserve } from "./disk_reserve.ts";
 import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
-import { aside, type Entry, type SlotDigest, type SlotState, type SlotView } from "./entries/entries.ts";
+import { aside, type Entry, type RowInfo } from "./entries/entries.ts";
+import { SCAN_END } from "./entries/key_index.ts";
 import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
+import type { SlotDigest, SlotState, SlotView } from "./entries/slot_state.ts";
 import { Sorter } from "./entries/sorter.ts";
 import { checkIdentity, type Identity, lockFolder, nextIncarnation, writeIdentity } from "./identity.ts";
 import { IncomingSnapshot, OutgoingSnapshot, type ReplacingParts } from "./snapshot.ts";
+import { mayUseReserve, spaceIn, typeIn } from "./log/effects.ts";
 import { GroupCommit } from "./log/group_commit.ts";
-import { encoded, type EncodedRecord, type LogRecord, RecordKind } from "./log/record.ts";
+import { encoded, type EncodedRecord, type LogRecord } from "./log/record.ts";
 import type { Damage } from "./log/slot_log.ts";
 import { DEFAULT_LIMITS, type EngineLimits, type EngineOptions } from "./options.ts";
 import { openIdentity, recover, type Recovered } from "./recovery.ts";
 import { Rescue } from "./rescue.ts";
 export type { EngineLimits } from "./options.ts";
 export { type LogRecord, RecordKind } from "./log/record.ts";
-export type { SlotView } from "./entries/entries.ts";
+export type { SlotView } from "./entries/slot_state.ts";
+
+/** The name of a row. */
+export interface RowAddress {
+  readonly slot: number;
+  readonly space: number;
+  readonly key: string;
+}
 
 /**
  * A node's storage: the logs of its slots, and the state that their committed records produce.
@@ -33,6 +45,8 @@ export type { SlotView } from "./entries/entries.ts";
  * A record is appended, becomes durable (`onDurable`), and is then committed, which applies it and makes it readable.
  * The caller decides what to commit. After a restart, the slots' tails hold the durable records that may not be
  * committed.
+ *
+ * Methods that take a key but no space mean space 0.
  */
 export class Engine {
   /** Salvages and quarantines replicas. */
@@ -56,7 +70,7 @@ export class Engine {
   readonly #checkpoints: Checkpoints;
   readonly #compaction: Compaction;
   readonly #scrub: Scrub;
-  readonly #space: SpaceGate;
+  readonly #reserve: DiskReserve;
   readonly #replacing: ReplacingParts;
   /** Numbers the incoming snapshots. */
   #incoming = 0;
@@ -75,7 +89,13 @@ export class Engine {
     const { slots, files, entries, writer } = recovered;
     this.#slots = slots;
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
-    this.#space = new SpaceGate(clock, disk, folder, limits.reserveBytes, () => this.#checkpoints.maybe());
+    this.#reserve = new DiskReserve(
+      clock,
+      disk,
+      folder,
+      limits.reserveBytes,
+      () => this.#checkpoints.maybe(),
+    );
     this.#groups = new GroupCommit(writer, clock, limits, slots, {
       written: (touched) => this.#writes.tell(touched),
       durable: (touched) => this.#onGroup(touched),
@@ -88,7 +108,7 @@ export class Engine {
       incarnation: identity.incarnation,
       writer,
       groups: this.#groups,
-      isShort: () => this.#space.isShort,
+      isShort: () => this.#reserve.isShort,
       done: () => this.#compaction.consider(),
     });
     const checkpoint = () => this.#checkpoints.make();
@@ -101,8 +121,8 @@ export class Engine {
       disk,
       entries,
       failed,
-      admit: (bytes) => this.#space.admit(bytes, false),
-      owe: (bytes) => this.#space.owe(bytes),
+      admit: (bytes) => this.#reserve.admit(bytes, false),
+      owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };
     this.rescue = new Rescue(this.#replacing, `${folder}/aside`, (slot) => this.#slot(slot));
@@ -163,11 +183,11 @@ export class Engine {
 
   /** Checks the disk space now. Returns why writes are refused, or "" if they are not. */
   get shortage(): string {
-    return this.#space.shortage;
+    return this.#reserve.shortage;
   }
 
   get freeBytes(): number {
-    return this.#space.freeBytes;
+    return this.#reserve.freeBytes;
   }
 
   /** The latency of the log's syncs. */
@@ -209,7 +229,7 @@ export class Engine {
       throw new RangeError(`a key of ${record.key.length} bytes exceeds ${KEY_BYTES_MAX}`);
     }
     const bytes = encoded(record);
-    this.#space.admit(bytes.byteLength, record.kind !== RecordKind.Put);
+    this.#reserve.admit(bytes.byteLength, mayUseReserve(record));
     this.#groups.add(bytes, slot.append(bytes));
   }
 
@@ -286,13 +306,77 @@ export class Engine {
 
   /** The committed version of the key; 0 if it does not exist. */
   versionOf(slot: number, key: string, hash?: number): number {
-    return this.recovered.entries.versionOf(this.#intact(slot), key, hash);
+    const { entries } = this.recovered;
+    const row = entries.rowOf(this.#intact(slot), 0, key, hash);
+    return row < 0 ? 0 : entries.places.version(row);
+  }
+
+  /** The committed type of the key; `String` if it does not exist. It does not read the disk. */
+  typeOf(slot: number, key: string, hash?: number): RowType {
+    const state = this.#intact(slot);
+    if (state.collections === 0) return RowType.String;
+    const { entries } = this.recovered;
+    const row = entries.rowOf(state, 0, key, hash);
+    return row < 0 ? RowType.String : typeIn(entries.places.tag(row));
+  }
+
+  /** Describes a committed row without reading the disk. */
+  rowInfo(slot: number, space: number, key: string, hash?: number): RowInfo | undefined {
+    const row = this.recovered.entries.rowOf(this.#intact(slot), space, key, hash);
+    return row < 0 ? undefined : this.#infoOf(row);
+  }
+
+  #infoOf(row: number): RowInfo {
+    const { places } = this.recovered.entries;
+    return { version: places.version(row), type: typeIn(places.tag(row)), dueMs: places.dueMs(row) };
+  }
+
+  /**
+   * No committed record above this LSN has changed the row. It is the row's version. For an absent row it is the LSN of
+   * the last delete among the keys that share its bucket, or of the checkpoint or snapshot that the replica began with.
+   */
+  changedLsn(slot: number, space: number, key: string, hash: number = fnv1a32Binary(key)): number {
+    const state = this.#intact(slot);
+    const { entries } = this.recovered;
+    const row = entries.rowOf(state, space, key, hash);
+    return row < 0 ? state.lastDeleteLsn(space, hash) : entries.places.version(row);
+  }
+
+  /** The number of committed rows in the space, including expired ones. */
+  rowCount(slot: number, space: number): number {
+    return this.#intact(slot).indexOf(space)?.size ?? 0;
+  }
+
+  /** The keys of the space's committed rows, in any order. The iterator is valid until the next commit. */
+  *rowKeys(slot: number, space: number): Generator<string> {
+    const index = this.#intact(slot).indexOf(space);
+    if (index === undefined || index.size === 0) return;
+    for (const rows of index.walk(WALKED_CELLS)) for (const row of rows) yield index.places.key(row);
+  }
+
+  /**
+   * About `count` committed rows of the space, from scan position `from` on, and the position to continue at; 0 at the
+   * end. A scan from 0 to the end finds each row that exists throughout exactly once, even if it changes replicas.
+   */
+  scanRows(
+    slot: number,
+    space: number,
+    from: number,
+    count: number,
+  ): { readonly rows: (RowInfo & { readonly key: string })[]; readonly next: number } {
+    const index = this.#intact(slot).indexOf(space);
+    if (index === undefined) return { rows: [], next: 0 };
+    const { rows, next } = index.scan(from, count);
+    return {
+      rows: rows.map((row) => ({ key: index.places.key(row), ...this.#infoOf(row) })),
+      next: next % SCAN_END,
+    };
   }
 
   /** When the key expires, by the slot clock; 0 if it has no TTL or does not exist. */
   dueMsOf(slot: number, key: string, hash?: number): number {
     const { entries } = this.recovered;
-    const row = entries.places.hasDue ? entries.rowOf(this.#intact(slot), key, hash) : -1;
+    const row = entries.places.hasDue ? entries.rowOf(this.#intact(slot), 0, key, hash) : -1;
     return row < 0 ? 0 : entries.places.dueMs(row);
   }
 
@@ -302,31 +386,47 @@ export class Engine {
   }
 
   /**
-   * Scans at most `max` rows from `from` on for keys that have expired by `nowMs`. Also returns the row to continue at.
+   * Scans at most `max` rows from `from` on for rows of any space that have expired by `nowMs`. Also returns the row to continue at.
    */
-  dueKeys(from: number, max: number, nowMs: number): { readonly keys: string[]; readonly next: number } {
+  dueKeys(from: number, max: number, nowMs: number): { readonly keys: RowAddress[]; readonly next: number } {
     const { places } = this.recovered.entries;
     const { rows, next } = places.due(from, max, nowMs);
-    return { keys: rows.map((row) => places.key(row)), next };
+    const keys = rows.map((row) => ({
+      slot: places.slot(row),
+      space: spaceIn(places.tag(row)),
+      key: places.key(row),
+    }));
+    return { keys, next };
   }
 
   /** Reads the committed entry. Its value must not be modified. Throws KvError `damaged` if the record is corrupt. */
   read(slot: number, key: string, hash?: number): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
-    return this.recovered.entries.read(this.#intact(slot), key, hash);
+    return this.recovered.entries.read(this.#intact(slot), 0, key, hash);
+  }
+
+  /** Like {@link read}, in any space. */
+  readRow(slot: number, space: number, key: string, hash?: number): Entry | undefined {
+    if (this.#closed) throw this.#unavailable();
+    return this.recovered.entries.read(this.#intact(slot), space, key, hash);
   }
 
   /** Like {@link read}, but bypasses the cache, so that a scan does not evict hot keys. */
-  readAside(slot: number, key: string): Entry | undefined {
+  readAside(slot: number, key: string, space = 0): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
-    return this.recovered.entries.read(this.#intact(slot), key, 0, aside);
+    return this.recovered.entries.read(this.#intact(slot), space, key, 0, aside);
   }
 
   /** Resolves when {@link read} will not block on the disk. Returns undefined if it is unlikely to block. */
   prefetch(key: string, hash: number): Promise<void> | undefined {
+    return this.prefetchRow(slotOf(hash, this.#slots.length), 0, key, hash);
+  }
+
+  /** Like {@link prefetch}, for {@link readRow}. */
+  prefetchRow(slot: number, space: number, key: string, hash?: number): Promise<void> | undefined {
     if (!this.options.disk.isCold()) return undefined;
     const { entries } = this.recovered;
-    const row = entries.rowOf(this.#slot(slotOf(hash, this.#slots.length)), key, hash);
+    const row = entries.rowOf(this.#slot(slot), space, key, hash);
     return row < 0 ? undefined : entries.prefetch(row);
   }
 
@@ -335,7 +435,9 @@ export class Engine {
    * a fuzzy snapshot.
    */
   digestAt(slot: number): SlotDigest | undefined {
-    const { committedLsn: lsn, blurredThroughLsn, digest: entries, keys, sessions } = this.#intact(slot);
+    const { committedLsn: lsn, blurredThroughLsn, digest: entries, rows: keys, sessions } = this.#intact(
+      slot,
+    );
     if (lsn < blurredThroughLsn) return undefined;
     return { lsn, keys, entries, results: sessions.digest() };
   }
@@ -369,12 +471,13 @@ export class Engine {
 
   /**
    * Yields the slot's keys in any order, over many turns. Every key that exists throughout is included. Deleted keys
-   * and keys of other slots may be too. Throws KvError `unavailable` if the replica is replaced meanwhile.
+   * and keys of other slots or spaces may be too. Throws KvError `unavailable` if the replica is replaced meanwhile.
    */
-  *anyKeys(slot: number): Generator<string> {
-    const { index } = this.#intact(slot);
+  *anyKeys(slot: number, space = 0): Generator<string> {
+    const index = this.#intact(slot).indexOf(space);
+    if (index === undefined) return;
     for (const row of index.walk(WALKED_CELLS).flatMap((rows) => rows)) {
-      if (this.#slot(slot).index !== index) {
+      if (this.#slot(slot).indexOf(space) !== index) {
         throw new KvError("unavailable", "the replica was replaced", { slot });
       }
       yield index.places.key(row);
@@ -466,7 +569,7 @@ export class Engine {
   }
 
   #onRejection(slot: number, fromLsn: number, error: KvError): void {
-    this.#space.full();
+    this.#reserve.full();
     this.#rejected.tell(slot, fromLsn, error);
   }
 
@@ -503,98 +606,3 @@ const WALKED_CELLS = 64;
 
 /** The directory for incoming snapshots. */
 const INCOMING = "incoming";
-
-const CHECK_EVERY_BYTES = 1 << 20;
-const RECHECK_MS = 100;
-
-/**
- * Refuses writes while the disk has less free space than a checkpoint may need. Deletes may use half of that reserve,
- * because otherwise a user could not free any space.
- */
-class SpaceGate {
-  /** Bytes that were admitted and must be written once more: incoming snapshots are spooled, then copied. */
-  #reservedBytes = 0;
-  /** The free space at the last check, less what was admitted since. */
-  #free = 0;
-  #untilCheck = 0;
-  #refusedAtMs: number | undefined;
-  /** The free space that the last refused put would have needed. */
-  #neededBytes = 0;
-
-  constructor(
-    readonly clock: Clock,
-    readonly disk: Disk,
-    readonly folder: string,
-    readonly reserveBytes: number,
-    /** Called for each refusal. */
-    readonly refused: () => void,
-  ) {}
-
-  /** Whether space was too low for some writes at the last check. */
-  get isShort(): boolean {
-    return this.#refusedAtMs !== undefined || this.#free < this.reserveBytes;
-  }
-
-  /** Checks the disk space now. Returns why some writes are refused, or "". */
-  get shortage(): string {
-    const free = this.freeBytes;
-    return free < Math.max(this.reserveBytes, this.#neededBytes) ? this.#shortageOf(free) : "";
-  }
-
-  /** Throws KvError `disk-full` if `bytes` more may not be logged. */
-  admit(bytes: number, isDelete: boolean): void {
-    if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
-    else if (this.#untilCheck < bytes) this.#check();
-    const reserve = isDelete ? this.reserveBytes / 2 : this.reserveBytes;
-    // Each byte is written twice: to the log and to a data file.
-    if (this.#free - 2 * bytes < reserve) {
-      this.#neededBytes = reserve + 2 * bytes;
-      this.#refuse();
-    }
-    this.#free -= 2 * bytes;
-    this.#untilCheck -= bytes;
-  }
-
-  /** Reserves space for an incoming snapshot. A negative number releases it. */
-  owe(bytes: number): void {
-    this.#reservedBytes += bytes;
-    if (bytes < 0) [this.#refusedAtMs, this.#untilCheck] = [undefined, 0];
-  }
-
-  /** Notes that a write failed because the disk is full. */
-  full(): void {
-    this.#free = 0;
-    this.#refusedAtMs = this.clock.monotonicMs();
-    this.refused();
-  }
-
-  #refuse(): never {
-    this.#refusedAtMs ??= this.clock.monotonicMs();
-    this.refused();
-    const why = this.#shortageOf(this.#free);
-    throw new KvError("disk-full", `${why}; free some space, and writes resume automatically`);
-  }
-
-  #shortageOf(free: number): string {
-    const mib = (bytes: number) => `${(bytes / (1 << 20)).toFixed(1)} MiB`;
-    const reserve = mib(this.reserveBytes);
-    const owed = this.#reservedBytes > 0 ? `, ${mib(this.#reservedBytes)} for incoming snapshots` : "";
-    return `the disk of ${this.folder} is full: ${mib(free)} free, ${reserve} are kept in reserve${owed}`;
-  }
-
-  #recheck(refusedAtMs: number): void {
-    if (this.clock.monotonicMs() - refusedAtMs < RECHECK_MS) return;
-    this.#refusedAtMs = undefined;
-    this.#check();
-  }
-
-  #check(): void {
-    this.#free = this.freeBytes;
-    this.#untilCheck = CHECK_EVERY_BYTES;
-  }
-
-  /** The free space, less what is reserved for incoming snapshots. */
-  get freeBytes(): number {
-    return Math.max(0, this.disk.freeBytes(this.folder) - this.#reservedBytes);
-  }
-}

@@ -15,9 +15,11 @@ import {
 import type { DataFile } from "./entries/data_file.ts";
 import { DataFiles } from "./entries/data_files.ts";
 import { CLEAR, DataScan, isIntact, PUT, type ScannedData, whyBroken } from "./entries/data_record.ts";
-import { Entries, SlotState } from "./entries/entries.ts";
+import { Entries } from "./entries/entries.ts";
 import { Places } from "./entries/key_index.ts";
+import { SlotState } from "./entries/slot_state.ts";
 import { decodeIdentity, type Identity, IDENTITY_NAME, newIdentity } from "./identity.ts";
+import { spaceIn } from "./log/effects.ts";
 import { isSpare, LogWriter, segmentPath } from "./log/group_commit.ts";
 import { COMMIT_MARK, type EncodedRecord, RecordKind } from "./log/record.ts";
 import { type Broken, listSegments, type ReadLog, readLog, type ScannedRecord } from "./log/scan.ts";
@@ -154,10 +156,10 @@ function loadFile(
       broken.push({ file: file.path, offset: record.offset, reason: `there is no slot ${record.slot}` });
       continue;
     }
-    const { kind, key } = record;
+    const { kind, tag, key } = record;
     if (kind === PUT) entries.put(slot, { ...record, file });
     else if (kind === CLEAR) entries.removeIn(slot, file.index);
-    else entries.remove(slot, key);
+    else entries.remove(slot, spaceIn(tag), key);
     if (!isIntact(file, record)) suspects.push({ record, file });
   }
   for (const range of scan.broken) {
@@ -172,7 +174,8 @@ function restoreSlot(slot: SlotState, saved: ManifestSlot, broken: readonly Dama
   slot.blurredThroughLsn = saved.blurredThroughLsn;
   slot.damage = saved.damage;
   slot.sessions.replace(saved.sessions);
-  if (slot.keys === saved.keys && slot.digest === saved.digest) return;
+  slot.forgetDeletes();
+  if (slot.rows === saved.keys && slot.digest === saved.digest) return;
   slot.damage ??= broken[0] ??
     { file: "checkpoint", offset: 0, reason: "the slot's entries do not match the checkpoint's digest" };
 }

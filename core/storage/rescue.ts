@@ -1,13 +1,15 @@
 /** Salvages corrupt replicas, and quarantines replicas that another lineage replaces. */
 
+import { isKeySpace, type Row, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { isRefusal } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
 import { jsonField } from "../platform/text.ts";
 import { SKIPPED_LSNS } from "../ring/ring.ts";
 import type { ReplacingParts } from "./snapshot.ts";
-import type { Entries, SlotState } from "./entries/entries.ts";
-import { type LogRecord, RecordKind } from "./log/record.ts";
+import type { Entries } from "./entries/entries.ts";
+import type { SlotState } from "./entries/slot_state.ts";
+import { effectsOf, spaceIn } from "./log/effects.ts";
 
 /** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
@@ -44,7 +46,9 @@ export class Rescue {
       const { entries } = this.parts;
       for (const record of slot.take(slot.durableLsn)) entries.apply(slot, record);
       for (const row of await this.#unreadable(slot)) {
-        lost.push(entries.places.key(row));
+        // A lost page or internal row has no name that a user knows. It counts, so that the loss is reported.
+        const space = spaceIn(entries.places.tag(row));
+        lost.push(isKeySpace(space) ? entries.places.key(row) : `(an internal row of space ${space})`);
         entries.drop(slot, row);
       }
       const { committedLsn, committedEpoch } = slot;
@@ -60,7 +64,7 @@ export class Rescue {
     const { places } = entries;
     const found: number[] = [];
     let bytes = 0;
-    const rows = [...slot.index.rows()].reverse();
+    const rows = [...slot.allRows()].reverse();
     for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
       try {
         if (!entries.isIntact(row)) found.push(row);
@@ -129,36 +133,36 @@ function* joined(lines: Iterable<string>): Generator<Uint8Array> {
   yield encoder.encode(text);
 }
 
-/** Yields one line of JSON for each entry, and for each uncommitted record. */
+/** Yields one line of JSON for each row, and for each effect of an uncommitted record. */
 function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generator<string> {
   const { places } = entries;
-  const expiry = (dueMs: number) => dueMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(dueMs)) };
-  for (const row of slot.index.rows()) {
+  const content = ({ type, value, expiresAtMs }: Row) => ({
+    // The field of a collection has another name, so that `kv import` cannot take its encoding for a string.
+    ...type === RowType.String
+      ? jsonField("value", value)
+      : { type: TYPE_NAMES[type], ...jsonField("root", value) },
+    ...expiresAtMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(expiresAtMs)) },
+  });
+  for (const row of slot.allRows()) {
+    const space = spaceIn(places.tag(row));
     const key = places.key(row);
-    const version = places.version(row);
-    const found = entries.isIntact(row) ? entries.read(slot, key) : undefined;
-    yield line(
-      key,
-      found === undefined ? { version, unreadable: true } : {
-        ...jsonField("value", found.value),
-        version,
-        ...expiry(found.dueMs),
-      },
-    );
+    const found = entries.isIntact(row) ? entries.read(slot, space, key) : undefined;
+    const fields = found === undefined
+      ? { unreadable: true }
+      : content({ ...found, expiresAtMs: found.dueMs });
+    yield line(space, key, { ...fields, version: places.version(row) });
   }
   for (const record of slot.tail) {
-    const effect = effectOf(record);
-    if (effect === undefined) continue;
-    const ttl = record.kind === RecordKind.Put ? expiry(record.dueMs) : {};
-    yield line(record.key, { ...effect, version: record.lsn, ...ttl, committed: false });
+    for (const { space, key, row } of effectsOf(record)) {
+      const fields = row === undefined ? { deleted: true } : content(row);
+      yield line(space, key, { ...fields, version: record.lsn, committed: false });
+    }
   }
 }
 
-function effectOf({ kind, value }: LogRecord): Record<string, unknown> | undefined {
-  if (kind === RecordKind.Put) return jsonField("value", value);
-  return kind === RecordKind.Delete ? { deleted: true } : undefined;
-}
-
-function line(key: string, fields: Record<string, unknown>): string {
-  return JSON.stringify({ ...jsonField("key", bytesFromBinary(key)), ...fields }) + "\n";
+/** Outside space 0 the key is called `row`, so that no reader takes it for a key of database 0. */
+function line(space: number, key: string, fields: Record<string, unknown>): string {
+  const bytes = bytesFromBinary(key);
+  const name = space === 0 ? jsonField("key", bytes) : { space, ...jsonField("row", bytes) };
+  return JSON.stringify({ ...name, ...fields }) + "\n";
 }

@@ -14,8 +14,10 @@ import {
   readDataHead,
   RESULTS,
 } from "./entries/data_record.ts";
-import type { Entries, SlotState } from "./entries/entries.ts";
+import type { Entries } from "./entries/entries.ts";
+import type { SlotState } from "./entries/slot_state.ts";
 import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
+import { spaceIn } from "./log/effects.ts";
 import { bufferOf } from "./log/record.ts";
 
 /*
@@ -72,8 +74,8 @@ export class OutgoingSnapshot {
     const { entries, slot } = this;
     const { places, files } = entries;
     const encoder = new DataRecordEncoder();
-    const encode = (kind: number, version: number, key: string, value: Uint8Array) =>
-      encoder.encode(kind, slot.slot, version, 0, key, value, ...NO_PLACE);
+    const encode = (kind: number, version: number, key: string, value: Uint8Array, tag = 0) =>
+      encoder.encode(kind, slot.slot, version, 0, key, value, ...NO_PLACE, tag);
     for (let at = 0; at < results.length; at += RESULTS_BYTES) {
       yield encode(RESULTS, 0, "", results.subarray(at, at + RESULTS_BYTES));
     }
@@ -84,7 +86,7 @@ export class OutgoingSnapshot {
       if (!places.isOf(row, slot.slot)) continue;
       const version = places.version(row);
       yield version <= since
-        ? encode(KEEP, version, places.key(row), NOTHING)
+        ? encode(KEEP, version, places.key(row), NOTHING, places.tag(row))
         : entries.recordAt(slot, row, files.stretches.read);
     }
   }
@@ -199,7 +201,7 @@ export class IncomingSnapshot {
   async #replaceEntries({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
     const { slot, parts: { entries, clock, owe } } = this;
     if (this.since === 0) entries.clear(slot);
-    const oldRows = slot.index.rows();
+    const oldRows = slot.allRows();
     /** Indexed by row. Higher rows were added by this snapshot. */
     const stays = new Uint8Array((oldRows.at(-1) ?? -1) + 1);
     const results: Uint8Array[] = [];
@@ -208,7 +210,7 @@ export class IncomingSnapshot {
       const key = readBinary(record, DATA_HEAD_BYTES, keyEnd);
       if (head.kind === RESULTS) return void results.push(record.subarray(keyEnd));
       const isKept = head.kind === KEEP;
-      stays[isKept ? this.#keep(key, head.version) : entries.addSent(slot, record, key, head)] = 1;
+      stays[isKept ? this.#keep(key, head) : entries.addSent(slot, record, key, head)] = 1;
     };
     for (const { length, checksum } of this.#spooled) {
       const part = this.#read(this.#installed, { length, checksum });
@@ -243,9 +245,9 @@ export class IncomingSnapshot {
   }
 
   /** Returns the row of an entry that the replica must already have. */
-  #keep(key: string, version: number): number {
+  #keep(key: string, { tag, version }: DataHead): number {
     const { slot, parts: { entries } } = this;
-    const row = entries.rowOf(slot, key);
+    const row = entries.rowOf(slot, spaceIn(tag), key);
     const found = row < 0 ? 0 : entries.places.version(row);
     if (found !== version) {
       this.#damaged(0, `the copy has version ${found} of a key instead of version ${version}`);

@@ -15,7 +15,8 @@ import {
   type ScannedData,
   settled,
 } from "./data_record.ts";
-import type { Entries, SlotState } from "./entries.ts";
+import type { Entries } from "./entries.ts";
+import type { SlotState } from "./slot_state.ts";
 
 /** After a step, compaction pauses for up to this many times as long as the step took. */
 const THROTTLE_FACTOR = 8;

@@ -12,6 +12,7 @@ import { type Buffer, bufferOf } from "../log/record.ts";
  *    0 u32 headCrc over 4..36 and the key, seeded with file and offset: valid only at its own position
  *    4 u32 checksum over 8..end: independent of the position, so that replicas can be compared
  *    8 u8  kind: see below
+ *    9 u8  tag: the row's space and type, see `tagOf`
  *   10 u16 slot
  *   12 u16 key length
  *   16 u32 value length
@@ -34,6 +35,7 @@ export const RESULTS = 5;
 
 export interface DataHead {
   readonly kind: number;
+  readonly tag: number;
   readonly checksum: number;
   readonly slot: number;
   readonly keyBytes: number;
@@ -63,13 +65,14 @@ export class DataRecordEncoder {
     value: Uint8Array,
     seed: number,
     offset: number,
+    tag = 0,
   ) {
     const length = dataRecordBytes(key.length, value.length);
     if (this.#buffer.bytes.length < length) this.#buffer = bufferOf(new Uint8Array(length));
     const { bytes, view } = this.#buffer;
     const keyEnd = DATA_HEAD_BYTES + key.length;
     view.setUint8(KIND_AT, kind);
-    view.setUint8(9, 0);
+    view.setUint8(9, tag);
     view.setUint16(10, slot, true);
     view.setUint16(12, key.length, true);
     view.setUint16(14, 0, true);
@@ -100,6 +103,7 @@ export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | un
   if (kind < PUT || kind > RESULTS || keyEnd > bytes.length) return undefined;
   return {
     kind,
+    tag: view.getUint8(at + 9),
     checksum: view.getUint32(at + 4, true),
     slot: view.getUint16(at + 10, true),
     keyBytes,
@@ -203,8 +207,8 @@ export class DataScan {
     const bytes = whole ? this.#window.bytes.subarray(at, at + length) : this.#window.bytes.subarray(0, 0);
     this.offset = Math.min(offset + length, this.file.size);
     // Spreading the header would cost more than the rest of this method.
-    const { kind, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
-    return { kind, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, bytes };
+    const { kind, tag, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
+    return { kind, tag, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, bytes };
   }
 
   #skip(until: number): void {

@@ -1,5 +1,6 @@
 /** The committed state of the slots: keys in memory, values in the data files. */
 
+import { RowType } from "../../keyspace/rows.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -16,11 +17,11 @@ import {
   settled,
   TOMBSTONE,
 } from "./data_record.ts";
-import { KeyIndex, Places } from "./key_index.ts";
-import { KeyOrder } from "./key_order.ts";
-import { type EncodedRecord, type LogRecord, RecordKind } from "../log/record.ts";
-import { type Damage, SlotLog } from "../log/slot_log.ts";
-import { ClientSessions } from "./sessions.ts";
+import type { Places } from "./key_index.ts";
+import { effectsOf, spaceIn, tagOf, typeIn } from "../log/effects.ts";
+import { type LogRecord, RecordKind } from "../log/record.ts";
+import type { Damage } from "../log/slot_log.ts";
+import type { SlotState } from "./slot_state.ts";
 import { Listeners } from "../../platform/listeners.ts";
 
 const NOTHING = new Uint8Array(0);
@@ -54,26 +55,40 @@ export class Entries {
     const isLost = (row: number) =>
       places.file(row) === file.id && places.offset(row) >= from && places.offset(row) < end;
     for (const slot of slots) {
-      const row = slot.index.rows().find(isLost);
+      const row = slot.allRows().find(isLost);
       if (row === undefined) continue;
       this.damaged(slot, { file: file.path, offset: places.offset(row), reason: "a record cannot be read" });
     }
   }
 
   apply(slot: SlotState, record: LogRecord): void {
-    if (record.kind === RecordKind.Put) {
-      this.put(slot, this.#append(slot, PUT, record), record.hash);
-    } else if (record.kind === RecordKind.Delete && this.#isOlder(slot, record)) {
-      this.#append(slot, TOMBSTONE, record);
-      this.remove(slot, record.key);
-    }
+    if (record.kind === RecordKind.Put) this.put(slot, this.#append(slot, PUT, 0, record), record.hash);
+    else if (record.kind === RecordKind.Delete) this.#delete(slot, 0, record.key, record.hash, record.lsn);
+    else if (record.kind === RecordKind.Many) this.#applyMany(slot, record);
     slot.sessions.apply(record);
   }
 
-  /** Whether the key exists with a version below the record's LSN. A fuzzy snapshot may have brought a newer one. */
-  #isOlder(slot: SlotState, { key, hash, lsn }: LogRecord): boolean {
-    const version = this.versionOf(slot, key, hash);
-    return version > 0 && version < lsn;
+  #applyMany(slot: SlotState, record: LogRecord): void {
+    const { lsn } = record;
+    for (const { space, key, row } of effectsOf(record)) {
+      const hash = fnv1a32Binary(key);
+      if (row === undefined) {
+        this.#delete(slot, space, key, hash, lsn);
+        continue;
+      }
+      const entry = { key, hash, lsn, value: row.value, dueMs: row.expiresAtMs };
+      this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash);
+    }
+  }
+
+  /** Deletes the row if its version is below `lsn`. A fuzzy snapshot may have brought a newer one. */
+  #delete(slot: SlotState, space: number, key: string, knownHash: number, lsn: number): void {
+    const hash = hashOf(key, knownHash);
+    slot.noteDelete(space, hash, lsn);
+    const row = this.rowOf(slot, space, key, hash);
+    if (row < 0 || this.places.version(row) >= lsn) return;
+    this.#append(slot, TOMBSTONE, this.places.tag(row), { key, hash, lsn, value: NOTHING, dueMs: 0 });
+    this.remove(slot, space, key);
   }
 
   /** Stores an entry of an incoming snapshot. */
@@ -81,19 +96,19 @@ export class Entries {
     slot: SlotState,
     record: Uint8Array,
     key: string,
-    { version, dueMs, valueBytes, checksum }: DataHead,
+    { tag, version, dueMs, valueBytes, checksum }: DataHead,
   ): number {
     const hash = fnv1a32Binary(key);
     const file = this.files.currentOf(this.files.shardOf(hash));
     const offset = file.append(settled(record, DATA_HEAD_BYTES + key.length, file.seed, file.size));
-    return this.put(slot, { key, version, dueMs, file, offset, valueBytes, checksum }, hash);
+    return this.put(slot, { key, tag, version, dueMs, file, offset, valueBytes, checksum }, hash);
   }
 
   /** Deletes an entry that a snapshot does not have, or that cannot be read. */
   drop(slot: SlotState, row: number): void {
-    const [key, lsn] = [this.places.key(row), this.places.version(row)];
-    this.#append(slot, TOMBSTONE, { key, lsn, hash: 0, value: NOTHING, dueMs: 0 });
-    this.remove(slot, key);
+    const [key, lsn, tag] = [this.places.key(row), this.places.version(row), this.places.tag(row)];
+    this.#append(slot, TOMBSTONE, tag, { key, lsn, hash: 0, value: NOTHING, dueMs: 0 });
+    this.remove(slot, spaceIn(tag), key);
   }
 
   /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. */
@@ -104,27 +119,20 @@ export class Entries {
       const file = this.files.currentOf(shard);
       file.append(this.#encoder.encode(CLEAR, slot.slot, 0, 0, "", NOTHING, file.seed, file.size));
     }
-    for (const row of slot.index.rows()) {
+    for (const row of slot.allRows()) {
       this.#discount(slot, this.places.keyBytes(row), row);
       this.places.release(row);
     }
-    slot.index = new KeyIndex(this.places);
-    slot.order = new KeyOrder(slot.index);
-  }
-
-  /** The committed version of the key; 0 if it does not exist. */
-  versionOf(slot: SlotState, key: string, hash?: number): number {
-    const row = this.rowOf(slot, key, hash);
-    return row < 0 ? 0 : this.places.version(row);
+    slot.resetIndexes();
   }
 
   /** The value must not be modified. Throws KvError `damaged` if the record is corrupt. */
-  read(slot: SlotState, key: string, hash?: number, read = copied): Entry | undefined {
-    const row = this.rowOf(slot, key, hash);
+  read(slot: SlotState, space: number, key: string, hash?: number, read = copied): Entry | undefined {
+    const row = this.rowOf(slot, space, key, hash);
     if (row < 0) return undefined;
     const { places } = this;
     const value = this.recordAt(slot, row, read).subarray(DATA_HEAD_BYTES + key.length);
-    return { value, version: places.version(row), dueMs: places.dueMs(row) };
+    return { value, version: places.version(row), dueMs: places.dueMs(row), type: typeIn(places.tag(row)) };
   }
 
   /** See {@link DataFile.prefetch}. */
@@ -150,23 +158,27 @@ export class Entries {
   }
 
   /** The key's row in `places`; -1 if it does not exist. */
-  rowOf(slot: SlotState, key: string, hash = 0): number {
-    return slot.index.get(key, hashOf(key, hash));
+  rowOf(slot: SlotState, space: number, key: string, hash = 0): number {
+    return slot.indexOf(space)?.get(key, hashOf(key, hash)) ?? -1;
   }
 
   /** The key's row if it points to this record; otherwise -1. */
-  liveRow(slot: SlotState, file: DataFile, { key, offset }: Pick<StoredRecord, "key" | "offset">): number {
-    const row = this.rowOf(slot, key);
+  liveRow(
+    slot: SlotState,
+    file: DataFile,
+    { key, tag, offset }: Pick<StoredRecord, "key" | "tag" | "offset">,
+  ): number {
+    const row = this.rowOf(slot, spaceIn(tag), key);
     const isLive = row >= 0 && this.places.file(row) === file.id && this.places.offset(row) === offset;
     return isLive ? row : -1;
   }
 
   /** Returns pairs of a row and the stretch in which its record starts, sorted by stretch. */
-  inOrder({ index }: SlotState): Uint32Array {
-    const order = new BigUint64Array(index.size);
+  inOrder(slot: SlotState): Uint32Array {
+    const order = new BigUint64Array(slot.rows);
     const pairs = new Uint32Array(order.buffer);
     let i = 0;
-    for (const row of index.rows()) {
+    for (const row of slot.allRows()) {
       pairs[i++] = row;
       pairs[i++] = 2 ** 20 * this.places.file(row) + this.places.offset(row) / STRETCH_BYTES;
     }
@@ -179,16 +191,21 @@ export class Entries {
    * recovery.
    */
   put(slot: SlotState, stored: StoredRecord, knownHash = 0): number {
-    const { key, version, dueMs, file, offset, valueBytes, checksum } = stored;
+    const { key, tag, version, dueMs, file, offset, valueBytes, checksum } = stored;
     const hash = hashOf(key, knownHash);
-    let row = slot.index.get(key, hash);
+    const space = spaceIn(tag);
+    const index = slot.indexFor(space);
+    let row = index.get(key, hash);
     if (row < 0) {
-      row = this.places.add(key, slot.slot);
-      slot.index.add(hash, row);
-      slot.order.add(key, row);
+      row = this.places.add(key, slot.slot, tag);
+      index.add(hash, row);
+      if (space === 0) slot.order.add(key, row);
+      slot.count(space, 1);
     } else {
       this.#discount(slot, key.length, row);
+      if (this.places.tag(row) !== tag) this.places.setTag(row, tag);
     }
+    if (isNativeCollection(tag)) slot.collections++;
     this.places.set(row, version, dueMs, file.id, offset, valueBytes, checksum);
     file.addLive(dataRecordBytes(key.length, valueBytes));
     slot.bytes += key.length + valueBytes;
@@ -197,10 +214,11 @@ export class Entries {
   }
 
   /** Removes the key from the index. */
-  remove(slot: SlotState, key: string): void {
-    const row = slot.index.delete(key, fnv1a32Binary(key));
+  remove(slot: SlotState, space: number, key: string): void {
+    const row = slot.indexOf(space)?.delete(key, fnv1a32Binary(key)) ?? -1;
     if (row < 0) return;
-    slot.order.delete(key, row);
+    if (space === 0) slot.order.delete(key, row);
+    slot.count(space, -1);
     this.#discount(slot, key.length, row);
     this.places.release(row);
   }
@@ -208,25 +226,45 @@ export class Entries {
   /** Removes from the index the slot's keys that are stored in the data file with this number. */
   removeIn(slot: SlotState, fileIndex: number): void {
     const { files, places } = this;
-    const rows = slot.index.rows().filter((row) => files.byId(places.file(row)).index === fileIndex);
-    for (const row of rows) this.remove(slot, places.key(row));
+    const rows = slot.allRows().filter((row) => files.byId(places.file(row)).index === fileIndex);
+    for (const row of rows) this.remove(slot, spaceIn(places.tag(row)), places.key(row));
   }
 
   #discount(slot: SlotState, keyBytes: number, row: number): void {
     this.leaving(slot, row);
     const valueBytes = this.places.valueBytes(row);
     this.files.byId(this.places.file(row)).addLive(-dataRecordBytes(keyBytes, valueBytes));
+    if (isNativeCollection(this.places.tag(row))) slot.collections--;
     slot.bytes -= keyBytes + valueBytes;
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }
 
-  #append(slot: SlotState, kind: number, record: EntryRecord): StoredRecord {
+  #append(slot: SlotState, kind: number, tag: number, record: EntryRecord): StoredRecord {
     const { key, lsn: version, dueMs, value } = record;
     const hash = hashOf(key, record.hash);
     const file = this.files.currentOf(this.files.shardOf(hash));
-    const bytes = this.#encoder.encode(kind, slot.slot, version, dueMs, key, value, file.seed, file.size);
+    const bytes = this.#encoder.encode(
+      kind,
+      slot.slot,
+      version,
+      dueMs,
+      key,
+      value,
+      file.seed,
+      file.size,
+      tag,
+    );
     const offset = file.append(bytes);
-    return { key, version, dueMs, file, offset, valueBytes: value.length, checksum: this.#encoder.checksum };
+    return {
+      key,
+      tag,
+      version,
+      dueMs,
+      file,
+      offset,
+      valueBytes: value.length,
+      checksum: this.#encoder.checksum,
+    };
   }
 
   /**
@@ -260,6 +298,11 @@ const copied: ReadRecord = (file, offset, length) => file.read(offset, length);
 /** Bypasses the cache. */
 export const aside: ReadRecord = (file, offset, length) => file.readAside(offset, length);
 
+/** Whether the tag is that of a row in space 0 that is not a string. */
+function isNativeCollection(tag: number): boolean {
+  return spaceIn(tag) === 0 && typeIn(tag) !== RowType.String;
+}
+
 /** Returns the key's hash. A `hash` of 0 means that it has to be computed. */
 function hashOf(key: string, hash: number): number {
   return hash === 0 ? fnv1a32Binary(key) : hash;
@@ -269,8 +312,13 @@ function hashOf(key: string, hash: number): number {
 type EntryRecord = Pick<LogRecord, "key" | "lsn" | "value" | "hash" | "dueMs">;
 
 /** A committed entry. `value` must not be modified. */
-export interface Entry {
+export interface Entry extends RowInfo {
   readonly value: Uint8Array;
+}
+
+/** What the index knows of a committed row. */
+export interface RowInfo {
+  readonly type: RowType;
   readonly version: number;
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
   readonly dueMs: number;
@@ -278,6 +326,7 @@ export interface Entry {
 
 /** A record of a data file, as the index needs it. */
 interface StoredRecord {
+  readonly tag: number;
   readonly key: string;
   readonly version: number;
   readonly dueMs: number;
@@ -285,91 +334,4 @@ interface StoredRecord {
   readonly offset: number;
   readonly valueBytes: number;
   readonly checksum: number;
-}
-
-/** A slot's in-memory state: its log, and the entries and client sessions that its committed records have produced. */
-export class SlotState extends SlotLog implements SlotView {
-  /** The rows of the committed keys. */
-  index: KeyIndex;
-  /** The same rows, sorted by key. */
-  order: KeyOrder;
-  bytes = 0;
-  digest = 0;
-  readonly sessions = new ClientSessions();
-  blurredThroughLsn = 0;
-
-  constructor(slot: number, places: Places) {
-    super(slot);
-    this.index = new KeyIndex(places);
-    this.order = new KeyOrder(this.index);
-  }
-
-  get keys(): number {
-    return this.index.size;
-  }
-
-  /** Throws KvError `damaged` or `unavailable` if the replica can be neither read nor appended to. */
-  checkUsable(): void {
-    const { slot, damage } = this;
-    if (damage !== undefined) {
-      const { file, offset, reason } = damage;
-      throw new KvError("damaged", `slot ${slot} is corrupt: ${reason} (${file}, byte ${offset})`, { slot });
-    }
-    this.checkIdle();
-  }
-
-  /** Throws KvError `unavailable` while an operation on the whole replica is in progress. */
-  checkIdle(): void {
-    const { slot, busy } = this;
-    if (busy !== undefined) {
-      throw new KvError("unavailable", `slot ${slot} cannot be used now: ${busy}`, { slot });
-    }
-  }
-
-  /** Whether the node has no state for the slot. */
-  get blank(): boolean {
-    return this.logged().durableLsn === 0 && this.committedLsn === 0 && this.damage === undefined &&
-      this.keys === 0;
-  }
-}
-
-/** A read-only view of a slot. committedLsn <= durableLsn <= lastLsn */
-export interface SlotView {
-  readonly slot: number;
-  /** The LSN and epoch of the last appended record, or of the installed snapshot; 0 if there is none. */
-  readonly lastLsn: number;
-  readonly lastEpoch: number;
-  /** All records through this LSN are in the log file, so a full disk can no longer revert them. */
-  readonly writtenLsn: number;
-  /** All records through this LSN are durable. */
-  readonly durableLsn: number;
-  /** All records through this LSN are applied. */
-  readonly committedLsn: number;
-  readonly committedEpoch: number;
-  readonly damage: Damage | undefined;
-  /** Set while the replica is being replaced or quarantined. It can be neither read nor appended to. */
-  readonly busy: string | undefined;
-  /** The number of committed keys, and the total bytes of their keys and values. */
-  readonly keys: number;
-  readonly bytes: number;
-  /**
-   * After a fuzzy snapshot, entries may be as new as this LSN. The state is consistent once committedLsn reaches it.
-   */
-  readonly blurredThroughLsn: number;
-  /** The sum of the committed entries' checksums, modulo 2^32. Equal states have equal digests. */
-  readonly digest: number;
-  /** The records above committedLsn, in order. */
-  readonly tail: readonly EncodedRecord[];
-  /** The first record of the tail whose LSN is at least `lsn`. */
-  recordFrom(lsn: number): EncodedRecord | undefined;
-}
-
-/** A digest of a slot's committed state; equal states have equal digests. */
-export interface SlotDigest {
-  readonly lsn: number;
-  readonly keys: number;
-  /** The sum of the entries' checksums, modulo 2^32. The scrub verifies that the data files match it. */
-  readonly entries: number;
-  /** The digest of the client sessions. */
-  readonly results: number;
 }

@@ -2,7 +2,8 @@
 
 import { KvError } from "../../platform/errors.ts";
 import { DATA_HEAD_BYTES, dataChecksum, dataRecordBytes } from "./data_record.ts";
-import { aside, type Entries, type SlotState } from "./entries.ts";
+import { aside, type Entries } from "./entries.ts";
+import type { SlotState } from "./slot_state.ts";
 
 /** The numbers kept for each entry: version, checksum, file, offset, key length, value length. */
 const WIDTH = 6;
@@ -15,13 +16,13 @@ export interface FrozenEntry {
 }
 
 /**
- * Notes where the slot's entries are now, in 52 bytes each, and reads them on demand. Iterating throws KvError
+ * Notes where the strings of space 0 are now, in 52 bytes each, and reads them on demand. Iterating throws KvError
  * `unavailable` if an entry was both replaced and compacted away meanwhile, and `damaged` if it is corrupt.
  */
 export function frozenEntries(entries: Entries, slot: SlotState): Iterable<FrozenEntry> {
   slot.checkUsable();
   const { places } = entries;
-  const rows = slot.index.rows();
+  const rows = slot.index.rows().filter((row) => slot.collections === 0 || places.tag(row) === 0);
   const noted = new Float64Array(WIDTH * rows.length);
   for (let i = 0, at = 0; i < rows.length; i++) {
     const row = rows[i]!;

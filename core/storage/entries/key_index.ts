@@ -4,11 +4,13 @@
 
 import { assert } from "../../platform/assert.ts";
 import { readBinary, writeBinary } from "../../platform/bytes.ts";
-import { firstCell } from "../../platform/number_map.ts";
 
 const CELLS_MIN = 8;
 const EMPTY = 0;
 const REMOVED = -1;
+/** Scan positions are below this. */
+export const SCAN_END = 2 ** 32;
+const SCAN_CELLS_PER_ROW = 64;
 
 /**
  * A slot's hash table from keys to rows of {@link Places}, with open addressing and linear probing (Knuth, TAOCP vol.
@@ -72,6 +74,38 @@ export class KeyIndex {
     }
   }
 
+  /**
+   * Returns about `count` rows whose keys' scan positions are `from` or higher, and the position to continue at, which is
+   * {@link SCAN_END} behind the last. A key's position depends on its hash alone, so it is the same in every replica and
+   * at every size of the table.
+   *
+   * The position is the key's mixed hash with its bits reversed, so each cell is the home of one range of positions. In
+   * the order of the cells themselves, a client that copies what it scans would fill one end of a growing table, and
+   * each insert would probe all earlier ones.
+   */
+  scan(from: number, count: number): { readonly rows: number[]; readonly next: number } {
+    const cells = this.#cells;
+    const mask = cells.length - 1;
+    const range = SCAN_END / (cells.length / 2);
+    const rows: number[] = [];
+    let next = this.#size === 0 ? SCAN_END : from;
+    // A table does not shrink when keys are deleted, so most cells may be empty.
+    for (
+      let visits = SCAN_CELLS_PER_ROW * count;
+      visits > 0 && rows.length < count && next < SCAN_END;
+      visits--
+    ) {
+      const home = reversed(next) << 1 & mask;
+      for (let cell = home; cells[cell + 1] !== EMPTY; cell = (cell + 2) & mask) {
+        const hash = cells[cell]!;
+        if (cells[cell + 1] === REMOVED || firstCell(hash, mask) !== home) continue;
+        if (reversed(mixedHash(hash)) >= next) rows.push(cells[cell + 1]! - 1);
+      }
+      next += range - next % range;
+    }
+    return { rows, next };
+  }
+
   #find(key: string, hash: number): number {
     const cells = this.#cells;
     const mask = cells.length - 1;
@@ -106,6 +140,24 @@ export class KeyIndex {
   }
 }
 
+/** Spreads a key's hash over all 32 bits. The cursors of SCAN depend on this function, so it must not change. */
+export function mixedHash(hash: number): number {
+  const mixed = Math.imul(hash, 0x9e3779b1);
+  return mixed ^ (mixed >>> 15);
+}
+
+function firstCell(hash: number, mask: number): number {
+  return (mixedHash(hash) << 1) & mask;
+}
+
+function reversed(bits: number): number {
+  bits = bits >>> 1 & 0x55555555 | (bits & 0x55555555) << 1;
+  bits = bits >>> 2 & 0x33333333 | (bits & 0x33333333) << 2;
+  bits = bits >>> 4 & 0x0f0f0f0f | (bits & 0x0f0f0f0f) << 4;
+  bits = bits >>> 8 & 0x00ff00ff | (bits & 0x00ff00ff) << 8;
+  return (bits >>> 16 | bits << 16) >>> 0;
+}
+
 function rowsIn(cells: Int32Array, from: number, until: number): number[] {
   const rows: number[] = [];
   for (let cell = from; cell < until; cell += 2) if (cells[cell + 1]! > 0) rows.push(cells[cell + 1]! - 1);
@@ -120,8 +172,10 @@ const F64 = ROW_BYTES / 8;
 const U32 = ROW_BYTES / 4;
 const [VERSION, OFFSET, KEY_AT] = [0, 1, 2];
 const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
-/** The slot of a free row. The slot and the key length take 16 bits each. */
-const NO_SLOT = 0xffff;
+/** The last column has 10 bits for the slot, 8 for the tag (see `tagOf`), and 14 for the key's length. */
+const [SLOT_SHIFT, TAG_SHIFT] = [22, 14];
+/** The slot of a free row. MSN_MAX <= NO_SLOT */
+const NO_SLOT = 0x3ff;
 
 /**
  * The metadata of all committed entries: one row of 40 bytes per key, plus the key's bytes. Objects would take several
@@ -136,18 +190,19 @@ export class Places {
   #withTtl = 0;
 
   /** Allocates a row for the key. The caller fills it with {@link set}. */
-  add(key: string, slot: number): number {
+  add(key: string, slot: number, tag = 0): number {
     const row = this.#free.pop() ?? this.#newRow();
     const { f64, u32 } = this.#chunks[row >> CHUNK_BITS]!;
     f64[F64 * (row & ROW_MASK) + KEY_AT] = this.#keys.add(key);
-    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << 16 | key.length;
+    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES] = slot << SLOT_SHIFT | tag << TAG_SHIFT | key.length;
     return row;
   }
 
   release(row: number): void {
     this.#setExpiry(row, 0);
     this.#keys.remove(this.#f64(row, KEY_AT), this.keyBytes(row));
-    this.#chunks[row >> CHUNK_BITS]!.u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES]! |= NO_SLOT << 16;
+    this.#chunks[row >> CHUNK_BITS]!.u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES]! |= NO_SLOT <<
+      SLOT_SHIFT;
     this.#free.push(row);
   }
 
@@ -249,12 +304,26 @@ export class Places {
   }
 
   keyBytes(row: number): number {
-    return this.#u32(row, SLOT_AND_KEY_BYTES) & 0xffff;
+    return this.#u32(row, SLOT_AND_KEY_BYTES) & (1 << TAG_SHIFT) - 1;
+  }
+
+  /** The row's space and type. */
+  tag(row: number): number {
+    return this.#u32(row, SLOT_AND_KEY_BYTES) >>> TAG_SHIFT & 0xff;
+  }
+
+  setTag(row: number, tag: number): void {
+    const { u32 } = this.#chunks[row >> CHUNK_BITS]!;
+    u32[U32 * (row & ROW_MASK) + SLOT_AND_KEY_BYTES]! ^= (this.tag(row) ^ tag) << TAG_SHIFT;
+  }
+
+  slot(row: number): number {
+    return this.#u32(row, SLOT_AND_KEY_BYTES) >>> SLOT_SHIFT;
   }
 
   /** Whether the row holds an entry of the slot. A released row may be reused for any slot. */
   isOf(row: number, slot: number): boolean {
-    return this.#u32(row, SLOT_AND_KEY_BYTES) >>> 16 === slot;
+    return this.slot(row) === slot;
   }
 
   #f64(row: number, column: number): number {

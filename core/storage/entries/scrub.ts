@@ -5,7 +5,8 @@ import { type Cancel, isRefusal, type World } from "../../platform/ports.ts";
 import type { DataFile } from "./data_file.ts";
 import type { DataFiles } from "./data_files.ts";
 import { type BrokenData, dataChecksum, DataScan, PUT, type ScannedData, whyBroken } from "./data_record.ts";
-import type { Entries, SlotState } from "./entries.ts";
+import type { Entries } from "./entries.ts";
+import type { SlotState } from "./slot_state.ts";
 
 const STEP_BYTES = 64 << 10;
 const WINDOW_BYTES = 256 << 10;

@@ -1,7 +1,7 @@
 /** Schedules the builds of the slots' sorted indexes, so that they never block the event loop for long. */
 
 import type { Clock } from "../../platform/ports.ts";
-import type { SlotState } from "./entries.ts";
+import type { SlotState } from "./slot_state.ts";
 
 /** The sort yields to the event loop after this long. A yield costs a timer, about 2 ms, so shorter turns slow it down. */
 const TURN_MS = 8;

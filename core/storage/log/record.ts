@@ -20,7 +20,7 @@ export interface LogRecord {
   readonly key: string;
   /** fnv1a32 of the key, which selects its data file; 0 for kinds without a key. */
   readonly hash: number;
-  /** Empty unless Put, Forget or Note. */
+  /** Empty unless Put, Forget, Note or Many. */
   readonly value: Uint8Array;
   /** A binary string of 16 characters; "" if the write is not deduplicated. */
   readonly clientId: string;
@@ -56,6 +56,8 @@ export const RecordKind = {
    * float64.
    */
   Note: 6,
+  /** Changes any number of rows at once. It has no key; `value` holds the effects: see effects.ts. */
+  Many: 7,
 } as const;
 
 /** The effect of a write. The numbers are those of the proto Outcome. */

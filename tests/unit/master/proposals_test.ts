@@ -150,7 +150,7 @@ Deno.test("raise: versions continue far above a backup's, and all slots keep the
   assertMatch(String(withHigherVersions(raised, Number.MAX_SAFE_INTEGER)), /the limit is 4503599627370496$/);
   assertMatch(String(withHigherVersions({ ...world.ring, level: 1 }, 1)), /older version of kv/);
   const levelAfter = (commonLevel: number) => {
-    const ring = withHigherVersions(world.ring, 1, commonLevel);
+    const ring = withHigherVersions({ ...world.ring, level: 2 }, 1, commonLevel);
     return typeof ring === "string" ? ring : ring.level;
   };
   assertEquals([0, 2, 3, 9].map(levelAfter), [2, 2, 3, 3], "small skips need every member to know them");

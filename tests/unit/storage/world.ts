@@ -9,7 +9,7 @@ import {
   type Random,
 } from "../../../core/platform/ports.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
-import type { SlotState } from "../../../core/storage/entries/entries.ts";
+import type { SlotState } from "../../../core/storage/entries/slot_state.ts";
 import { Engine, type EngineLimits, type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { scanSegment } from "../../../core/storage/log/scan.ts";
 import type { SimDisk } from "../../sim/world/disk.ts";

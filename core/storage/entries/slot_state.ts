@@ -1,0 +1,176 @@
+/** The in-memory state of one slot. */
+
+import { DATABASES, isKeySpace } from "../../keyspace/rows.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { EncodedRecord } from "../log/record.ts";
+import { type Damage, SlotLog } from "../log/slot_log.ts";
+import { KeyIndex, mixedHash, type Places } from "./key_index.ts";
+import { KeyOrder } from "./key_order.ts";
+import { ClientSessions } from "./sessions.ts";
+
+/** A slot remembers its last delete for this many buckets of keys. A power of two. */
+const DELETE_BUCKETS = 256;
+
+/** A slot's in-memory state: its log, and the entries and client sessions that its committed records have produced. */
+export class SlotState extends SlotLog implements SlotView {
+  /** The committed rows of space 0. */
+  index: KeyIndex;
+  /** The same rows, sorted by key. */
+  order: KeyOrder;
+  /** The committed rows, by space. Those above 0 are created at first use. #indexes[0] === index */
+  #indexes: (KeyIndex | undefined)[];
+  rows = 0;
+  keys = 0;
+  collections = 0;
+  bytes = 0;
+  digest = 0;
+  readonly sessions = new ClientSessions();
+  blurredThroughLsn = 0;
+  /** The LSN of the last delete in each bucket. Allocated with the first delete. */
+  #deletes: Float64Array | undefined;
+  /** Deletes through this LSN are not in the buckets, because they came with a checkpoint or snapshot. */
+  #deletesUnknownThrough = 0;
+
+  constructor(slot: number, places: Places) {
+    super(slot);
+    this.index = new KeyIndex(places);
+    this.order = new KeyOrder(this.index);
+    this.#indexes = [this.index];
+  }
+
+  /** Undefined if the space has never had a row. */
+  indexOf(space: number): KeyIndex | undefined {
+    return this.#indexes[space];
+  }
+
+  indexFor(space: number): KeyIndex {
+    return this.#indexes[space] ??= new KeyIndex(this.index.places);
+  }
+
+  /** Counts a row that was added (1) or removed (-1). */
+  count(space: number, change: 1 | -1): void {
+    this.rows += change;
+    if (space < DATABASES) this.keys += change;
+  }
+
+  /** A copy of the rows of all spaces, in ascending order. */
+  allRows(): Uint32Array {
+    if (this.rows === this.index.size) return this.index.rows();
+    const rows = new Uint32Array(this.rows);
+    let at = 0;
+    for (const index of this.#indexes) {
+      if (index === undefined) continue;
+      rows.set(index.rows(), at);
+      at += index.size;
+    }
+    return rows.sort();
+  }
+
+  /** Empties the indexes. The caller has released their rows. */
+  resetIndexes(): void {
+    this.index = new KeyIndex(this.index.places);
+    this.order = new KeyOrder(this.index);
+    this.#indexes = [this.index];
+    this.rows = this.keys = this.collections = 0;
+  }
+
+  /** Remembers a committed delete, whether or not it found a row. */
+  noteDelete(space: number, hash: number, lsn: number): void {
+    if (isKeySpace(space)) {
+      (this.#deletes ??= new Float64Array(DELETE_BUCKETS))[deleteBucket(space, hash)] = lsn;
+    }
+  }
+
+  /** No committed delete of this row has a higher LSN. */
+  lastDeleteLsn(space: number, hash: number): number {
+    if (!isKeySpace(space)) return Math.max(this.committedLsn, this.blurredThroughLsn);
+    return Math.max(this.#deletes?.[deleteBucket(space, hash)] ?? 0, this.#deletesUnknownThrough);
+  }
+
+  /** Call it when the rows have come from a checkpoint or snapshot, which do not say what was deleted. */
+  forgetDeletes(): void {
+    this.#deletes = undefined;
+    this.#deletesUnknownThrough = Math.max(this.committedLsn, this.blurredThroughLsn);
+  }
+
+  override goOnBehind(lsn: number, epoch: number): void {
+    super.goOnBehind(lsn, epoch);
+    this.forgetDeletes();
+  }
+
+  /** Throws KvError `damaged` or `unavailable` if the replica can be neither read nor appended to. */
+  checkUsable(): void {
+    const { slot, damage } = this;
+    if (damage !== undefined) {
+      const { file, offset, reason } = damage;
+      throw new KvError("damaged", `slot ${slot} is corrupt: ${reason} (${file}, byte ${offset})`, { slot });
+    }
+    this.checkIdle();
+  }
+
+  /** Throws KvError `unavailable` while an operation on the whole replica is in progress. */
+  checkIdle(): void {
+    const { slot, busy } = this;
+    if (busy !== undefined) {
+      throw new KvError("unavailable", `slot ${slot} cannot be used now: ${busy}`, { slot });
+    }
+  }
+
+  /** Whether the node has no state for the slot. */
+  get blank(): boolean {
+    return this.logged().durableLsn === 0 && this.committedLsn === 0 && this.damage === undefined &&
+      this.rows === 0;
+  }
+}
+
+/** A read-only view of a slot. committedLsn <= durableLsn <= lastLsn */
+export interface SlotView {
+  readonly slot: number;
+  /** The LSN and epoch of the last appended record, or of the installed snapshot; 0 if there is none. */
+  readonly lastLsn: number;
+  readonly lastEpoch: number;
+  /** All records through this LSN are in the log file, so a full disk can no longer revert them. */
+  readonly writtenLsn: number;
+  /** All records through this LSN are durable. */
+  readonly durableLsn: number;
+  /** All records through this LSN are applied. */
+  readonly committedLsn: number;
+  readonly committedEpoch: number;
+  readonly damage: Damage | undefined;
+  /** Set while the replica is being replaced or quarantined. It can be neither read nor appended to. */
+  readonly busy: string | undefined;
+  /** The number of committed rows in the databases, which are spaces 0 to 15. */
+  readonly keys: number;
+  /** The number of committed rows in all spaces. keys <= rows */
+  readonly rows: number;
+  /** The number of rows in space 0 that are not strings. */
+  readonly collections: number;
+  /** The bytes of the keys and values of all rows. */
+  readonly bytes: number;
+  /**
+   * After a fuzzy snapshot, entries may be as new as this LSN. The state is consistent once committedLsn reaches it.
+   */
+  readonly blurredThroughLsn: number;
+  /** The sum of the committed entries' checksums, modulo 2^32. Equal states have equal digests. */
+  readonly digest: number;
+  /** The records above committedLsn, in order. */
+  readonly tail: readonly EncodedRecord[];
+  /** The first record of the tail whose LSN is at least `lsn`. */
+  recordFrom(lsn: number): EncodedRecord | undefined;
+}
+
+/** A digest of a slot's committed state; equal states have equal digests. */
+export interface SlotDigest {
+  readonly lsn: number;
+  /** The number of rows in all spaces. */
+  readonly keys: number;
+  /** The sum of the entries' checksums, modulo 2^32. The scrub verifies that the data files match it. */
+  readonly entries: number;
+  /** The digest of the client sessions. */
+  readonly results: number;
+}
+
+/** The bucket in which deletes of this key are remembered. `hash` is fnv1a32 of the key. */
+export function deleteBucket(space: number, hash: number): number {
+  return mixedHash(hash) + space & DELETE_BUCKETS - 1;
+}
