@@ -1,0 +1,171 @@
+/** Today's program on what released versions have left: their directories after kill -9, a backup, and a client program. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { cpSync } from "node:fs";
+import { ExitCode } from "../../commands/framework/command.ts";
+import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { systemClock, systemRandom } from "../../core/platform/system.ts";
+import { kv } from "../../core/rpc/messages.ts";
+import { binary, bytesOf, filesIn, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
+import { openClient, openObserver } from "./harness/load.ts";
+import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
+import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { Ensemble } from "./harness/zookeepers.ts";
+
+const upOn = (directory: string, ...flags: readonly string[]): string[] => {
+  return ["up", "--addr", "127.0.0.1:", "--http", "127.0.0.1:", "--dir", directory, ...flags];
+};
+
+async function ready(up: KvProcess): Promise<string> {
+  await up.errorLine(/^kv is ready/);
+  return await up.ready("master");
+}
+
+/** The cluster has exactly the entries that the release acknowledged. A restore gives them new versions. */
+async function assertEntries(address: string, { entries }: Fixture, isRestored = false): Promise<void> {
+  using client = openClient([address]);
+  const listed = await eventually("all slots are served", () => Array.fromAsync(client.list("")));
+  const found = listed.map(({ key, value, version, ttlMs }, i) => ({
+    key: binary(key),
+    value: binary(value),
+    version: isRestored && version > entries[i]!.version ? entries[i]!.version : version,
+    ...ttlMs ? { hasTtl: true } : {},
+  }));
+  assertEquals(found, [...entries]);
+}
+
+async function assertVersionsRise(address: string, { entries, deleted }: Fixture): Promise<void> {
+  using client = openClient([address]);
+  await Promise.all([...entries, ...deleted].map(async ({ key, version }) => {
+    assert((await client.put(bytesOf(key), "later")).version > version, key);
+  }));
+}
+
+/** kv exits with this message, and every file in the directory is as before. */
+async function assertRefused(args: readonly string[], directory: string, message: RegExp): Promise<void> {
+  const before = filesIn(directory);
+  const { code, err } = await runKv(args);
+  assertMatch(err, message);
+  assertEquals([code, filesIn(directory)], [ExitCode.other, before], err);
+}
+
+Deno.test("kv up of 0fc5017", async (t) => {
+  const fixture = loadFixture("0fc5017-up");
+  await using temp = await TempFolder.make();
+  const directory = `${temp.path}/cluster`;
+  unpack(fixture, systemDisk, directory);
+
+  await t.step("with other settings or one corrupt node, nothing is changed", async () => {
+    await assertRefused(upOn(directory, "--tls", "--msn", "13"), directory, /set msn to 137/);
+    const copy = `${temp.path}/corrupt`;
+    cpSync(directory, copy, { recursive: true });
+    Deno.removeSync(`${copy}/sb2/log`, { recursive: true });
+    await assertRefused(upOn(copy), copy, /corrupt\/sb2 of release 0fc5017 is corrupt.*sb2\/log/);
+  });
+
+  await t.step("killed during its migration, it has all keys and versions at the next start", async () => {
+    await using killed = new KvProcess(upOn(directory));
+    await killed.errorLine(/the data directory is migrated/);
+    await killed.kill();
+    await using up = new KvProcess(upOn(directory));
+    const address = await ready(up);
+    await assertEntries(address, fixture);
+
+    using observer = openObserver([address]);
+    const keys: string[] = [];
+    for (const node of (await observer.client.ring()).nodes) {
+      const ended = Promise.withResolvers<Error | undefined>();
+      observer.transport.stream(node.address, kv.dump, {
+        message: ({ entries }) => void keys.push(...entries.map(({ key }) => binary(key))),
+        closed: ended.resolve,
+      }).send({ slots: [], keysOnly: true });
+      assertEquals(await ended.promise, undefined);
+    }
+    assertEquals(keys.sort(), fixture.entries.map(({ key }) => key), "the call Dump");
+    await assertVersionsRise(address, fixture);
+  });
+});
+
+Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", async (t) => {
+  const fixture = loadFixture("0fc5017-servers");
+  await using temp = await TempFolder.make();
+  const nodes = `${temp.path}/nodes`;
+  unpack(fixture, systemDisk, nodes);
+  await using ensemble = await Ensemble.start(temp.path, 1);
+  const coordinator = zookeeperCoordinator({
+    servers: [ensemble.addresses],
+    sessionTimeoutMs: 20_000,
+    callTimeoutMs: 10_000,
+    clock: systemClock,
+    random: systemRandom,
+    log: () => {},
+  });
+  await using running = new AsyncDisposableStack();
+  const oldMaster = running.adopt(await coordinator.open(), (session) => session.close());
+  await oldMaster.ensurePath("/kv/master");
+  await oldMaster.create("/kv/ring", "", "persistent");
+  await oldMaster.set("/kv/ring", fixture.notes["ring"]!, 0);
+  await oldMaster.create("/kv/master/127.0.0.1:1", "{}", "ephemeral");
+  const common = ["--addr", "127.0.0.1:", "--zk", ensemble.addresses, ...fixture.flags];
+  const nodeOn = (role: string, directory: string) => [role, "--data", directory, ...common];
+  const start = (role: string, name: string) => running.use(new KvProcess(nodeOn(role, `${nodes}/${name}`)));
+
+  await t.step("they are migrated when the last old server has stopped", async () => {
+    const before = filesIn(nodes);
+    const data2 = start("data", "data2");
+    await data2.errorLine(/the migration is waiting.*still registered \(127.0.0.1:1\)/);
+    assertEquals(filesIn(nodes), before);
+    await oldMaster.close();
+    const master = running.use(new KvProcess(["master", "--replicas", "1", ...common]));
+    const others = [start("data", "data1"), start("standby", "sb1"), start("standby", "sb2")];
+    for (const node of [data2, ...others]) await node.line(/^ready /);
+    const address = await master.ready("master");
+    await assertEntries(address, fixture);
+    await assertVersionsRise(address, fixture);
+  });
+
+  await t.step("a directory of another cluster, or with foreign files, is refused unchanged", async () => {
+    const [foreign, other] = [`${temp.path}/foreign`, `${temp.path}/other`];
+    unpack(loadFixture("5211838-up"), systemDisk, other, "data1/");
+    const settings = ["data", "--data", other, "--zk", ensemble.addresses, "--msn", "13"];
+    await assertRefused(settings, other, /belongs to cluster/);
+    unpack({ files: { "incoming/letter.txt": [4, "mine"] } }, systemDisk, foreign);
+    await assertRefused(nodeOn("data", foreign), foreign, /would delete, such as .*letter.txt/);
+  });
+});
+
+Deno.test("kv up, backup and client program of 5211838", async (t) => {
+  const fixture = loadFixture("5211838-up");
+  await using temp = await TempFolder.make();
+  unpack(fixture, systemDisk, `${temp.path}/cluster`);
+  await using up = new KvProcess(upOn(`${temp.path}/cluster`, ...fixture.flags));
+  const address = await ready(up);
+
+  await t.step("the directory has its keys, versions, TTLs and users", async () => {
+    await assertEntries(address, fixture);
+    assertMatch((await runKv(["user", "list", "--addr", address])).out, /alice.*read.*key-/s);
+    await assertVersionsRise(address, fixture);
+  });
+
+  await t.step("the backup is verified and restored", async () => {
+    using client = openClient([address]);
+    await client.deleteAll("");
+    const path = `${temp.path}/backup.kv`;
+    Deno.writeFileSync(path, bytesOf(fixture.notes["backup"]!));
+    for (const args of [["backup", path, "--verify"], ["restore", path, "--addr", address]]) {
+      const { code, err } = await runKv(args);
+      assertEquals(code, 0, err);
+    }
+    await assertEntries(address, fixture, true);
+  });
+
+  await t.step("the program runs with today's package", async () => {
+    const app = `${temp.path}/app`;
+    cpSync(`${PROJECT}/tests/releases/program.mjs`, `${app}/program.mjs`);
+    Deno.writeTextFileSync(`${app}/package.json`, "{}");
+    await output([...NPM_INSTALL, await builtPackage()], app);
+    const printed = await output(["node", "program.mjs"], app, { KV_ADDR: address });
+    assertEquals(printed, "all calls behave as released\n");
+  });
+});
