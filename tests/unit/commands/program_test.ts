@@ -248,7 +248,7 @@ Deno.test("a dumped node has its keys in the order of its files, then of their b
   const client = new FakeClient();
   for (const key of ["os", "e", "c", "ds", "ca", "two\nlines"]) await client.put(key, "1");
   const { stdout } = await kv(client, ["dump"]);
-  const slots = [...stdout.matchAll(/slot: (\d+)/g)].map(([, slot]) => slot);
+  const slots = [...stdout.matchAll(/label: (\d+)/g)].map(([, slot]) => slot);
   assertEquals(slots, ["105", "13", "130", "134", "34", "2"]);
   assertStringIncludes(stdout, '    key: "two\\nlines" value: 1 label: ');
 });
