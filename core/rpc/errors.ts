@@ -1,4 +1,4 @@
-/** Converts errors to gRPC statuses with details, and back. kv.proto documents the mapping. */
+/** Converts errors to gRPC statuses with details, and back. proto/README.md documents the mapping. */
 
 import type { status } from "@grpc/grpc-js";
 import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";

@@ -1,4 +1,4 @@
-/** Direct streams on real sockets, with peers that are slow, silent, older or hostile. */
+/** Direct streams on real sockets, with peers that are slow, silent or faulty. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { once } from "node:events";
@@ -59,7 +59,7 @@ function ticking() {
   return { transport: newTransport({ clock: { ...systemClock, every } }), tick };
 }
 
-Deno.test("direct: it does not matter where the network cuts frames", () =>
+Deno.test("direct: frames may be split anywhere", () =>
   withServer(async ({ address }) => {
     const messages = [1, 2, 3].map((id) => frame(Frame.Message, kv.operate.encodeRequest(batch(id))));
     const all = Buffer.concat([OPEN, ...messages, frame(Frame.End)]);
@@ -91,11 +91,11 @@ Deno.test("direct: a frame that is too long or out of order is refused before it
     }
     const other = frame(Frame.Open, Buffer.from(kv.put.path));
     assertMatch(String(await exchange(address, [other])), /does not know this request/);
-    // The server also hangs up on who never finishes the first frame.
+    // The server also disconnects a client that never finishes the first frame.
     await exchange(address, [OPEN.subarray(0, 9)]);
   }));
 
-Deno.test("direct: an idle client asks for a sign of life, and gives up a server that gives none", async () => {
+Deno.test("direct: an idle client sends a heartbeat, and gives up on a server that does not reply", async () => {
   const server = createServer();
   const { transport, tick } = ticking();
   const { answered, closed } = operate(transport, await listening(server));
@@ -115,7 +115,7 @@ Deno.test("direct: an idle client asks for a sign of life, and gives up a server
   transport.close();
 });
 
-Deno.test("direct: a server gives signs of life while it makes the client wait, and forgets a silent one", async () => {
+Deno.test("direct: a server sends heartbeats while it is paused, and drops a silent client", async () => {
   const { transport, tick } = ticking();
   const gone = Promise.withResolvers<Error | undefined>();
   let resume = () => {};
@@ -143,14 +143,14 @@ Deno.test("direct: a server gives signs of life while it makes the client wait, 
 });
 
 const LONG = new Uint8Array(MESSAGE_BYTES_MAX - 1);
-const ATTACKS = {
-  "direct messages without an end": Buffer.concat([OPEN, frame(Frame.Message, LONG, MESSAGE_BYTES_MAX)]),
-  "messages of gRPC without an end": frame(0, LONG, MESSAGE_BYTES_MAX),
-  "calls that never say that all has come": frame(0, LONG),
+const PARTIAL_REQUESTS = {
+  "incomplete direct messages": Buffer.concat([OPEN, frame(Frame.Message, LONG, MESSAGE_BYTES_MAX)]),
+  "incomplete gRPC messages": frame(0, LONG, MESSAGE_BYTES_MAX),
+  "unary calls without a half-close": frame(0, LONG),
 };
 
-for (const [name, bytes] of Object.entries(ATTACKS)) {
-  Deno.test(`unfinished: ${name} are cut off before they fill the memory, and others go on`, () =>
+for (const [name, bytes] of Object.entries(PARTIAL_REQUESTS)) {
+  Deno.test(`buffers: ${name} are cut off before they fill the memory, and others go on`, () =>
     withServer(async ({ address, client }) => {
       const modest = operate(client, address);
       await modest.answered;
@@ -177,7 +177,7 @@ for (const [name, bytes] of Object.entries(ATTACKS)) {
     }));
 }
 
-Deno.test("direct: while many messages of one stream wait, others are heard", async () => {
+Deno.test("direct: a backlog on one stream does not starve another", async () => {
   const [client, transport] = [newTransport(), newTransport()];
   const heardAfter = Promise.withResolvers<number>();
   let taken = 0;

@@ -1,4 +1,4 @@
-/** Real connections with certificates: who is let in, and what strangers can do. */
+/** Real connections with certificates: authentication, and what unauthenticated clients can do. */
 
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { status as Status } from "@grpc/grpc-js";
@@ -67,7 +67,7 @@ async function getBy(client: Transport, address: Address): Promise<string> {
   }
 }
 
-Deno.test("encryption: servers and users are let in by their certificates, others hear why not", async () => {
+Deno.test("encryption: servers and users authenticate by certificate, and others get the reason", async () => {
   using authority = await TestAuthority.make("alice", "bob");
   using other = await TestAuthority.make();
   await withServer(authority, async (address, rings) => {
@@ -89,7 +89,7 @@ Deno.test("encryption: servers and users are let in by their certificates, other
   });
 });
 
-Deno.test("encryption: a direct stream needs a token, or a certificate that the authority has signed", async () => {
+Deno.test("encryption: a direct stream needs a token, or a certificate signed by the CA", async () => {
   using authority = await TestAuthority.make();
   using other = await TestAuthority.make();
   await withServer(authority, async (address, rings) => {
@@ -115,7 +115,7 @@ Deno.test("encryption: a direct stream needs a token, or a certificate that the 
   });
 });
 
-Deno.test("encryption: what servers say to each other is not for users, nor for admins; health is for all", async () => {
+Deno.test("encryption: the Cluster service is closed to users and admins, and health is public", async () => {
   using authority = await TestAuthority.make("alice");
   await withServer(authority, async (address, rings) => {
     rings.offer(ringWith(2, user("alice", { admin: true })));
@@ -159,7 +159,7 @@ Deno.test("encryption: the streams of a user end when it loses rights, those of 
   });
 });
 
-Deno.test("encryption: new certificates count from the next connection on, and damaged ones not at all", async () => {
+Deno.test("encryption: new certificates apply to new connections, and corrupt ones are ignored", async () => {
   using authority = await TestAuthority.make();
   await withServer(authority, async (address) => {
     const served = authority.open("node");
@@ -182,7 +182,7 @@ Deno.test("encryption: new certificates count from the next connection on, and d
   });
 });
 
-Deno.test("encryption: who connects and says nothing keeps nobody out", async () => {
+Deno.test("encryption: silent connections do not block other handshakes", async () => {
   using authority = await TestAuthority.make();
   await withServer(authority, async (address) => {
     const { host, port } = splitAddress(address);
@@ -200,7 +200,7 @@ Deno.test("encryption: who connects and says nothing keeps nobody out", async ()
   });
 });
 
-Deno.test("encryption: a stranger is refused before its message has come, so that its parts fill no memory", async () => {
+Deno.test("encryption: an unauthenticated call is refused before its request is buffered", async () => {
   using authority = await TestAuthority.make();
   await withServer(authority, async (address) => {
     const session = http2.connect(`https://${address}`, {
@@ -222,7 +222,7 @@ Deno.test("encryption: a stranger is refused before its message has come, so tha
   });
 });
 
-Deno.test("encryption: a user's certificate is none for a server, and clients notice", async () => {
+Deno.test("encryption: a server refuses to listen with a user's certificate", async () => {
   using authority = await TestAuthority.make("alice");
   const transport = newTransport({ certificates: authority.open("alice") });
   const error = await assertRejects(() => transport.listen("127.0.0.1:0", () => {}), KvError);

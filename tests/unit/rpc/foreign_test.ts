@@ -73,7 +73,7 @@ Deno.test("foreign client: codes, and the detail in its header", () =>
     foreign.close();
   }));
 
-Deno.test("foreign client: bytes that are no message", () =>
+Deno.test("foreign client: a malformed request is invalid", () =>
   withServer(async ({ address, logged }) => {
     const foreign = client(address);
     const broken = { ...kv.get, encodeRequest: () => Uint8Array.of(0x0a, 0xff) };
@@ -151,7 +151,7 @@ async function startProcess(stderr: "inherit" | "piped" = "inherit") {
   return { process, reader, address };
 }
 
-Deno.test("foreign client: saying goodbye does not take the server down", async () => {
+Deno.test("foreign client: a GOAWAY does not crash the server", async () => {
   const { process, reader, address } = await startProcess();
   for (let round = 0; round < 3; round++) {
     const foreign = client(address);
@@ -184,7 +184,7 @@ Deno.test("transport: a server that is killed breaks its streams and calls", asy
   transport.close();
 });
 
-Deno.test("transport: a bug in the handler of a stream ends the process, and tells people what to do", async () => {
+Deno.test("transport: a bug in the handler of a stream ends the process, with advice for the operator", async () => {
   const { process, reader, address } = await startProcess("piped");
   const transport = newTransport();
   const closed = await new Promise((resolve) => {
@@ -208,7 +208,7 @@ async function ended(process: Deno.ChildProcess): Promise<{ code: number; stderr
   return { code: (await process.status).code, stderr };
 }
 
-Deno.test("foreign client: may have a megabyte under way, of a stream and of a connection", () =>
+Deno.test("foreign client: the flow control windows of streams and connections are 1 MiB", () =>
   withServer(async ({ address }) => {
     const session = http2.connect(`http://${address}`);
     const [settings] = await once(session, "remoteSettings");
@@ -258,7 +258,7 @@ Deno.test("rpc errors: every code comes back as it was, by status and by detail"
   }
 });
 
-Deno.test("rpc errors: the library's own statuses leave the outcome open, but for two", () => {
+Deno.test("rpc errors: most statuses of grpc-js itself leave the outcome unknown", () => {
   const codeOf = (code: Status, details: string) => errorFromStatus({ code, details }, "y").code;
   for (
     const code of [
@@ -283,7 +283,7 @@ Deno.test("rpc errors: a detail that cannot be read counts as none", () => {
   assertStringIncludes(error.message, "y does not answer (odd)");
 });
 
-Deno.test("rpc errors: a code of a newer program is internal", () => {
+Deno.test("rpc errors: a code of a newer release is internal", () => {
   const error = errorFromDetail({
     code: 77 as WireCode,
     message: "new",
@@ -294,7 +294,7 @@ Deno.test("rpc errors: a code of a newer program is internal", () => {
   assertEquals([error.code, error.message], ["internal", "new"]);
 });
 
-Deno.test("rpc errors: what is no KvError is a bug, and a plain status stays plain", () => {
+Deno.test("rpc errors: any other exception is internal, and a plain status stays plain", () => {
   const bug = new RangeError("odd");
   assertEquals(asKvError(bug).code, "internal");
   assert(asKvError(bug).cause === bug);
@@ -311,7 +311,7 @@ function protoFiles(below: string): string[] {
   });
 }
 
-Deno.test("proto: the generated code is of these .proto files", () => {
+Deno.test("proto: the generated code matches the .proto files", () => {
   const hash = createHash("sha256");
   for (const file of ["buf.gen.yaml", ...protoFiles("").sort()]) {
     hash.update(`${file}\n`).update(Deno.readFileSync(folder + file));

@@ -1,3 +1,5 @@
+/** The transport on real sockets: calls, streams, errors, backpressure and shutdown, by each protocol. */
+
 import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { once } from "node:events";
 import http2 from "node:http2";
@@ -48,7 +50,7 @@ function withBothProtocols(name: string, test: Test): void {
     withServer(test, newTransport({ directStreams: false })));
 }
 
-/** A test of what the transport of commands does, too. */
+/** Also runs the test with the transport of short commands. */
 function withAll(name: string, test: Test): void {
   withBothProtocols(name, test);
   Deno.test(`transport of commands: ${name}`, () => withServer(test, newCliTransport()));
@@ -86,7 +88,7 @@ withAll("a method that the server does not have", async ({ address, client }) =>
   assertStringIncludes(error.message, `${address} does not know this request`);
 });
 
-withAll("a call that is not answered in time", async ({ address, client }) => {
+withAll("a call times out", async ({ address, client }) => {
   const error = await assertRejects(() => client.call(address, kv.get, key("never"), 20), UnreachableError);
   assertEquals(error.message, `${address} does not answer (timed out)`);
 });
@@ -128,7 +130,7 @@ withAll("a client that cancels a stream", async ({ address, client, server, noti
 });
 
 withBothProtocols(
-  "one request, many replies, and a sender that waits for room",
+  "one request, many replies, and backpressure on the server",
   async ({ address, client, noticed }) => {
     const { stream, messages, closed } = open(client, address, routing.watchRing);
     stream.send({ aboveVersion: 200 });
@@ -138,7 +140,7 @@ withBothProtocols(
   },
 );
 
-withBothProtocols("a client that sends too fast is told to wait", async ({ address, client }) => {
+withBothProtocols("a client that sends too fast gets backpressure", async ({ address, client }) => {
   const { stream, drained, closed } = open(client, address, kv.operate, (stream) => {
     if (drained.length > 0) stream.end();
   });
@@ -174,7 +176,7 @@ withBothProtocols(
 );
 
 withBothProtocols(
-  "an error when there is room again breaks the stream, at either end",
+  "an exception in `drained` breaks the stream, at either end",
   async ({ address, client, noticed }) => {
     noticed.whenDrained = () => {
       throw new KvError("refused", "no more");
@@ -196,17 +198,17 @@ withBothProtocols(
 );
 
 withBothProtocols(
-  "who pauses is sent no more, and then all in order",
+  "a paused stream delivers nothing, and after resuming everything in order",
   async ({ address, client, noticed }) => {
     const { stream, messages, drained, closed } = open(client, address, kv.operate);
     stream.send(batch(98));
     const large = { ...batch(1), clientId: new Uint8Array(1024 * 1024) };
     let sent = 1;
     while (stream.send(large)) sent++;
-    // More than the buffers of the system take.
+    // More than the socket buffers hold.
     for (; sent < 64; sent++) stream.send(large);
     await noticed.paused.promise;
-    // Answers to calls pass it.
+    // Calls are not held up by the paused stream.
     await client.call(address, kv.get, key("a"), TIMEOUT_MS);
     assertEquals([messages.length, drained.length], [1, 0]);
     noticed.resume();
@@ -232,7 +234,7 @@ withBothProtocols("an address that is taken", async ({ address, client }) => {
 });
 
 withBothProtocols(
-  "a server that closes answers the calls that run",
+  "a stopping server finishes its calls in flight",
   async ({ address, client, server, noticed }) => {
     let closing: Promise<void> | undefined;
     noticed.waiting = () => {
@@ -245,7 +247,7 @@ withBothProtocols(
 );
 
 withBothProtocols(
-  "a server that closes breaks streams off, and comes back",
+  "a stopping server cancels streams, and clients reconnect after its restart",
   async ({ address, client, server, noticed }) => {
     const first = Promise.withResolvers<void>();
     const { stream, closed } = open(client, address, kv.operate, () => first.resolve());
@@ -286,7 +288,7 @@ Deno.test("transport: a peer that accepts the connection and says nothing", asyn
   await new Promise((resolve) => silent.close(resolve));
 });
 
-Deno.test("transport: a connection that brings no answers any more is replaced", () =>
+Deno.test("transport: a connection that brings no more replies is replaced", () =>
   withServer(async ({ address }) => {
     const sockets: Socket[] = [];
     const between = createServer((socket) => {
@@ -311,7 +313,7 @@ Deno.test("transport: a connection that brings no answers any more is replaced",
     await new Promise((resolve) => between.close(resolve));
   }));
 
-withAll("after its close nothing goes out", async ({ address, client }) => {
+withAll("a closed transport sends nothing", async ({ address, client }) => {
   const { stream, closed } = open(client, address, kv.operate);
   stream.send(batch(1));
   const call = client.call(address, kv.get, key("never"), TIMEOUT_MS);
@@ -324,7 +326,7 @@ withAll("after its close nothing goes out", async ({ address, client }) => {
   assert(await late.closed instanceof UnreachableError);
 });
 
-Deno.test("transport of commands: a stream brings all messages, and ends in good order", () =>
+Deno.test("transport of commands: a stream delivers all messages, and ends cleanly", () =>
   withServer(async ({ address, client }) => {
     const { stream, messages, closed } = open(client, address, kv.operate);
     for (let id = 1; id <= 5; id++) stream.send(batch(id));
@@ -337,7 +339,7 @@ Deno.test("transport of commands: a stream brings all messages, and ends in good
     assertEquals(rings.messages.length, 200);
   }, newCliTransport()));
 
-Deno.test("transport of commands: who sends too fast is told to wait", () =>
+Deno.test("transport of commands: a sender that is too fast gets backpressure", () =>
   withServer(async ({ address, client }) => {
     const { stream, messages, drained, closed } = open(client, address, kv.operate, () => {
       if (drained.length > 0) stream.end();

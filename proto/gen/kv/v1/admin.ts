@@ -9,7 +9,7 @@ import * as _m0 from "../../../wire.ts";
 import { NodeRef, Ring, Rule } from "./ring.ts";
 
 export interface DrainRequest {
-  /** The process that is meant; another one on the same port must refuse. */
+  /** The intended process. Another process on the same port must refuse. */
   node: NodeRef | undefined;
 }
 
@@ -17,7 +17,7 @@ export interface DrainReply {
 }
 
 export interface RebalanceRequest {
-  /** Back to the rule: each slot to the nearest label. */
+  /** Return to the default placement: each slot belongs to the nearest label. */
   undo: boolean;
 }
 
@@ -31,49 +31,49 @@ export interface CopiesReply {
   copies: CopyState[];
 }
 
-/** One slot at one node. */
+/** One node's replica of one slot. */
 export interface CopyState {
   slot: number;
-  /** Where its log ends; 0 and 0: nothing of the slot was ever here. */
+  /** The end of its log. Both are 0 if this node never had the slot. */
   lastEpoch: number;
   lastLsn: number;
   keys: number;
   bytes: number;
-  /** Why it cannot be used as it is, with file and byte; empty: it can. */
+  /** Why the replica is unusable, with file and offset. Empty if it is usable. */
   unusable: string;
-  /** It is served from here, as its owner. */
+  /** This node serves the slot as its owner. */
   serving: boolean;
-  /** There after the node was made its owner by force. */
+  /** Present after this node was forced to become the owner. */
   salvaged: SalvageReport | undefined;
 }
 
-/** What became of a copy that was taken as it was. */
+/** The result of salvaging a replica. */
 export interface SalvageReport {
   /** The lineage that began with it. */
   lineage: number;
-  /** Where its log ended before. */
+  /** The end of its log before the salvage. */
   lastEpoch: number;
   lastLsn: number;
   keysKept: number;
-  /** Keys that are known to have had a value that cannot be read any more; of many, the first thousand. */
+  /** Keys whose value is known to be unreadable. `lost` has the first thousand. */
   keysLost: number;
   lost: Uint8Array[];
-  /** Why it could not be used as it was, with file and byte; empty: it could. */
+  /** Why the replica was unusable, with file and offset. Empty if it was usable. */
   unusable: string;
 }
 
 export interface ForceOwnerRequest {
   /** Applied only if each slot's epoch and isr_seq are exactly these. */
   slots: ForcedSlot[];
-  /** Who gets them. */
+  /** The new owner. */
   node:
     | NodeRef
     | undefined;
-  /** Who asks for it, for the record. */
+  /** The operator's name, which the ring records. */
   by: string;
-  /** The operator vouches that no process of the owner runs: it is not asked to give the slots up. */
+  /** The operator asserts that the owner is not running, so it is not asked to give up the slots. */
   ownerIsDead: boolean;
-  /** A node that has nothing of a slot may get it all the same. */
+  /** Allow a new owner that has no data of the slot. */
   acceptEmpty: boolean;
 }
 
@@ -96,7 +96,10 @@ export interface ChangeUserRequest {
 }
 
 export interface AcceptRingRequest {
-  /** Whose ring; absent: the newest that any node answers with. An empty id: the coordinator keeps its own. */
+  /**
+   * The node whose ring is adopted. Absent: the newest ring of any node. With an empty id the coordinator keeps its
+   * own.
+   */
   from: NodeRef | undefined;
 }
 
@@ -753,13 +756,13 @@ export const AcceptRingRequest = {
   },
 };
 
-/** What an operator asks of a server. Refused (REFUSED) with the reason where it cannot be done. */
+/** Operator requests. One that cannot be carried out fails with REFUSED and the reason. */
 export type AdminDefinition = typeof AdminDefinition;
 export const AdminDefinition = {
   name: "Admin",
   fullName: "kv.v1.Admin",
   methods: {
-    /** To a data node or standby: leave the cluster in order, then end. Answered when it has begun. */
+    /** To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun. */
     drain: {
       name: "Drain",
       requestType: DrainRequest,
@@ -768,7 +771,7 @@ export const AdminDefinition = {
       responseStream: false,
       options: {},
     },
-    /** To the active master: even out how many slots the data nodes own; answered with the ring that assigns them. */
+    /** To the active master: balance the number of slots per data node. Replies with the ring that assigns them. */
     rebalance: {
       name: "Rebalance",
       requestType: RebalanceRequest,
@@ -777,7 +780,7 @@ export const AdminDefinition = {
       responseStream: false,
       options: {},
     },
-    /** To a data node or standby: what it has of these slots. */
+    /** To a data node or standby: the state of its replicas of these slots. */
     copies: {
       name: "Copies",
       requestType: CopiesRequest,
@@ -787,8 +790,8 @@ export const AdminDefinition = {
       options: {},
     },
     /**
-     * To the active master: slots of which no complete copy is alive go to a node that may lack acknowledged writes; or a
-     * damaged copy that is the only one is used without what cannot be read of it. Answered with the ring that says so.
+     * To the active master: give slots without a complete live replica to a node that may lack acknowledged writes, or
+     * salvage the readable part of a corrupt last replica. Replies with the new ring.
      */
     forceOwner: {
       name: "ForceOwner",
@@ -798,10 +801,7 @@ export const AdminDefinition = {
       responseStream: false,
       options: {},
     },
-    /**
-     * To the master that writes nothing because the coordinator's ring is not the one that the nodes know: the nodes' is to
-     * be the cluster's.
-     */
+    /** To a master that has halted because the coordinator's ring differs from the nodes': adopt the nodes' ring. */
     acceptRing: {
       name: "AcceptRing",
       requestType: AcceptRingRequest,
@@ -810,7 +810,7 @@ export const AdminDefinition = {
       responseStream: false,
       options: {},
     },
-    /** To the active master: add a user, remove it, or change what it may do. Answered with the ring that says so. */
+    /** To the active master: add a user, remove one, or change a user's rights. Replies with the new ring. */
     changeUser: {
       name: "ChangeUser",
       requestType: ChangeUserRequest,
@@ -820,8 +820,8 @@ export const AdminDefinition = {
       options: {},
     },
     /**
-     * To the active master: all writes get higher versions from now on. Clients of a cluster that was lost may know higher
-     * ones than its backup has, and no other write may get them.
+     * To the active master: give all later writes higher versions. Clients of a lost cluster may have seen versions above
+     * those in its backup, and these must not be issued again.
      */
     raiseVersions: {
       name: "RaiseVersions",

@@ -11,9 +11,9 @@ import { LoneStart, NodeRef, Ring } from "./ring.ts";
 
 export enum ProposalKind {
   PROPOSAL_KIND_UNSPECIFIED = 0,
-  /** ADD - The follower has caught up and counts already. */
+  /** ADD - The follower has caught up, and commits already wait for it. */
   ADD = 1,
-  /** REMOVE - The member is broken, silent, or not wanted any more. */
+  /** REMOVE - The member has failed, is silent, or is no longer needed. */
   REMOVE = 2,
   /** HAND_OVER - The follower is in sync and is to own the slot; the present owner stays in the in-sync set. */
   HAND_OVER = 3,
@@ -21,15 +21,15 @@ export enum ProposalKind {
 
 export enum RefusalReason {
   REFUSAL_REASON_UNSPECIFIED = 0,
-  /** STALE - The proposal is not about the slot as the ring has it, or not from its owner. */
+  /** STALE - The proposal is based on an outdated state of the slot, or does not come from its owner. */
   STALE = 1,
   /** OWNER_STUCK - The owner does not answer the master, or cannot write. */
   OWNER_STUCK = 2,
-  /** COPY_NOT_REGISTERED - The copy's node is not registered in this incarnation, or the ring does not list it. */
+  /** COPY_NOT_REGISTERED - The replica's node is not registered in this incarnation, or the ring does not list it. */
   COPY_NOT_REGISTERED = 3,
-  /** COPY_NOT_USABLE - The copy's node does not answer the master, cannot write, or has no good copy. */
+  /** COPY_NOT_USABLE - The replica's node does not answer the master, cannot write, or has no usable replica. */
   COPY_NOT_USABLE = 4,
-  /** CANNOT_OWN - The node cannot own slots: it has no label, leaves, or is not in sync. */
+  /** CANNOT_OWN - The node cannot own slots: it has no label, is leaving, or is not in sync. */
   CANNOT_OWN = 5,
 }
 
@@ -38,29 +38,29 @@ export interface OfferRingReply {
 }
 
 export interface InspectRequest {
-  /** The process that is meant; another one on the same port must refuse. */
+  /** The intended process. Another process on the same port must refuse. */
   node: NodeRef | undefined;
 }
 
 export interface InspectReply {
-  /** It cannot serve writes: its storage has failed, or its oldest unsynced append is older than a second. */
+  /** The node cannot serve writes: its storage has failed, or its oldest unsynced append is older than a second. */
   stuck: boolean;
-  /** Slots of which its copy is of no use, such as for damage. */
+  /** Slots whose replica here is unusable, for example corrupt. */
   unusable: number[];
-  /** Slots of which its copy may have come back with less than it had: no owner has confirmed it since the process started. */
+  /** Slots whose replica here may have lost writes in a restart: no owner has confirmed it since the process started. */
   unconfirmed: number[];
   ringVersion: number;
-  /** The nonce of the newest ring that it has ever accepted; empty as long as there is none. */
+  /** The nonce of the newest ring that the node has ever accepted; empty if there is none. */
   ringNonce: string;
-  /** And the cluster that it is of. */
+  /** The cluster of that ring. */
   clusterId: string;
 }
 
 export interface GiveUpRequest {
-  /** The process that is meant. */
+  /** The intended process. */
   node: NodeRef | undefined;
   slots: number[];
-  /** The epoch of each slot that its next owner gets. */
+  /** For each slot, the epoch of its next owner. */
   epochs: number[];
 }
 
@@ -76,7 +76,7 @@ export interface Proposal {
   node:
     | NodeRef
     | undefined;
-  /** With REMOVE: the owner has waited for the other copies in vain. */
+  /** With REMOVE: the owner has timed out waiting for the other replicas. */
   alone: LoneStart | undefined;
 }
 
@@ -109,13 +109,13 @@ export interface LeaveRequest {
 }
 
 export interface MayDeleteRequest {
-  /** The process that asks, and the one that is meant. */
+  /** The sender, and the intended receiver. */
   from: NodeRef | undefined;
   to: NodeRef | undefined;
   copies: OldCopy[];
 }
 
-/** A copy that the newest ring that its node knows does not list, and does not want. */
+/** An orphaned replica: the newest ring that its node knows neither lists it nor needs it. */
 export interface OldCopy {
   /** In the epoch that the ring gives. */
   position:
@@ -123,17 +123,17 @@ export interface OldCopy {
     | undefined;
   /** The slot's isr_seq in that ring. */
   isrSeq: number;
-  /** It lies in the folder aside/, as it is. */
+  /** The replica is quarantined in the directory aside/. */
   aside: boolean;
 }
 
 export interface MayDeleteReply {
-  /** Slots whose history has all that the copy has, and whose owner does not count on the copy, nor is about to. */
+  /** Slots whose history contains all of the replica, and whose owner neither relies on the replica nor is about to. */
   slots: number[];
 }
 
 export interface ReplicateBatch {
-  /** In the first message of a stream alone: who sends, and who is meant. */
+  /** Only in the first message of a stream: the sender, and the intended receiver. */
   from: NodeRef | undefined;
   to:
     | NodeRef
@@ -143,11 +143,11 @@ export interface ReplicateBatch {
   heartbeat: Heartbeat | undefined;
   queries: SlotQuery[];
   begins: SlotBegin[];
-  /** Records of the log, of any slots, one after the other, in the form that they have in the log's files. */
+  /** Concatenated log records of any slots, in the format of the log files. */
   records: Uint8Array;
   /**
-   * How far some slots of earlier batches are committed, so that the follower need not wait for a heartbeat and
-   * then apply much at once. It speaks in the epoch of the slot's beginning.
+   * The commit positions of some slots of earlier batches, so that the follower can apply records before the next
+   * heartbeat. They belong to the epoch of the slot's SlotBegin.
    */
   committedSlots: number[];
   committedLsns: number[];
@@ -155,37 +155,43 @@ export interface ReplicateBatch {
   part:
     | SnapshotPart
     | undefined;
-  /** With from: when the sender opened the stream, by its monotonic clock. What comes late on an earlier stream is void. */
+  /**
+   * With `from`: when the sender opened the stream, by its monotonic clock. Late messages of an earlier stream are
+   * ignored.
+   */
   openedMs: number;
 }
 
-/** Not refused, it is a promise: not to serve the slots before promise_ms have passed since it came. */
+/**
+ * Asks for a lease. Unless it refuses, the follower does not serve the slots until promise_ms after the heartbeat
+ * arrived.
+ */
 export interface Heartbeat {
-  /** Counts the heartbeats of the stream; the answer returns it. */
+  /** Counts the heartbeats of the stream. The reply echoes it. */
   number: number;
   slots: number[];
   epochs: number[];
   /** How far each slot is committed. */
   committedLsns: number[];
-  /** The answer is to bring the digest of the copy of this slot, if it is committed just so far. */
+  /** Asks for the digest of this slot's replica, if that is committed to exactly the same LSN. */
   comparedSlot?:
     | number
     | undefined;
-  /** Whole copies on their way to the follower; absent: there are none. */
+  /** Snapshots being sent to the follower; absent if there are none. */
   transfer:
     | TransferStatus
     | undefined;
-  /** What the clock of each slot shows, by which its values expire. */
+  /** The clock of each slot, by which its keys expire. */
   clocksMs: number[];
 }
 
-/** Where does the follower's log of the slot end? What was sent in the slot before is void. */
+/** Asks where the follower's log of the slot ends. It supersedes earlier messages about the slot. */
 export interface SlotQuery {
   slot: number;
   epoch: number;
 }
 
-/** From here on records of the slot follow without gaps. The follower cuts what its log has behind `prev`. */
+/** From here on, the slot's records follow without gaps. The follower truncates its log after `prev`. */
 export interface SlotBegin {
   slot: number;
   epoch: number;
@@ -194,73 +200,76 @@ export interface SlotBegin {
 }
 
 /**
- * A part of a slot's committed state. When all parts are here, it takes the place of the copy that the follower has, and
- * the follower tells where its log ends, as if it had been asked.
+ * A part of a snapshot of a slot's committed state. The complete snapshot replaces the follower's replica, and the
+ * follower then reports its position as after a SlotQuery.
  */
 export interface SnapshotPart {
   slot: number;
   epoch: number;
-  /** In the first part alone. */
+  /** Only in the first part. */
   begin:
     | SnapshotBegin
     | undefined;
-  /** Entries and clients' results, in the form that they have in data files. */
+  /** Entries and deduplication results, in the format of the data files. */
   records: Uint8Array;
-  /** In the last part alone. */
+  /** Only in the last part. */
   end: SnapshotEnd | undefined;
 }
 
 export interface SnapshotBegin {
-  /** Entries up to this version, which the follower has, come without their values. 0: nothing of its copy is needed. */
+  /** Entries up to this version come without values, because the follower has them. 0: its replica is not needed. */
   since: number;
   /** The follower must know a ring of this version or a later one that does not list it in the in-sync set. */
   ringVersion: number;
-  /** A copy that has more than the owner had at one of these is not replaced before it lies in the folder aside/. */
+  /**
+   * A replica with more records than the owner had at one of these elections is quarantined in aside/ before it is
+   * replaced.
+   */
   alone: LoneStart[];
 }
 
-/** The state that the snapshot is of. */
+/** The log position that the snapshot represents. */
 export interface SnapshotEnd {
   lsn: number;
   epoch: number;
-  /** Clients wrote meanwhile: some entries may be as new as this. */
+  /** The snapshot is fuzzy: concurrent writes may have made some entries as new as this. */
   newestLsn: number;
 }
 
 export interface ReplicateReply {
   heartbeat: HeartbeatReply | undefined;
   positions: SlotPosition[];
-  /** All records through this batch are on stable storage, but for those of slots that were refused; 0: nothing new. */
+  /** All records through this batch are on stable storage, except those of refused slots. 0: nothing new. */
   synced: number;
   refusals: SlotRefusal[];
 }
 
 export interface HeartbeatReply {
   number: number;
-  /** The slots not promised, with the epochs that are known of them. */
+  /** The slots for which the lease is refused, with the epochs that the follower knows. */
   refusedSlots: number[];
   refusedEpochs: number[];
-  /** Slots of which this node was the entitled owner in the epoch before: they are not served here any more. */
+  /** Slots that this node owned in the previous epoch, and no longer serves. */
   releasedSlots: number[];
   digest:
     | SlotDigest
     | undefined;
-  /** The node is about to stop: it can do without its copies and slots. */
+  /** The node is about to stop, and can be removed from its slots. */
   stopping: boolean;
 }
 
-/** A digest of a copy's committed state. Copies that are committed through the same LSN have the same digest. */
+/** A digest of a replica's committed state. Replicas committed through the same LSN have the same digest. */
 export interface SlotDigest {
   slot: number;
   lsn: number;
   keys: number;
   /** Sum of the entries' checksums. */
   entries: number;
-  /** Checksum of the clients' results. */
+  /** Checksum of the deduplication results. */
   results: number;
 }
 
-/** The follower's copy differs from the others: it has to be replaced. */
+/** The follower's replica differs from the others, and must be replaced. */
 export interface SlotMismatch {
   slot: number;
   epoch: number;
@@ -272,14 +281,14 @@ export interface SlotPosition {
   slot: number;
   epoch: number;
   committedLsn: number;
-  /** The copy must be fetched whole. */
+  /** The replica is corrupt, and needs a snapshot. */
   damaged: boolean;
-  /** The last LSN of each epoch from committed_lsn on, ascending. The first one ends at or behind committed_lsn. */
+  /** The last LSN of each epoch from committed_lsn on, ascending. The first is at least committed_lsn. */
   runEpochs: number[];
   runLsns: number[];
 }
 
-/** The slot's records since its SlotBegin do not count. */
+/** The follower has not accepted the slot's records since its SlotBegin. */
 export interface SlotRefusal {
   slot: number;
   /** The highest epoch that the follower knows. */
@@ -2153,7 +2162,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Master to node: what can it be used for? */
+    /** Master to node: report its health, and which of its replicas are usable. */
     inspect: {
       name: "Inspect",
       requestType: InspectRequest,
@@ -2162,7 +2171,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Master to an owner that is to be replaced by force: answer nothing for the slots any more. */
+    /** Master to an owner that is being replaced by force: stop serving these slots. */
     giveUp: {
       name: "GiveUp",
       requestType: GiveUpRequest,
@@ -2171,7 +2180,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Owner to active master: changes of in-sync sets, hand-overs. The master writes those that it accepts at once. */
+    /** Owner to active master: changes of in-sync sets, and hand-overs. The master writes the accepted ones in one ring. */
     propose: {
       name: "Propose",
       requestType: ProposeRequest,
@@ -2189,7 +2198,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Node to active master: it wants to leave; answered with the ring that says so. */
+    /** Node to active master: the node wants to leave. Replies with the ring that marks it as leaving. */
     leave: {
       name: "Leave",
       requestType: LeaveRequest,
@@ -2198,7 +2207,7 @@ export const ClusterDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Node to an owner of slots: may it delete its copies of them, which no ring that it knows has a use for? */
+    /** Node to the owner of slots: may the node delete its orphaned replicas of them? */
     mayDelete: {
       name: "MayDelete",
       requestType: MayDeleteRequest,
