@@ -62,7 +62,7 @@ Deno.test("json: one document for each result", async () => {
       label: 0,
       entries: [{ key: "c", valueBase64: "/wA=", version: 2, slot: 34 }],
     },
-    { address: "127.0.0.1:39755", label: 68, entries: [{ key: "a", value: "1", version: 1, label: 69 }] },
+    { address: "127.0.0.1:39755", label: 68, entries: [{ key: "a", value: "1", version: 1, slot: 69 }] },
   ]);
 });
 
