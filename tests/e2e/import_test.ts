@@ -3,7 +3,7 @@
  * test changes the source.
  */
 
-import { assert, assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { eventually, pause, TempFolder } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
@@ -191,7 +191,7 @@ test(
     const wrong = await imported([`rediss://ada:shut-sesame@127.0.0.1:${port}`, ...files]);
     assertMatch(untrusted.err, /--source-ca/);
     assertMatch(wrong.err, /refused the login/);
-    assertNotMatch(untrusted.err + wrong.err, /sesame/);
+    assertEquals((untrusted.err + wrong.err).includes("sesame"), false);
   },
 );
 
@@ -262,7 +262,7 @@ test("etcd: TLS and login, leases, a compaction during the import, and a freeze"
   );
   const wrong = await imported(source("root:shut-sesame@"));
   assertMatch(wrong.err, /refused the login/);
-  assertNotMatch(wrong.err, /sesame/);
+  assertEquals(wrong.err.includes("sesame"), false);
   const root = source("root:open-sesame@");
   assertMatch((await imported(root)).err, /^leased: .* lease.*\n.*cannot store 1 of 1202 keys/);
 

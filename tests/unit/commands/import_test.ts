@@ -1,6 +1,6 @@
 /** `kv export`, `kv import` of JSON lines, and the URLs of other sources. */
 
-import { assertEquals, assertMatch, assertNotMatch, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { fuzz } from "../fuzz.ts";
 import { BulkPut } from "../../../commands/bulk/put.ts";
@@ -148,6 +148,6 @@ Deno.test("import: URLs are read as people write them, and no error shows a pass
   for (const url of wrong) {
     const { code, err } = await new MemoryCluster().kv(["import", url]);
     assertEquals(code, 2, url);
-    assertNotMatch(err, /sesame/);
+    assertEquals(err.includes("sesame"), false);
   }
 });

@@ -373,6 +373,18 @@ Deno.test("quarantine: the file lists committed, uncommitted and unreadable entr
   await engine.close();
 });
 
+Deno.test("quarantine: entries and uncommitted puts keep their expiry, by the wall clock", async () => {
+  const disk = newRescueDisk();
+  const engine = await openOn(disk);
+  const putUntil = (key: string, dueMs: number) => append(engine, SLOT, { kind: RecordKind.Put, key, dueMs });
+  await written(engine, () => putUntil("a", 5000));
+  putUntil("b", 6000);
+  await engine.rescue.setAside(SLOT, (slotMs) => slotMs + 100);
+  const text = new TextDecoder().decode(disk.content(disk.paths().find((each) => each.includes("/aside/"))!));
+  assertEquals(text.match(/(?<="expiresMs":)\d+/g), ["5100", "6100"]);
+  await engine.close();
+});
+
 Deno.test("quarantine: a full disk leaves no file that looks complete", async () => {
   const disk = newRescueDisk();
   const engine = await withTail(disk);
