@@ -77,10 +77,10 @@ function record(results: readonly Result[]): void {
   Deno.writeTextFileSync(SECONDS, JSON.stringify(all, labels.sort(), 2) + "\n");
 }
 
-function lineOf({ job, passed, failed, skipped, seconds }: Result): string {
+function lineOf({ job, passed, failed, skipped, seconds, cpuSeconds }: Result): string {
   const counts = [`${passed} ok`, failed > 0 && `${failed} FAILED`, skipped > 0 && `${skipped} skipped`];
-  const time = seconds.toFixed(1).padStart(6);
-  return `${failed > 0 ? "FAIL" : "ok  "} ${time} s  ${labelOf(job)} (${counts.filter(Boolean).join(", ")})`;
+  const time = `${seconds.toFixed(1).padStart(6)} s ${cpuSeconds.toFixed(1).padStart(6)} s CPU`;
+  return `${failed > 0 ? "FAIL" : "ok  "} ${time}  ${labelOf(job)} (${counts.filter(Boolean).join(", ")})`;
 }
 
 async function runAll(jobs: readonly Job[], cores: number, isVerbose: boolean): Promise<Result[]> {

@@ -84,7 +84,7 @@ async function checkClient(source: string, app: string, tools: string, address: 
   const runtimes = [
     // As on the versions of Node that cannot require an ES module.
     ["node", "--no-experimental-require-module"],
-    [Deno.execPath(), "run", "--quiet", "--allow-net", "--allow-env", "--allow-read=."],
+    [Deno.execPath(), "run", "--quiet", "--allow-net", "--allow-env"],
     [`${tools}/${BUN}/bin/bun`],
   ];
   for (const runtime of runtimes) {

@@ -12,6 +12,8 @@ export interface Count {
 export interface Result extends Count {
   readonly job: Job;
   readonly seconds: number;
+  /** Of the job and all processes that it has waited for. */
+  readonly cpuSeconds: number;
   /** Standard output and standard error, interleaved. */
   readonly output: string;
 }
@@ -37,7 +39,6 @@ export async function execute(job: Job, surroundings: Surroundings): Promise<Res
   const command = "command" in run ? run.command : [
     DENO,
     "test",
-    "--quiet",
     "--no-check",
     "--no-prompt",
     ...PERMISSIONS,
@@ -55,6 +56,7 @@ export async function execute(job: Job, surroundings: Surroundings): Promise<Res
   let count = "command" in run
     ? { passed: problem === undefined ? 1 : 0, failed: 0, skipped: 0 }
     : countOf(await Deno.readTextFile(report).catch(() => ""));
+  const cpuSeconds = cpuSecondsOf(await Deno.readTextFile(`${log}.times`).catch(() => ""));
   let isSound = problem === undefined && count.passed + count.skipped > 0;
   try {
     await stopEnsembles(directory);
@@ -64,7 +66,7 @@ export async function execute(job: Job, surroundings: Surroundings): Promise<Res
     isSound = false;
   }
   if (!isSound && count.failed === 0) count = { ...count, failed: 1 };
-  return { ...count, job, output, seconds: (performance.now() - startMs) / 1000 };
+  return { ...count, job, output, cpuSeconds, seconds: (performance.now() - startMs) / 1000 };
 }
 
 /** Returns what went wrong, if anything. The output goes to a file, because an orphan could keep a pipe open. */
@@ -75,7 +77,7 @@ async function runInGroup(
   { timeoutMs, signal }: Surroundings,
 ): Promise<string | undefined> {
   const child = new Deno.Command("sh", {
-    args: ["-c", 'exec "$@" >"$0" 2>&1', log, ...command],
+    args: ["-c", '"$@" >"$0" 2>&1; code=$?; times >"$0.times"; exit $code', log, ...command],
     cwd: PROJECT,
     env,
     stdin: "null",
@@ -102,6 +104,14 @@ async function runInGroup(
     signal.removeEventListener("abort", interrupt);
     kill();
   }
+}
+
+/** Adds up the output of the shell's `times`, such as "0m1.25s 0m0.30s". */
+function cpuSecondsOf(times: string): number {
+  return [...times.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
+    (sum, [, m, s]) => sum + 60 * Number(m) + Number(s),
+    0,
+  );
 }
 
 /** Counts the tests and steps of a JUnit report. A run that crashed has written none. */

@@ -197,7 +197,7 @@ export function networkTest(
     name,
     ignore: reason !== undefined,
     fn: async () => {
-      const args = ["test", "--quiet", "--no-check", "--no-prompt", ...PERMISSIONS, "--filter", name];
+      const args = ["test", "--no-check", "--no-prompt", ...PERMISSIONS, "--filter", name];
       assertEquals(
         await runInside([...args, fileURLToPath(url)]),
         0,

@@ -48,9 +48,9 @@ Deno.test("runner: a failure, a crash, an empty file and a hang all count as fai
   };
   try {
     const mixed = await run(`Deno.test("a", () => {}); Deno.test.ignore("b", () => {});
-      Deno.test("c", () => { throw new Error("the cause"); });`);
+      Deno.test("c", () => { console.log("a clue"); throw new Error("the cause"); });`);
     assertEquals([mixed.passed, mixed.skipped, mixed.failed], [1, 1, 1]);
-    assertMatch(mixed.output, /the cause/);
+    assertMatch(mixed.output, /a clue.*the cause/s);
     assertEquals((await run('Deno.test("a", () => Deno.kill(Deno.pid, "SIGKILL"));')).failed, 1);
     assertEquals((await run("")).failed, 1);
     const hung = await run('Deno.test("a", () => { for (;;); });', 200);

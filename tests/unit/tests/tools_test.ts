@@ -142,12 +142,16 @@ async function inFolder(test: (folder: string) => Promise<void>): Promise<void> 
   }
 }
 
-Deno.test("scripts/kv: libraries that cannot be fetched are no key that was not found", () =>
+Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not the 1 of a missing key", () =>
   inFolder(async (folder) => {
     const env = { DENO_DIR: folder, NPM_CONFIG_REGISTRY: "http://127.0.0.1:1/", KV_DENO: Deno.execPath() };
-    const { code, out, err } = await run("kv", ["get", "a"], env);
+    const { code, out, err } = await run(
+      "kv",
+      ["master", "--addr", "127.0.0.1:", "--zk", "127.0.0.1:1"],
+      env,
+    );
     assertEquals([code, out], [6, ""], err);
-    assertMatch(err, /^kv: cannot be loaded: .*npm/);
+    assertMatch(err, /^kv: .*npm/);
   }));
 
 Deno.test("scripts/deno: KV_DENO must name a Deno that is new enough", () =>
