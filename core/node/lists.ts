@@ -1,5 +1,7 @@
 /** The List and Count calls of a data node. */
 
+import { listedEntry } from "./listed.ts";
+import { RowType } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -37,7 +39,10 @@ type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
   readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm" | "ttlToTell">>;
 };
 
-/** Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits. */
+/**
+ * Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits.
+ * Both see database 0 only. A count includes collections; a list has them on request.
+ */
 export class Lists {
   constructor(
     private readonly engine: Engine,
@@ -136,24 +141,33 @@ export class Lists {
     }
     const entries: Listed[] = [];
     let bytes = 0;
+    let visited = 0;
     const { clock } = this.engine.options;
     const untilMs = clock.monotonicMs() + PAGE_MS;
     for (const { key, slot } of merge) {
-      const isLate = entries.length > 0 && clock.monotonicMs() >= untilMs;
+      const isLate = visited++ > 0 && clock.monotonicMs() >= untilMs;
       if (entries.length === limit || bytes >= PAGE_BYTES || isLate) {
         return { entries, next: bytesFromBinary(key) };
       }
       asked.attempt(slot, () => {
-        const { version, value, dueMs } = request.keysOnly
-          ? { version: this.engine.versionOf(slot, key), value: EMPTY, dueMs: this.engine.dueMsOf(slot, key) }
-          : known(this.engine.read(slot, key), "the entry of a listed key");
-        const ttlMs = this.#ownerOf(slot).ttlToTell(dueMs);
-        entries.push({ slot, entry: { key: bytesFromBinary(key), value, version, ttlMs } });
-        bytes += key.length + value.length;
+        const entry = this.#entryOf(request, slot, key);
+        if (entry === undefined) return;
+        entries.push({ slot, entry });
+        bytes += key.length + entry.value.length;
       });
       if (asked.refused.has(slot)) merge.dropCurrent();
     }
     return { entries, next: EMPTY };
+  }
+
+  /** Undefined for a collection that the request does not ask for. */
+  #entryOf({ keysOnly, types }: ListRequest, slot: number, key: string): ListedEntry | undefined {
+    const { engine } = this;
+    const isString = engine.typeOf(slot, key) === RowType.String;
+    if (!isString && !types) return undefined;
+    const row = isString && !keysOnly ? engine.read(slot, key) : engine.rowInfo(slot, 0, key);
+    const found = known(row, "the row of a listed key");
+    return listedEntry(key, { value: EMPTY, ...found }, this.#ownerOf(slot).ttlToTell(found.dueMs));
   }
 }
 

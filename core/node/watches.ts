@@ -1,5 +1,7 @@
 /** The server side of `KV.Watch`: an initial listing of a key range, then its committed changes. */
 
+import { listedEntry } from "./listed.ts";
+import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -11,8 +13,8 @@ import { checkSlots } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
-import type { Entry } from "../storage/entries/entries.ts";
-import { type EncodedRecord, Outcome, RecordKind } from "../storage/log/record.ts";
+import { effectsOf } from "../storage/log/effects.ts";
+import { type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 import type {
   Change,
   ListedEntry,
@@ -100,6 +102,8 @@ class WatchStream implements Incoming<WatchRequest> {
   #from = "";
   #until = "";
   #anyOrder = false;
+  /** The client knows of collections. */
+  #types = false;
   readonly #slots = new Map<number, SlotWatch>();
   /** Watches that may have something to send. */
   #awake = new Set<SlotWatch>();
@@ -119,13 +123,14 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken, anyOrder }: WatchRequest): void {
+  message({ from, until, places, taken, anyOrder, types }: WatchRequest): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
       this.#from = boundOf(from);
       this.#until = boundOf(until);
       this.#anyOrder = anyOrder;
+      this.#types = types === true;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -171,7 +176,7 @@ class WatchStream implements Incoming<WatchRequest> {
   committed(watch: SlotWatch, records: readonly EncodedRecord[]): void {
     const isNext = watch.lsn > 0 && records[0]?.lsn === watch.lsn + 1;
     const isContiguous = records.at(-1)?.lsn === watch.lsn + records.length;
-    if (!isNext || !isContiguous || records.some((record) => this.#isVisible(watch, record))) {
+    if (!isNext || !isContiguous || records.some((record) => this.#concerns(watch, record))) {
       return this.wake(watch);
     }
     watch.lsn += records.length;
@@ -236,6 +241,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const { engine, ownership } = this.watches;
     try {
       const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
+      if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
       if (!this.#anyOrder && !engine.isOrdered(slot)) {
         void engine.order(slot, () => this.#slots.get(slot) === watch).then(() => this.wake(watch));
         return undefined;
@@ -272,8 +278,13 @@ class WatchStream implements Incoming<WatchRequest> {
       isKnown = record !== undefined;
       if (record === undefined) break;
       watch.lsn++;
-      if (!this.#isVisible(watch, record)) continue;
-      changes.push(changeOf(record, owner.ttlToTell(record.dueMs)));
+      if (!this.#concerns(watch, record)) continue;
+      // The budget ends a reply only between records, so the effects of a transaction arrive together.
+      for (const effect of effectsOf(record)) {
+        if (this.#isVisible(watch, effect.space, effect.key)) {
+          changes.push(this.#changeOf(effect, record.lsn, owner));
+        }
+      }
       budget.bytesLeft -= record.byteLength;
     }
     if (isKnown) return changes;
@@ -283,10 +294,35 @@ class WatchStream implements Incoming<WatchRequest> {
     return [];
   }
 
-  /** Whether the record changes a key in the range that the listing may already have passed. */
-  #isVisible({ below }: SlotWatch, { kind, key }: EncodedRecord): boolean {
-    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isInRange(key) &&
-      (this.#anyOrder || below === undefined || key < below);
+  /** A client that knows only strings hears that a collection's key is deleted: it may have held a string before. */
+  #changeOf({ key, row, expired }: Effect, version: number, owner: SlotOwner): Change {
+    if (row === undefined || !this.#shows(row.type)) {
+      return { key: bytesFromBinary(key), value: EMPTY, version, deleted: true, expired, ttlMs: 0 };
+    }
+    const entry = listedEntry(
+      key,
+      { type: row.type, value: row.value, version },
+      owner.ttlToTell(row.expiresAtMs),
+    );
+    return Object.assign(entry, { deleted: false, expired: false });
+  }
+
+  #shows(type: RowType): boolean {
+    return type === RowType.String || this.#types;
+  }
+
+  /** Whether the record has a visible effect. */
+  #concerns(watch: SlotWatch, record: EncodedRecord): boolean {
+    const { kind } = record;
+    if (kind === RecordKind.Many) {
+      return effectsOf(record).some(({ space, key }) => this.#isVisible(watch, space, key));
+    }
+    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isVisible(watch, 0, record.key);
+  }
+
+  /** Whether the row is a key in the range that the listing may already have passed. */
+  #isVisible({ below }: SlotWatch, space: number, key: string): boolean {
+    return space === 0 && this.#isInRange(key) && (this.#anyOrder || below === undefined || key < below);
   }
 
   #isInRange(key: string): boolean {
@@ -298,13 +334,14 @@ class WatchStream implements Incoming<WatchRequest> {
     const { engine } = this.watches;
     const entries: ListedEntry[] = [];
     let next: string | undefined;
+    let visited = 0;
     for (const key of engine.keysFrom(watch.slot, from, this.#until)) {
-      if (budget.isSpent && entries.length > 0) {
+      if (visited++ > 0 && budget.isSpent) {
         next = key;
         break;
       }
       const entry = known(engine.readAside(watch.slot, key), "the entry of a listed key");
-      entries.push(listed(key, entry, owner));
+      if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.ttlToTell(entry.dueMs)));
       budget.spend(key.length + entry.value.length);
     }
     owner.checkAnswer();
@@ -326,7 +363,7 @@ class WatchStream implements Incoming<WatchRequest> {
         return { from, until: EMPTY, entries };
       }
       const entry = this.#isInRange(key) ? engine.readAside(watch.slot, key) : undefined;
-      if (entry !== undefined) entries.push(listed(key, entry, owner));
+      if (entry !== undefined) entries.push(listedEntry(key, entry, owner.ttlToTell(entry.dueMs)));
       budget.spend(key.length + (entry?.value.length ?? 0));
     }
     return { from, until: MORE, entries };
@@ -341,14 +378,17 @@ function boundOf(bytes: Uint8Array): string {
   throw new KvError("too-large", message);
 }
 
-function listed(key: string, { value, version, dueMs }: Entry, owner: SlotOwner): ListedEntry {
-  return { key: bytesFromBinary(key), value, version, ttlMs: owner.ttlToTell(dueMs) };
-}
-
-function changeOf({ kind, key, value, lsn, outcome }: EncodedRecord, ttlMs: number): Change {
-  const deleted = kind === RecordKind.Delete;
-  const expired = outcome === Outcome.Expired;
-  return { key: bytesFromBinary(key), value, version: lsn, deleted, expired, ttlMs };
+/** Older versions of `kv backup` read a slot with an unordered watch. Their backup must not silently lack data. */
+function checkOnlyStrings(engine: Engine, slot: number): void {
+  const { keys, collections } = engine.slot(slot);
+  if (collections === 0 && keys === engine.rowCount(slot, 0) && engine.rowCount(slot, Space.System) === 0) {
+    return;
+  }
+  const message =
+    `slot ${slot} has Redis collections, databases or functions, which this client cannot read; ` +
+    "make the backup with a newer version of kv";
+  // Those versions retry every other code.
+  throw new KvError("forbidden", message, { slot });
 }
 
 /** What one reply may still take. Changes count by their bytes alone, because they come from memory. */

@@ -222,6 +222,8 @@ export interface ListRequest {
   limit: number;
   /** Leave the values out. */
   keysOnly: boolean;
+  /** Include the keys that hold a Redis collection, with their type and without a value. */
+  types?: boolean | undefined;
 }
 
 export interface ListedEntry {
@@ -230,6 +232,8 @@ export interface ListedEntry {
   version: number;
   /** As in GetReply. */
   ttlMs: number;
+  /** Only for a collection: "hash", "list", "set", "zset" or "stream". */
+  type?: string | undefined;
 }
 
 export interface ListReply {
@@ -259,6 +263,11 @@ export interface WatchRequest {
    * first one, by the `from` of this request, or the last one, by an empty `until`.
    */
   anyOrder: boolean;
+  /**
+   * As in ListRequest; it counts in the first message. Without it, every write of a collection is reported as a delete
+   * of its key, and `any_order` is refused for a slot that has anything but strings in database 0.
+   */
+  types?: boolean | undefined;
 }
 
 /** How much of a slot was told. To go on from a place, send it to the slot's present owner. */
@@ -300,6 +309,8 @@ export interface Change {
   expired: boolean;
   /** As in GetReply. */
   ttlMs: number;
+  /** As in ListedEntry. */
+  type?: string | undefined;
 }
 
 export interface Stretch {
@@ -1460,7 +1471,7 @@ export const ReplyBatch = {
 };
 
 function createBaseListRequest(): ListRequest {
-  return { slots: [], from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, limit: 0, keysOnly: false };
+  return { slots: [], from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, limit: 0, keysOnly: false, types: undefined };
 }
 
 export const ListRequest = {
@@ -1481,6 +1492,9 @@ export const ListRequest = {
     }
     if (message.keysOnly !== false) {
       writer.uint32(40).bool(message.keysOnly);
+    }
+    if (message.types !== undefined) {
+      writer.uint32(48).bool(message.types);
     }
     return writer;
   },
@@ -1538,6 +1552,13 @@ export const ListRequest = {
 
           message.keysOnly = reader.bool();
           continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.types = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1547,7 +1568,7 @@ export const ListRequest = {
 };
 
 function createBaseListedEntry(): ListedEntry {
-  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, ttlMs: 0 };
+  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, ttlMs: 0, type: undefined };
 }
 
 export const ListedEntry = {
@@ -1563,6 +1584,9 @@ export const ListedEntry = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(32).uint64(message.ttlMs);
+    }
+    if (message.type !== undefined) {
+      writer.uint32(42).string(message.type);
     }
     return writer;
   },
@@ -1601,6 +1625,13 @@ export const ListedEntry = {
           }
 
           message.ttlMs = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.type = reader.string();
           continue;
       }
       reader.skip(tag);
@@ -1709,7 +1740,7 @@ export const CountReply = {
 };
 
 function createBaseWatchRequest(): WatchRequest {
-  return { from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, places: [], taken: 0, anyOrder: false };
+  return { from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, places: [], taken: 0, anyOrder: false, types: undefined };
 }
 
 export const WatchRequest = {
@@ -1728,6 +1759,9 @@ export const WatchRequest = {
     }
     if (message.anyOrder !== false) {
       writer.uint32(40).bool(message.anyOrder);
+    }
+    if (message.types !== undefined) {
+      writer.uint32(48).bool(message.types);
     }
     return writer;
   },
@@ -1773,6 +1807,13 @@ export const WatchRequest = {
           }
 
           message.anyOrder = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.types = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -1955,7 +1996,15 @@ export const SlotNews = {
 };
 
 function createBaseChange(): Change {
-  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, deleted: false, expired: false, ttlMs: 0 };
+  return {
+    key: _m0.EMPTY_BYTES,
+    value: _m0.EMPTY_BYTES,
+    version: 0,
+    deleted: false,
+    expired: false,
+    ttlMs: 0,
+    type: undefined,
+  };
 }
 
 export const Change = {
@@ -1977,6 +2026,9 @@ export const Change = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(48).uint64(message.ttlMs);
+    }
+    if (message.type !== undefined) {
+      writer.uint32(58).string(message.type);
     }
     return writer;
   },
@@ -2029,6 +2081,13 @@ export const Change = {
           }
 
           message.ttlMs = reader.uint64();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.type = reader.string();
           continue;
       }
       reader.skip(tag);

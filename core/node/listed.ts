@@ -1,0 +1,18 @@
+/** How lists and watches show a row of database 0. */
+
+import { RowType, TYPE_NAMES } from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import type { Entry } from "../storage/entries/entries.ts";
+import type { ListedEntry } from "../../proto/gen/kv/v1/kv.ts";
+
+const EMPTY = new Uint8Array(0);
+
+/** A collection shows its type instead of its value, which is an internal encoding. */
+export function listedEntry(
+  key: string,
+  { type, value, version }: Omit<Entry, "dueMs">,
+  ttlMs: number,
+): ListedEntry {
+  if (type === RowType.String) return { key: bytesFromBinary(key), value, version, ttlMs };
+  return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs, type: TYPE_NAMES[type] };
+}
