@@ -174,10 +174,10 @@ export function lineOf(record: OperationRecord): string {
 export function recordOf(text: string, place: string): OperationRecord {
   try {
     const parsed: unknown = JSON.parse(text);
-    if (typeof parsed !== "object" || parsed === null) throw new Error("no JSON object");
+    if (typeof parsed !== "object" || parsed === null) throw new Error("not a JSON object");
     return new LineReader(parsed as Readonly<Record<string, unknown>>).record();
   } catch (error) {
-    throw new KvError("invalid", `${place} is no operation of a history: ${messageOf(error)}`, {}, {
+    throw new KvError("invalid", `${place} is not a valid operation of a history: ${messageOf(error)}`, {}, {
       cause: error,
     });
   }
@@ -245,14 +245,14 @@ class LineReader {
 
   #text(name: string): string {
     const value = this.line[name];
-    if (typeof value !== "string") throw new Error(`"${name}" is not a text`);
+    if (typeof value !== "string") throw new Error(`"${name}" is not a string`);
     return value;
   }
 
   #number(name: string): number {
     const value = this.line[name];
     if (typeof value !== "number" || !Number.isFinite(value) || value < 0) {
-      throw new Error(`"${name}" is not a number from 0 on`);
+      throw new Error(`"${name}" is not a non-negative number`);
     }
     return value;
   }

@@ -47,16 +47,16 @@ export function checkTold(
       continue;
     }
     const { version } = change;
-    if (version <= last) return `version ${version} was told after version ${last}`;
+    if (version <= last) return `version ${version} was reported after version ${last}`;
     const skipped = missed(version);
-    if (skipped !== undefined) return `version ${skipped.version} was left out before version ${version}`;
+    if (skipped !== undefined) return `version ${skipped.version} was skipped before version ${version}`;
     if (change.type === "put" && !(versions.get(change.value) ?? [version]).includes(version)) {
       return `the value of version ${version} is that of version ${versions.get(change.value)}`;
     }
     [last, isGap] = [version, false];
   }
   const unreported = missed(through + 1);
-  return unreported && `version ${unreported.version} was never told`;
+  return unreported && `version ${unreported.version} was never reported`;
 }
 
 function acknowledgedBy({ request, answer, callAt }: KeyOperation): Acknowledged[] {
@@ -104,14 +104,14 @@ export function toldOf(text: string, place: string): ToldLine | undefined {
   if (!text.startsWith(LINE_BEGIN)) return undefined;
   try {
     const line: ToldLine = JSON.parse(text);
-    if (typeof line.told !== "string") throw new Error('"told" is not a text');
+    if (typeof line.told !== "string") throw new Error('"told" is not a string');
     if (!Number.isFinite(line.readyUs)) throw new Error('"readyUs" is not a number');
     if (!Array.isArray(line.changes) || !line.changes.every(isChange)) {
-      throw new Error("its changes are none");
+      throw new Error('"changes" is not a list of watch events');
     }
     return line;
   } catch (error) {
-    throw new KvError("invalid", `${place} does not say what a watch has told: ${messageOf(error)}`);
+    throw new KvError("invalid", `${place} is not a valid line of watch events: ${messageOf(error)}`);
   }
 }
 

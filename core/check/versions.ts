@@ -73,15 +73,15 @@ class VersionReader {
     const { answer } = operation;
     if (answer.kind !== "value") return;
     const writer = this.writers.get(answer.value);
-    if (writer === undefined) return this.#report("other", operation, "nobody wrote this value");
+    if (writer === undefined) return this.#report("other", operation, "no client wrote this value");
     if (this.bad.has(writer)) return void this.bad.add(operation);
     if (writer.answer.kind === "condition-failed") {
       const reason =
-        "the write is seen, though a second execution of it answered that its condition was false";
+        "the write is visible, although a second execution of it replied that its condition was false";
       return this.#report("duplicated", writer, reason, operation);
     }
     if (writer.answer.kind !== "unknown" && writer.answer.kind !== "written") {
-      return this.#report("other", operation, "a write is seen that had failed", writer);
+      return this.#report("other", operation, "a failed write is visible", writer);
     }
     const known = this.versionOf.get(writer);
     if (known !== undefined && known !== answer.version) {

@@ -1,4 +1,4 @@
-/** The ring as JSON for the coordinator and as a message for the network: runs of equal slots are merged. */
+/** Serializes and validates the ring: as JSON for the coordinator, and as a message. Runs of equal slots are merged. */
 
 import { KvError, messageOf } from "../platform/errors.ts";
 import { COORDINATOR_BYTES_MAX, PROMISE_MS_MIN } from "../platform/limits.ts";
@@ -27,17 +27,17 @@ function refuse(what: string): never {
   throw new KvError("invalid", `ring: ${what}`);
 }
 
-/** A line of JSON: the protobuf JSON form of the message. */
+/** One line of JSON: the protobuf JSON form of the message. */
 export function ringToJson(ring: Ring): string {
   return JSON.stringify(RingMessage.toJSON({ ...ringToMessage(ring), replicas: undefined }));
 }
 
-/** A server reads the same document again and again, to see whether it has changed. */
+/** A server polls the document, and mostly finds the same text. */
 let lastRead: { readonly text: string; readonly ring: Ring } | undefined;
 
 /**
- * Inverse of {@link ringToJson}. It refuses unknown fields: an older program must not cut down the ring of a newer
- * one.
+ * The inverse of {@link ringToJson}. It refuses unknown fields, so that an older version cannot drop those of a
+ * newer one.
  *
  * @throws KvError `invalid`
  */
@@ -72,7 +72,7 @@ function parseRing(text: string): Ring {
   return ringFromMessage(message);
 }
 
-/** Neighbouring slots in the same state become one run. */
+/** Adjacent slots with the same state become one run. */
 export function ringToMessage(ring: Ring): RingMessage {
   const runs: SlotRun[] = [];
   let previous: SlotEntry | undefined;
@@ -151,7 +151,7 @@ export function ringFromMessage(message: RingMessage): Ring {
 }
 
 function forcedFromMessage({ from, to, ...others }: ForcedMessage, i: number): ForcedOwner {
-  if (from === undefined || to === undefined) refuse(`forced[${i}] does not say from whom and to whom`);
+  if (from === undefined || to === undefined) refuse(`forced[${i}] lacks its old or new owner`);
   return { ...others, from, to };
 }
 
@@ -178,8 +178,8 @@ function expandRuns<R extends { readonly first: number; readonly last: number },
 }
 
 /**
- * Path of the first field of `actual` that is not the same in `read`. As in protobuf's JSON, fields with the default
- * value of their type may be left out.
+ * The path of the first field of `actual` that differs in `read`. As in protobuf JSON, fields with default values
+ * may be omitted.
  */
 function firstDifference(actual: unknown, read: unknown, path: string): string | undefined {
   if (read === undefined) {
@@ -207,7 +207,7 @@ function isContainer(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
 }
 
-/** @throws KvError `invalid`, naming field and value, unless every invariant of {@link Ring} holds */
+/** @throws KvError `invalid`, with the field and its value, if an invariant of {@link Ring} does not hold */
 export function checkRing(ring: Ring): void {
   checkSettings(ring.settings);
   checkCount(ring.version, 1, "version");
@@ -307,20 +307,20 @@ function checkCount(value: number, least: number, path: string): void {
   }
 }
 
-/** Stands for every counter: it has more digits than any counter will ever have. */
+/** An upper bound for every counter, for estimating the document's size. */
 const COUNT = 10 ** 11;
 const INCARNATION = Number.MAX_SAFE_INTEGER;
-/** Members in sync beside the copies that there should be: the wanted owner, and two that others will replace. */
-const ON_THE_MOVE = 3;
+/** In-sync members beyond the replication factor: the wanted owner, and two that are being replaced. */
+const EXTRA_REPLICAS = 3;
 
 /**
- * The size of the largest document with these members: no two neighbours alike, every slot moving, all copies in
+ * The worst-case size of the document with these members: all slots differ, all are moving, and all replicas are in
  * sync.
  */
 export function documentBytesAtWorst(ring: Ring): number {
   const { nodes, standbys, copies, settings: { msn } } = ring;
   const all = [...nodes, ...standbys].map(({ ref }): NodeRef => ({ id: ref.id, incarnation: INCARNATION }));
-  const isr = all.slice(0, copies + ON_THE_MOVE);
+  const isr = all.slice(0, copies + EXTRA_REPLICAS);
   const alone = Array(LONE_STARTS_MAX).fill({ epoch: COUNT, lastEpoch: COUNT, lastLsn: COUNT });
   const slots = Array.from(
     { length: msn },
@@ -338,21 +338,18 @@ export function documentBytesAtWorst(ring: Ring): number {
   return new TextEncoder().encode(ringToJson({ ...ring, ...members, ...grown })).length;
 }
 
-/** Says why the ring cannot have all these members; undefined if it can. */
+/** Why the ring document could outgrow the coordinator's limit; undefined if it cannot. */
 export function tooLarge(ring: Ring): string | undefined {
   const bytes = documentBytesAtWorst(ring);
   if (bytes <= COORDINATOR_BYTES_MAX) return undefined;
   return `the ring document could grow to ${bytes} bytes, and the coordinator takes at most ` +
-    `${COORDINATOR_BYTES_MAX}; fewer copies of each slot (copies), or a new cluster with a smaller msn, make it smaller`;
+    `${COORDINATOR_BYTES_MAX}; lower the replication factor (copies), or create a new cluster with a smaller msn`;
 }
 
-/** Identifies a ring. If the coordinator was restored from an old copy, two rings may have the same version. */
+/** Identifies a ring. After the coordinator is restored from a backup, two rings may have the same version. */
 export type RingMark = Pick<Ring, "clusterId" | "version" | "nonce">;
 
-/**
- * Compares a ring that a node knows to the coordinator's present ring. Says why the node's cannot be an earlier
- * version of it; undefined if it can.
- */
+/** Why a node's ring cannot be an ancestor of the coordinator's current ring; undefined if it can. */
 export function contradiction(ring: Ring, taken: RingMark): string | undefined {
   const { clusterId, version, nonce, previousNonce } = ring;
   if (taken.clusterId !== clusterId) {
@@ -361,5 +358,5 @@ export function contradiction(ring: Ring, taken: RingMark): string | undefined {
   if (taken.version > version) return `ring ${taken.version}, while the coordinator has ring ${version}`;
   const expected = taken.version === version ? nonce : taken.version === version - 1 ? previousNonce : "";
   if (expected === "" || expected === taken.nonce) return undefined;
-  return `another ring ${taken.version} than the coordinator's history has`;
+  return `a ring ${taken.version} that is not in the coordinator's history`;
 }

@@ -369,11 +369,11 @@ Deno.test("history: an invalid line is refused with its position and the reason"
     [{ ...good, answer: "absent" }, /no answer "absent"/],
     [{ ...good, answer: "condition-failed" }, /no answer "condition-failed"/],
     [{ ...good, answer: "toString" }, /toString/],
-    [{ ...good, version: "1" }, /"version" is not a number/],
+    [{ ...good, version: "1" }, /"version" is not a non-negative number/],
     [{ ...good, returnUs: -1 }, /returnUs/],
     [{ ...good, callUs: 200 }, /returnUs is before callUs/],
-    [{ ...good, key: undefined }, /"key" is not a text/],
-    [null, /no JSON object/],
+    [{ ...good, key: undefined }, /"key" is not a string/],
+    [null, /not a JSON object/],
   ];
   for (const [line, reason] of cases) {
     const error = assertThrows(() => recordOf(JSON.stringify(line), "run.jsonl:7"), Error);
@@ -396,7 +396,7 @@ Deno.test("history: watch events round-trip, and invalid ones are refused", () =
     assertThrows(
       () => toldOf(text, "run.jsonl:7"),
       KvError,
-      "run.jsonl:7 does not say what a watch has told",
+      "run.jsonl:7 is not a valid line of watch events",
     );
   }
 });

@@ -68,11 +68,11 @@ const WATCHES: readonly [name: string, mistake: RegExp | undefined, told: Told[]
   ["all changes", undefined, [a, b, gone, c], 0],
   ["what is there, then the changes", undefined, [b, gone, c], 4],
   ["changes are missing where it says so", undefined, [a, gap, c], 0],
-  ["a change is missing", /version 2 was left out/, [a, gone, c], 0],
-  ["the first change is missing", /version 1 was left out/, [b, gone, c], 0],
-  ["the last change is missing", /version 4 was never told/, [a, b, gone], 0],
-  ["a change is told twice", /version 2 was told after version 2/, [a, b, b, gone, c], 0],
-  ["changes are told in the wrong order", /version 2 was told after version 3/, [a, gap, gone, b, c], 0],
+  ["a change is missing", /version 2 was skipped/, [a, gone, c], 0],
+  ["the first change is missing", /version 1 was skipped/, [b, gone, c], 0],
+  ["the last change is missing", /version 4 was never reported/, [a, b, gone], 0],
+  ["a change is told twice", /version 2 was reported after version 2/, [a, b, b, gone, c], 0],
+  ["changes are told in the wrong order", /version 2 was reported after version 3/, [a, gap, gone, b, c], 0],
   ["a value is that of another change", /that of version 1/, [a, { ...b, value: "a" }, gone, c], 0],
 ];
 

@@ -366,7 +366,7 @@ Deno.test("check: the keys are left when that is asked for", async () => {
 Deno.test("check: a watch that leaves out changes is convicted", async () => {
   const { verdict } = await run(new Silent());
   assertEquals([verdict.outcome, Object.values(verdict.violations)], ["violated", [0, 0, 0, 0]]);
-  assertMatch(verdict.mistold[0]!.reason, /^version \d+ was (left out before version \d+|never told)$/);
+  assertMatch(verdict.mistold[0]!.reason, /^version \d+ was (skipped before version \d+|never reported)$/);
 });
 
 Deno.test("check: a cluster that loses writes is convicted", async () => {
@@ -399,7 +399,7 @@ Deno.test("check: a node that has lost its keys must refuse, and that is no fail
 Deno.test("check: a cluster that does what it says it has not done is convicted", async () => {
   const { verdict } = await run(new FailingAfterAll());
   assertEquals(verdict.outcome, "violated");
-  assertStringIncludes(verdict.examples.map(({ reason }) => reason).join("\n"), "that had failed");
+  assertStringIncludes(verdict.examples.map(({ reason }) => reason).join("\n"), "a failed write is visible");
 });
 
 Deno.test("check: unknown outcomes, happened or not, early or late, are no violation", async () => {
@@ -460,7 +460,7 @@ Deno.test("kv bench check: verdict, exit code and history; --verify comes to the
     Deno.writeTextFileSync(path, '{"client":"c1"}\n');
     const bad = await kv(client, [...words, "--verify", path]);
     assertEquals(bad.code, 2);
-    assertMatch(bad.stderr, /run\.jsonl:1 is no operation of a history/);
+    assertMatch(bad.stderr, /run\.jsonl:1 is not a valid operation of a history/);
     Deno.writeTextFileSync(path, "");
     const empty = await kv(client, ["bench", "check", "--verify", path]);
     assertEquals(empty.code, 6);

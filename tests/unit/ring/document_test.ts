@@ -338,8 +338,8 @@ Deno.test("history: a newer ring, another ring of the same version, and a predec
   const known = (version: number, nonce: string) => contradiction(ring, { clusterId, version, nonce });
   assertEquals([known(9, "n9"), known(8, "n8"), known(7, "x")], [undefined, undefined, undefined]);
   assertMatch(known(10, "x")!, /^ring 10, while the coordinator has ring 9$/);
-  assertMatch(known(9, "x")!, /another ring 9/);
-  assertMatch(known(8, "x")!, /another ring 8/);
+  assertMatch(known(9, "x")!, /a ring 9 that is not in/);
+  assertMatch(known(8, "x")!, /a ring 8 that is not in/);
   assertEquals(contradiction(ringOf(9, "n9", ""), { clusterId, version: 8, nonce: "x" }), undefined);
   assertMatch(
     contradiction(ring, { clusterId: "y", version: 2, nonce: "n" })!,
