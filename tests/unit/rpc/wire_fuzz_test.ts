@@ -69,12 +69,20 @@ function mutate(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   return Uint8Array.from([...bytes.subarray(0, at), ...inserted, ...bytes.subarray(at + random.below(2))]);
 }
 
+/** Reads all varints as 64 bits. The 32-bit reader of protobufjs takes any varint of more than 5 bytes to have 10. */
+function readerOf(bytes: Uint8Array): protobuf.Reader {
+  const reader = new protobuf.Reader(bytes);
+  reader.uint32 = () => reader.uint64().low >>> 0;
+  reader.bool = () => `${reader.uint64()}` !== "0";
+  return reader;
+}
+
 /**
  * Decodes with the reader of protobufjs. Its own decoders cannot be the oracle for unusual input: they ignore wire types,
  * and do not merge a message field that occurs twice.
  */
 function referenceDecode(type: protobuf.Type, bytes: Uint8Array, message: Fields = {}): Fields {
-  const reader = new protobuf.Reader(bytes);
+  const reader = readerOf(bytes);
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     assert(tag >>> 3 !== 0, "field number 0");
@@ -100,7 +108,7 @@ function readField(
   const values: unknown[] = [];
   if (wireType === (protobuf.types.basic[scalar] ?? 2)) values.push(read(reader));
   else if (wireType === 2 && repeated) {
-    for (const packed = new protobuf.Reader(reader.bytes()); packed.pos < packed.len;) {
+    for (const packed = readerOf(reader.bytes()); packed.pos < packed.len;) {
       values.push(read(packed));
     }
   } else return false;
