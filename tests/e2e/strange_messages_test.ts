@@ -15,22 +15,25 @@ const STREAMS = 100;
 const TIMEOUT_MS = 20_000;
 
 const NUMBERS = [0, 1, 2, 5, 136, 137, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 50, Number.MAX_SAFE_INTEGER];
+/** The encoder refuses larger numbers in these fields. */
+const UINT32_FIELDS = new Set(["id", "timeLeftMs", "slots", "slot", "limit", "asking"]);
 const TEXTS = ["", "a", "b", "7", "-5", "1e9", `${Number.MAX_SAFE_INTEGER}`, "\u{10ffff}", "k".repeat(5000)];
 const BYTES = TEXTS.map((text) => new TextEncoder().encode(text));
 
 /** The message with other values in some places. */
 function strange<T>(message: T, random: SeededRandom): T {
-  const other = (value: unknown): unknown => {
+  const other = (value: unknown, field = ""): unknown => {
     if (Array.isArray(value)) {
-      return Array.from({ length: random.pick([0, 1, 3, 50]) }, () => other(value[0]));
+      return Array.from({ length: random.pick([0, 1, 3, 50]) }, () => other(value[0], field));
     }
     const isLeaf = value instanceof Uint8Array || typeof value !== "object";
     if (!isLeaf && value !== null) {
-      return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, other(part)]));
+      return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, other(part, name)]));
     }
     if (random.chance(0.5)) return value;
     if (value instanceof Uint8Array) return random.pick(BYTES);
-    if (typeof value === "number") return random.pick(NUMBERS);
+    const max = field === "kind" ? 2 ** 31 - 1 : UINT32_FIELDS.has(field) ? 2 ** 32 - 1 : Infinity;
+    if (typeof value === "number") return Math.min(random.pick(NUMBERS), max);
     return typeof value === "boolean" ? !value : value;
   };
   return other(message) as T;
