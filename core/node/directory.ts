@@ -28,6 +28,9 @@ export function readIdentity(
     if (identity.incarnation > 0) return identity;
     refuseForeignFiles(disk, directory);
     return undefined;
+  } catch (error) {
+    if (!(error instanceof KvError) || error.message.includes(`${directory}/`)) throw error;
+    throw new KvError(error.code, `${directory}: ${error.message}`, error.fields, { cause: error });
   } finally {
     unlock();
   }
