@@ -1,4 +1,4 @@
-/** `kv dump`: all keys, server by server. The shell and the benches print it, too. */
+/** `kv dump`: all keys, server by server. The shell and `kv bench` print the same text. */
 
 import { clientFlags, type Command, ExitCode, outputFlag } from "./framework/command.ts";
 import { jsonLine, oneLine } from "./framework/io.ts";
@@ -11,10 +11,10 @@ export const dumpCommand: Command = {
   summary: "print all keys",
   usage: "dump [flags]",
   description:
-    `Prints every key with its value and its slot. Use it to look at small clusters: it reads everything.
-The data nodes come in the order of their labels, the keys of each in the order of its files. If some
-slots cannot be read, it prints all others, and then the error. With --output json it prints a
-document for each data node.`,
+    `Prints every key with its value and its slot (shown as "label"). It reads everything into memory, so
+use it on small clusters. Data nodes are ordered by label, and their keys by data file. If some slots
+are unavailable, it prints the others and then the error. With --output json it prints one document
+for each data node.`,
   examples: ["kv dump", "kv dump --output json"],
   flags: [...clientFlags, outputFlag],
   async run({ io, flags, connect }) {
@@ -29,7 +29,7 @@ interface NodeDump {
   readonly entries: readonly (Listed & { readonly slot: number })[];
 }
 
-/** A node with its keys, each line ended, and an empty line after them. */
+/** A heading, a line for each key, and an empty line. Scripts parse this format, so it must not change. */
 export function nodeText({ node, entries }: NodeDump): string {
   const lines = entries.map(({ key, value, slot }) =>
     `    key: ${oneLine(key)} value: ${oneLine(value)} label: ${slot}\n`
@@ -67,11 +67,11 @@ export async function dump(
     const hash = fnv1a32(entry.key);
     return { ...entry, slot: slotOf(hash, msn), file: fileIndex(hash, levels) };
   });
-  // They come in the order of their bytes, which stays within a file.
+  // The sort is stable, so the keys of one file stay in byte order.
   placed.sort((a, b) => a.file - b.file);
   for (const node of ownersOf(ring).sort((a, b) => a.label - b.label)) {
-    const isIts = ({ slot }: { readonly slot: number }) => sameRef(ring.slots[slot]?.owner, node.ref);
-    print(textOf({ node, entries: placed.filter(isIts) }));
+    const isOwned = ({ slot }: { readonly slot: number }) => sameRef(ring.slots[slot]?.owner, node.ref);
+    print(textOf({ node, entries: placed.filter(isOwned) }));
   }
   if (failure !== undefined) throw failure.error;
 }

@@ -1,4 +1,4 @@
-/** The servers that `kv up` runs, and their places. Everything that can be checked is checked before the first starts. */
+/** The plan of `kv up`: its servers with their addresses and directories, the checks before they start, and their order. */
 
 import type { NodeRole } from "../../core/cluster/registry.ts";
 import { type Context, type FlagValues, refuseTyped } from "../framework/command.ts";
@@ -19,31 +19,31 @@ import { environment } from "../../core/platform/system.ts";
 export interface Plan {
   /** The addresses of the masters; port 0 takes a free one. */
   readonly masters: readonly Address[];
-  /** Nodes that the folder had before, and new ones. */
+  /** The nodes that the directory already has, and those to create. */
   readonly present: readonly NodePlan[];
   readonly fresh: readonly NodePlan[];
-  /** Everything is kept below it. */
+  /** The cluster's directory. */
   readonly folder: string;
   readonly config: Config;
   /** Whether the certificates in `config.tls` are created if they are missing. */
   readonly makesCertificates: boolean;
-  /** The flags of `kv up` as typed: processes get the same settings. */
+  /** The flags of `kv up` as typed, which child processes inherit. */
   readonly typed: Readonly<Record<string, unknown>>;
   readonly io: Io;
 }
 
 interface NodePlan {
-  /** Such as `data1`: its folder, and the name before its messages. */
+  /** Such as `data1`. It names the node's directory and prefixes its log lines. */
   readonly name: string;
   readonly role: NodeRole;
   readonly folder: string;
 }
 
-/** These settings are for ZooKeeper. In cfg.yaml they are allowed all the same: other commands read it, too. */
+/** These flags need --zookeeper. In cfg.yaml they are always allowed, because other commands read that file too. */
 const ZOOKEEPER_FLAGS = ["zk", "root", "session-timeout-ms", "call-timeout-ms"];
 
 /**
- * Checks the flags by themselves.
+ * Checks the flags, without touching disk or network.
  *
  * @throws UsageError, KvError
  */
@@ -59,7 +59,7 @@ export function checkFlags({ flags, config, typed }: Context): void {
   if (nodes <= config.msn) return;
   throw new KvError(
     "invalid",
-    `--data ${nodes} is too much: with --msn ${config.msn} a cluster has at most ${config.msn} data nodes`,
+    `--data ${nodes} is too many: with --msn ${config.msn} a cluster has at most ${config.msn} data nodes`,
   );
 }
 
@@ -95,15 +95,15 @@ export function planOf(
   };
 }
 
-/** Routine messages of the servers would get between the results of the shell. */
+/** Suppresses routine server output, which would interleave with the shell's. */
 function quiet(io: Io, config: Config, typed: Context["typed"]): Pick<Plan, "io" | "config"> {
-  const chatters = typed["log-level"] === undefined && config.logLevel === "info";
-  return { io: { ...io, out: () => {} }, config: chatters ? { ...config, logLevel: "warn" } : config };
+  const isDefaultLevel = typed["log-level"] === undefined && config.logLevel === "info";
+  return { io: { ...io, out: () => {} }, config: isDefaultLevel ? { ...config, logLevel: "warn" } : config };
 }
 
 /**
- * Every node of the folder is started: it may hold slots that no other has. New nodes get numbers above all others: a
- * number that is missing is that of a node that has left.
+ * Every node in the directory starts, because it may hold the only replica of a slot. New nodes get numbers above all
+ * existing ones, because a gap belongs to a node that has left.
  */
 function nodesOf(
   role: NodeRole,
@@ -125,7 +125,7 @@ function nodesOf(
   });
 }
 
-/** Ascending. */
+/** The numbers of the subdirectories named `prefix` and a number, ascending. */
 function numbersIn(folder: string, prefix: string): number[] {
   const pattern = new RegExp(`^${prefix}([1-9]\\d*)$`);
   try {
@@ -137,12 +137,12 @@ function numbersIn(folder: string, prefix: string): number[] {
   }
 }
 
-/** The search for a free port goes no further. */
+/** --auto-port tries at most this many ports. */
 const PORTS_TRIED_MAX = 1000;
 
 /**
  * Addresses for `count` masters, on ports from that of `first` upwards. If a port is taken, `autoPort` skips it, and
- * otherwise it is an error. Port 0 asks for free ones.
+ * otherwise it is an error. With port 0, the system picks them.
  *
  * @throws KvError `refused`; `invalid` for an address that servers cannot have
  */
@@ -171,7 +171,7 @@ export function masterAddresses(
   return addresses;
 }
 
-/** Listens there for a moment. All errors but a taken port are left to the server. */
+/** Binds the address briefly. The server reports any error other than a port in use. */
 export function isFree(address: Address): boolean {
   const { host, port } = splitAddress(address);
   try {
@@ -183,9 +183,8 @@ export function isFree(address: Address): boolean {
 }
 
 /**
- * Makes the folder if it is missing, and holds it until it is released. The nodes in it have locks of their
- * own. But without this one, a second `kv up` would first meet taken ports, and advise to take others. Where
- * folders cannot be locked, the nodes say so.
+ * Creates the directory if it is missing, and locks it. The nodes have locks of their own, but without this one a second
+ * `kv up` would fail on the ports first, with misleading advice. The nodes warn if directories cannot be locked.
  *
  * @throws KvError `refused`
  */
@@ -197,7 +196,7 @@ export function holdFolder(folder: string): Cancel {
     if (!(error instanceof DiskError && error.fault === "locked")) throw error;
     throw new KvError(
       "refused",
-      `kv up already runs on the folder ${folder}. Use it with kv shell, stop it, or give another folder with --dir`,
+      `kv up is already running on ${folder}. Use it with kv shell, stop it, or give another directory with --dir`,
     );
   }
 }
@@ -220,7 +219,7 @@ export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directo
 }
 
 /**
- * Nodes that were there before start together, for they need each other to serve. New data nodes start in
+ * Existing nodes start together, because they need each other to serve. New data nodes start in
  * turn, so that the first gets label 0, the second 68, and so on. Standbys get no labels.
  */
 export async function startNodes(plan: Plan, start: (node: NodePlan) => Promise<void>): Promise<void> {
@@ -232,10 +231,10 @@ export async function startNodes(plan: Plan, start: (node: NodePlan) => Promise<
   await Promise.all([...together, inTurn]);
 }
 
-/** Everything that was started so far. It stops in the opposite order. */
+/** Everything that has started so far. It is stopped in reverse order. */
 export class Started {
   readonly #failed = Promise.withResolvers<never>();
-  /** Rejects with the reason if the cluster ends by itself. */
+  /** Rejects with the reason if the cluster fails. */
   readonly failed = this.#failed.promise;
   readonly fail: (error: Error) => void = this.#failed.reject;
   readonly #stops: (() => Promise<void>)[] = [];
@@ -243,7 +242,7 @@ export class Started {
   readonly servers: Monitored[] = [];
   stopping = false;
 
-  /** If all is being stopped already, this is stopped at once. */
+  /** Registers how to stop a part. During shutdown, it is stopped at once. */
   add(stop: () => Promise<void>): void {
     if (this.stopping) void stop();
     else this.#stops.push(stop);
@@ -255,7 +254,7 @@ export class Started {
   }
 }
 
-/** Tells how to use these masters from another terminal. */
+/** The line that says how to reach these masters from another terminal. */
 export function howToReach(masters: readonly Address[], tls: string): string {
   const addresses = masters.map((address) => address.replace(/^127\.0\.0\.1(?=:)/, "")).join(",");
   const certificates = tls === "off" ? "" : ` KV_TLS=${shellWord(resolve(tls))}`;
@@ -264,7 +263,7 @@ export function howToReach(masters: readonly Address[], tls: string): string {
   } status`;
 }
 
-/** The name of this program as one would type it here. */
+/** The path of this program, relative to the working directory if it is below it. */
 function ownName(): string {
   const self = environment("KV_SELF");
   if (self === undefined) return "kv";

@@ -11,7 +11,7 @@ import { SETTINGS } from "../../core/platform/settings.ts";
 import { environment } from "../../core/platform/system.ts";
 import { readLines } from "../../core/platform/text_input.ts";
 
-/** Resolves when a master is active and all nodes are ready; rejects when one cannot be. */
+/** Resolves when a master is active and all nodes are ready; rejects if a server cannot start. */
 export async function startProcesses(plan: Plan, started: Started): Promise<Address[]> {
   using directories = await checkDirectories(plan);
   const ensemble = openEnsemble(plan);
@@ -24,18 +24,18 @@ export async function startProcesses(plan: Plan, started: Started): Promise<Addr
     const master = spawn(plan, `master${index + 1}`, ["master", "--addr", address], started);
     children.push(master);
     masters.push((await master.line("waiting master ")).slice("waiting master ".length));
-    // So the first one is always the active one.
+    // Waiting here makes the first master the active one.
     if (index === 0) await master.line("ready master ");
   }
-  const ofMasters = [...children];
+  const masterChildren = [...children];
   await startNodes(plan, async ({ name, role, folder }) => {
     const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", folder], started);
     children.push(node);
     await node.line("ready ");
   });
-  // Masters stop first. Otherwise they would replace the nodes, which end one after the other.
-  started.add(async () => void await Promise.all(ofMasters.map((master) => master.stop())));
-  void allEnded(plan, children, started);
+  // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
+  started.add(async () => void await Promise.all(masterChildren.map((master) => master.stop())));
+  void reportExits(plan, children, started);
   return masters;
 }
 
@@ -46,7 +46,7 @@ function spawn(plan: Plan, name: string, args: readonly string[], started: Start
   return child;
 }
 
-/** The flags of `kv up` that the server has, too. */
+/** The flags of `kv up` that apply to a server of this role. */
 function sameSettings({ typed, config }: Plan, role: string): string[] {
   const flags = ["cfg", ...settingFlags(role)];
   const same = flags.filter((flag) => flag !== "tls" && typed[flag] !== undefined).map((flag) =>
@@ -55,18 +55,18 @@ function sameSettings({ typed, config }: Plan, role: string): string[] {
   return [...same, `--tls=${config.tls}`, ...typed["insecure"] === true ? ["--insecure"] : []];
 }
 
-/** Tells of each process that ends by itself. The others go on without it: that is their purpose. */
-async function allEnded({ io }: Plan, children: readonly Child[], started: Started): Promise<void> {
+/** Reports each child that exits on its own. The cluster fails only when all have exited. */
+async function reportExits({ io }: Plan, children: readonly Child[], started: Started): Promise<void> {
   await Promise.all(children.map(async (child) => {
     const code = await child.ended;
-    if (!started.stopping) io.err(`${child.name} has ended with exit code ${code}`);
+    if (!started.stopping) io.err(`${child.name} exited with code ${code}`);
   }));
-  started.fail(new Error("all processes of the cluster have ended"));
+  started.fail(new Error("all processes of the cluster have exited"));
 }
 
-/** A server in a process of its own: this program again. Its lines are printed on, its messages with its name before. */
+/** A server in a child process. Its output is forwarded, and its log lines are prefixed with its name. */
 class Child {
-  /** Resolves with the exit code; a signal makes it 128 and more. */
+  /** Resolves with the exit code; after a signal, that is 128 plus its number. */
   readonly ended: Promise<number>;
   readonly #process: Deno.ChildProcess;
   readonly #lines: string[] = [];
@@ -79,7 +79,7 @@ class Child {
   constructor(readonly name: string, args: readonly string[], private readonly io: Io) {
     const [program, ...before] = ownCommand();
     this.#process = new Deno.Command(program, {
-      // However `kv up` ends, this pipe ends with it, and so do its processes.
+      // However `kv up` exits, this pipe closes, and the child then stops.
       args: [...before, ...args, "--end-with-stdin"],
       stdin: "piped",
       stdout: "piped",
@@ -87,7 +87,7 @@ class Child {
       // Ctrl-C at the terminal must reach only `kv up`, which then stops its processes.
       detached: true,
     }).spawn();
-    const printed = forEachLine(this.#process.stdout, (line) => this.#said(line));
+    const printed = forEachLine(this.#process.stdout, (line) => this.#onLine(line));
     const logged = forEachLine(this.#process.stderr, (line) => {
       if (line.startsWith(PAGE_LINE)) this.#url.resolve(line.slice(PAGE_LINE.length));
       else io.err(`[${name}] ${line}`);
@@ -100,13 +100,13 @@ class Child {
     addEventListener("unload", this.#kill);
   }
 
-  /** The first line that begins with `start`. Rejects when the process ends before it has said so. */
+  /** The first line that begins with `start`. Rejects if the process exits first. */
   async line(start: string): Promise<string> {
     for (;;) {
       const found = this.#lines.find((line) => line.startsWith(start));
       if (found !== undefined) return found;
       if (!this.#running) {
-        const what = `${this.name} has ended before it was ready; its messages above tell why`;
+        const what = `${this.name} exited before it was ready; see its messages above`;
         throw new KvError("refused", what);
       }
       await this.#changed.promise;
@@ -119,7 +119,7 @@ class Child {
     return { address: firstLine.split(" ").at(-1)!, url };
   }
 
-  /** A node stays in the cluster: it starts again with all others. */
+  /** Stops the server. A node stays a member of the cluster. */
   stop(): Promise<void> {
     return this.#stopping ??= (async () => {
       await this.#process.stdin.close();
@@ -128,12 +128,12 @@ class Child {
     })();
   }
 
-  /** If `kv up` ends at once, its processes must not outlive it. */
+  /** Children must not outlive an abrupt exit of `kv up`. */
   readonly #kill = () => {
     if (this.#running) this.#process.kill("SIGKILL");
   };
 
-  #said(line: string): void {
+  #onLine(line: string): void {
     this.io.out(line + "\n");
     this.#lines.push(line);
     this.#wake();
@@ -146,8 +146,7 @@ class Child {
 }
 
 /**
- * How to start this program again: the start script says where it is (`KV_SELF`); a compiled program is one file; else
- * this is Deno with `main.ts`.
+ * The command that runs this program: the launcher in `KV_SELF`, a compiled executable, or Deno with `main.ts`.
  */
 function ownCommand(): [program: string, ...args: string[]] {
   const self = environment("KV_SELF");
@@ -163,8 +162,8 @@ async function forEachLine(stream: ReadableStream<Uint8Array>, visit: (line: str
 }
 
 /**
- * Makes sure that ZooKeeper answers. If it does not, and the settings name the servers of `scripts/zk`, that starts them.
- * Resolves with a function that stops them again; it does nothing for servers that ran before.
+ * Ensures that ZooKeeper is reachable. If it is not, and `zk` has its default, starts it with `scripts/zk`. Resolves with
+ * a function that stops it again, unless it was already running.
  */
 export async function openEnsemble({ config, folder, io }: Plan): Promise<() => Promise<void>> {
   const why = await unreachable(config);
@@ -221,6 +220,6 @@ async function run(script: string, args: readonly string[], io: Io): Promise<voi
   await forEachLine(process.stdout, (line) => io.err(`[zookeeper] ${line}`));
   const { code } = await process.status;
   if (code !== 0) {
-    throw new KvError("unavailable", `${script} ${args.join(" ")} has failed; its messages above tell why`);
+    throw new KvError("unavailable", `${script} ${args.join(" ")} failed; see its messages above`);
   }
 }

@@ -1,3 +1,5 @@
+/** The identity of a data directory: its node, its cluster and its fixed settings. */
+
 import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
 import { type Cancel, type Clock, type Disk, DiskError, type Log, type Random } from "../platform/ports.ts";
@@ -8,19 +10,19 @@ import { twins } from "./twins.ts";
 export const IDENTITY_NAME = "identity.json";
 const FORMAT = 1;
 
-/** Whose folder it is. Kept as JSON, with a checksum over the rest. */
+/** Stored as JSON, with a checksum of the other fields. */
 export interface Identity {
   readonly nodeId: string;
   /** Undefined until the node has joined a cluster. */
   readonly clusterId: string | undefined;
   readonly settings: ClusterSettings;
-  /** Names the last process on the folder, see `NodeRef`. 0: there was none. */
+  /** Identifies the last process on the directory, see `NodeRef`. 0: there was none. */
   readonly incarnation: number;
-  /** Known to this folder alone; see `placeSeed`. */
+  /** A secret of this directory; see `placeSeed`. */
   readonly salt: number;
 }
 
-/** Takes the folder for this process; throws KvError refused when another one has it. */
+/** Locks the directory. Throws KvError `refused` if another process holds the lock. */
 export function lockFolder(disk: Disk, folder: string, log: Log): Cancel {
   try {
     return disk.lock(folder, (message) => log("warn", message));
@@ -28,14 +30,14 @@ export function lockFolder(disk: Disk, folder: string, log: Log): Cancel {
     if (!(error instanceof DiskError && error.fault === "locked")) throw error;
     throw new KvError(
       "refused",
-      `the folder ${folder} is in use by another process; stop that one, or name another folder`,
+      `the directory ${folder} is in use by another process; stop that process, or use another directory`,
       {},
       { cause: error },
     );
   }
 }
 
-/** The identity of a folder to be made; its incarnation is 0 until the first start has been written. */
+/** The identity of a new directory. Its incarnation is 0 until the first start is on disk. */
 export function newIdentity(
   random: Random,
   clusterId: string | undefined,
@@ -44,13 +46,13 @@ export function newIdentity(
   return { nodeId: random.uuid(), clusterId, settings, incarnation: 0, salt: random.below(2 ** 32) };
 }
 
-/** The incarnation of a process that starts now on a folder whose last one had `before`. */
+/** The incarnation of a process that starts now on a directory whose last one had `before`. */
 export function nextIncarnation(before: number, clock: Clock, random: Random): number {
-  // Somebody may have set the clock back.
+  // The wall clock may have been set back.
   return Math.max(before + 1, Math.floor(clock.wallMs()) * 1000) + random.below(1000);
 }
 
-/** Throws when the content is not as it was written. */
+/** Throws if the content is corrupt. */
 export function decodeIdentity(content: Uint8Array): Identity {
   const saved = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(content));
   const { checksum, ...rest } = saved;
@@ -60,7 +62,7 @@ export function decodeIdentity(content: Uint8Array): Identity {
   return { nodeId, clusterId: clusterId ?? undefined, settings, incarnation, salt };
 }
 
-/** Replaces the folder's identity, durably. Throws DiskError. */
+/** Replaces the directory's identity, durably. Throws DiskError. */
 export function writeIdentity(disk: Disk, folder: string, identity: Identity): void {
   const { nodeId, clusterId, settings, incarnation, salt } = identity;
   const rest = { format: FORMAT, nodeId, clusterId: clusterId ?? null, settings, incarnation, salt };
@@ -70,7 +72,7 @@ export function writeIdentity(disk: Disk, folder: string, identity: Identity): v
   }
 }
 
-/** Throws KvError refused when the folder belongs to another cluster or was made with other settings. */
+/** Throws KvError `refused` if the directory belongs to another cluster or was created with other settings. */
 export function checkIdentity(
   identity: Identity,
   folder: string,
@@ -80,8 +82,8 @@ export function checkIdentity(
   if (clusterId !== undefined && identity.clusterId !== undefined && clusterId !== identity.clusterId) {
     throw new KvError(
       "refused",
-      `the folder ${folder} belongs to cluster ${identity.clusterId}, this is cluster ${clusterId}; ` +
-        "name the folder of a node of this cluster, or an empty one",
+      `the directory ${folder} belongs to cluster ${identity.clusterId}, this is cluster ${clusterId}; ` +
+        "check zk and root, or use a directory of this cluster or an empty one",
     );
   }
   for (const name of ["msn", "hash", "levels"] as const) {
@@ -89,8 +91,8 @@ export function checkIdentity(
     if (before === now) continue;
     throw new KvError(
       "refused",
-      `the folder ${folder} was made with ${name} ${before}, now ${name} is ${now}; it can never change: ` +
-        `set ${name} to ${before}, or name an empty folder`,
+      `the directory ${folder} was created with ${name} ${before}, now ${name} is ${now}. It cannot change: ` +
+        `set ${name} to ${before}, or use an empty directory`,
     );
   }
 }

@@ -1,4 +1,4 @@
-/** `kv up`: a cluster by one command, and again on the same folder. */
+/** `kv up`: a cluster by one command, and again on the same directory. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
@@ -23,7 +23,7 @@ Deno.test("kv up: says that it is ready after everything else", async () => {
   assertEquals(ready.map((line) => line.split(" ")[1]), ["master", "data", "data", "data", "is"], up.out);
 });
 
-Deno.test("kv up: put, stop, up again on the same folder, get", async () => {
+Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
   await using folder = await TempFolder.make();
   const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`];
   {
@@ -77,7 +77,7 @@ Deno.test("kv up: it ends when it cannot save the ring any more, and says so; no
   assertEquals((await runKv(["get", "a", "--addr", await serving(up)])).out, "1\n");
 });
 
-Deno.test("kv up: on a copy of a folder whose cluster runs it ends, and that cluster goes on", async () => {
+Deno.test("kv up: on a copy of a directory whose cluster runs it ends, and that cluster goes on", async () => {
   await using folder = await TempFolder.make();
   const argsFor = (dir: string) => ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/${dir}`];
   await using original = new KvProcess(argsFor("original"));

@@ -54,7 +54,7 @@ function plan(words: string[]) {
   return { io, plan: planOf({ io, flags, typed, config: defaultConfig() }) };
 }
 
-Deno.test("the nodes of a folder are all started again, new ones are told apart", () => {
+Deno.test("the nodes of a directory are all started again, new ones are told apart", () => {
   const folder = Deno.makeTempDirSync();
   const names = (nodes: readonly { readonly name: string; readonly folder: string }[]) =>
     nodes.map(({ name, folder: own }) => {
@@ -105,7 +105,7 @@ for (
     [["--session-timeout-ms", "5000"], "--session-timeout-ms needs --zookeeper"],
     [
       ["--data", "14", "--msn", "13"],
-      "--data 14 is too much: with --msn 13 a cluster has at most 13 data nodes",
+      "--data 14 is too many: with --msn 13 a cluster has at most 13 data nodes",
     ],
     [["--addr", "0.0.0.0:9666"], "means all addresses of this machine"],
   ] as const
@@ -119,7 +119,7 @@ for (
   });
 }
 
-Deno.test("a second kv up on a folder is told so, and not that ports are taken", async () => {
+Deno.test("a second kv up on a directory is told so, and not that ports are taken", async () => {
   const folder = Deno.makeTempDirSync();
   const release = holdFolder(folder);
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -127,7 +127,7 @@ Deno.test("a second kv up on a folder is told so, and not that ports are taken",
   const { code, stderr } = await kv(new FakeClient(), ["up", "--dir", folder, "--addr", addr]);
   assertEquals([code, stderr], [
     6,
-    `kv: kv up already runs on the folder ${folder}. Use it with kv shell, stop it, or give another folder with --dir\n`,
+    `kv: kv up is already running on ${folder}. Use it with kv shell, stop it, or give another directory with --dir\n`,
   ]);
   release();
   holdFolder(folder)();
