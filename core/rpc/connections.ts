@@ -1,6 +1,6 @@
 /** The listening socket of a server. It sorts connections by their first byte: gRPC, or a direct stream. */
 
-import { createServer as createTcpServer, type Socket } from "node:net";
+import { createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Clock } from "../platform/ports.ts";
@@ -28,12 +28,11 @@ export interface Connections {
  *
  * @throws KvError `refused` if the address cannot be bound
  */
-export function acceptConnections(
+export async function acceptConnections(
   address: Address,
   protocols: Record<"grpc" | "direct", (socket: Socket) => void>,
   { clock, log, certificates }: TransportOptions,
 ): Promise<Connections> {
-  const { host, port } = splitAddress(address);
   const sockets = new Set<Socket>();
   const enter = (socket: Socket) => {
     sockets.add(socket);
@@ -57,19 +56,28 @@ export function acceptConnections(
     if (handshakes === undefined) enter(socket);
     else handshakes.add(socket);
   });
+  return {
+    address: await listenAt(listener, address),
+    stopAccepting: () => {
+      listener.close();
+      handshakes?.close();
+    },
+    close: () => closeAll(sockets, clock),
+  };
+}
+
+/**
+ * Binds the server. Returns the address with the port that was taken.
+ *
+ * @throws KvError `refused`
+ */
+export function listenAt(server: Server, address: Address): Promise<Address> {
+  const { host, port } = splitAddress(address);
   return new Promise((resolve, reject) => {
-    listener.on("error", (error) => reject(cannotListen(address, error)));
-    listener.listen({ host, port }, () => {
-      const bound = listener.address();
-      const taken = typeof bound === "object" && bound !== null ? bound.port : port;
-      resolve({
-        address: joinAddress({ host, port: taken }),
-        stopAccepting: () => {
-          listener.close();
-          handshakes?.close();
-        },
-        close: () => closeAll(sockets, clock),
-      });
+    server.on("error", (error) => reject(cannotListen(address, error)));
+    server.listen({ host, port }, () => {
+      const bound = server.address();
+      resolve(joinAddress({ host, port: typeof bound === "object" && bound !== null ? bound.port : port }));
     });
   });
 }

@@ -16,6 +16,14 @@ const PER_HOST_MAX = 256;
 /** Limits the log: a rejected client reconnects ten times per second. */
 const LOG_PERIOD_MS = 60_000;
 
+/** The TLS options of the port for kv's own protocols. */
+const KV_PROTOCOL: tls.TlsOptions = {
+  requestCert: true,
+  rejectUnauthorized: false,
+  ALPNProtocols: ["h2"],
+  minVersion: "TLSv1.3",
+};
+
 /** A connection without a finished handshake. */
 interface Handshake {
   readonly socket: Socket;
@@ -42,12 +50,10 @@ export class Handshakes {
     certificates: Certificates,
     private readonly world: Pick<World, "clock" | "log">,
     done: (socket: TLSSocket) => void,
+    protocol: tls.TlsOptions = KV_PROTOCOL,
   ) {
     const options = {
-      requestCert: true,
-      rejectUnauthorized: false,
-      ALPNProtocols: ["h2"],
-      minVersion: "TLSv1.3" as const,
+      ...protocol,
       // A connection that breaks during its handshake stays in memory for this long.
       handshakeTimeout: TLS_HANDSHAKE_TIMEOUT_MS,
     };

@@ -1,0 +1,58 @@
+/** What the front end needs of the cluster. `router/` implements it, once for each user. */
+
+import type { Args } from "../keyspace/redis/command.ts";
+import type { CommandError, Protocol } from "../keyspace/redis/reply.ts";
+import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+
+/** The unit of atomicity: one command, a script, or a whole MULTI. */
+export interface Unit {
+  /** Each is a row of `REDIS_COMMANDS`, with a valid arity. Empty only in a MULTI that watches keys. */
+  readonly calls: readonly Args[];
+  readonly multi: boolean;
+  readonly db: number;
+  readonly protocol: Protocol;
+  readonly watched?: readonly KeyPosition[] | undefined;
+  /** The texts of the scripts that the calls name by SHA-1. They are sent only to an owner that lacks them. */
+  readonly scripts?: readonly string[] | undefined;
+}
+
+/** Called exactly once, unless the lane is closed first. The error's message is the Redis error, with its code. */
+export type Done<T> = (result: T | CommandError) => void;
+
+/** A subscription is to a channel, to a pattern, or to a shard channel (SSUBSCRIBE). */
+export type Topic = "channel" | "pattern" | "shard";
+
+/** What reaches a connection without a request. */
+export interface LaneListener {
+  /** Once for each matching subscription. `name` is the subscribed channel or pattern. */
+  message(topic: Topic, name: string, channel: string, payload: string): void;
+  /** Messages may have been lost. The front end closes the connection, as Redis does to report a gap. */
+  gap(reason: string): void;
+}
+
+/** The requests of one client connection. They are handed over in the connection's order, and may complete in any. */
+export interface Lane {
+  /**
+   * A blocking command completes when it is served or times out, and the front end hands over nothing behind it until
+   * then. A refusal is `NOPERM`, `ERR`, `TRYAGAIN` (nothing was done) or `UNKNOWN` (it may have been).
+   */
+  run(unit: Unit, done: Done<Completion>): void;
+  /** The present positions of the keys, for `Unit.watched`. Nothing else of this lane is in flight. */
+  watch(db: number, keys: readonly string[], done: Done<readonly KeyPosition[]>): void;
+  /** Completes when all owners have the subscriptions. The front end passes only names that this lane lacks. */
+  subscribe(topic: Topic, names: readonly string[], done: Done<undefined>): void;
+  /** Takes effect at once. */
+  unsubscribe(topic: Topic, names: readonly string[]): void;
+  /** Its blocking command has found nothing, and has not completed. */
+  readonly isBlocked: boolean;
+  /** CLIENT UNBLOCK: completes the blocked command with this error, or else as timed out. False if there is none. */
+  unblock(error?: CommandError): boolean;
+  /** The client has gone. Ends waits and subscriptions. Writes that were handed over still run, as in Redis. */
+  close(): void;
+}
+
+/** The cluster, with the rights of one user. */
+export interface Backend {
+  open(listener: LaneListener): Lane;
+  close(): void;
+}

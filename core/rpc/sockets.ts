@@ -1,0 +1,122 @@
+/** Byte streams over TCP, with TLS if there are certificates. */
+
+import { connect as connectTcp, createServer, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
+import { joinAddress, splitAddress } from "../platform/address.ts";
+import { checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
+import type { Address, Clock, Listener } from "../platform/ports.ts";
+import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
+import { DRAIN_TIMEOUT_MS, listenAt } from "./connections.ts";
+import { Handshakes } from "./handshakes.ts";
+import type { TransportOptions } from "./options.ts";
+
+/** TCP keepalive finds peers whose machine has gone. */
+const KEEPALIVE_MS = 60_000;
+/** After `end`, the peer has this long to read the rest and close its side. */
+const LINGER_MS = 10_000;
+
+type SocketOptions = Pick<TransportOptions, "clock" | "log" | "certificates">;
+
+/** The real byte-stream port. */
+export function tcpSockets(options: SocketOptions): Sockets {
+  const { clock, certificates } = options;
+  return {
+    listen: (address, accept) => listen(address, accept, options),
+    connect(address, receiver) {
+      const target = { ...splitAddress(address), allowHalfOpen: true };
+      const socket = certificates === undefined
+        ? connectTcp(target)
+        : connectTls({ ...target, ca: certificates.pems.ca, servername: SERVER_NAME, checkServerIdentity });
+      return new TcpStream(socket.setNoDelay(), clock, address).start(receiver);
+    },
+  };
+}
+
+async function listen(
+  address: Address,
+  accept: (stream: ByteStream) => ByteReceiver,
+  { clock, log, certificates }: SocketOptions,
+): Promise<Listener> {
+  certificates?.checkServer();
+  const open = new Map<Socket, TcpStream>();
+  const enter = (socket: Socket) => {
+    const stream = new TcpStream(socket, clock, addressOf(socket.remoteAddress, socket.remotePort));
+    open.set(socket, stream);
+    socket.once("close", () => open.delete(socket));
+    stream.start(accept(stream));
+  };
+  const handshakes = certificates &&
+    new Handshakes(certificates, { clock, log }, enter, { requestCert: false, minVersion: "TLSv1.2" });
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    // An error without a listener ends the process.
+    socket.on("error", () => {}).setNoDelay().setKeepAlive(true, KEEPALIVE_MS);
+    if (handshakes === undefined) enter(socket);
+    else handshakes.add(socket);
+  });
+  return {
+    address: await listenAt(server, address),
+    async close() {
+      server.close();
+      handshakes?.close();
+      const closed = [...open.keys()].map((socket) => new Promise((done) => socket.once("close", done)));
+      for (const stream of open.values()) stream.end();
+      const cancel = clock.after(DRAIN_TIMEOUT_MS, () => open.forEach((stream) => stream.destroy()));
+      await Promise.all(closed);
+      cancel();
+    },
+  };
+}
+
+class TcpStream implements ByteStream {
+  #isEnded = false;
+
+  constructor(private readonly socket: Socket, private readonly clock: Clock, readonly remote: Address) {}
+
+  start(receiver: ByteReceiver): this {
+    let failure: Error | undefined;
+    this.socket.allowHalfOpen = true;
+    this.socket
+      .on("data", (bytes: Buffer) => this.#isEnded || receiver.data(bytes))
+      .on("drain", () => receiver.drained?.())
+      .on("end", () => receiver.ended === undefined ? this.end() : receiver.ended())
+      .on("error", (error) => failure = error)
+      .once("close", () => receiver.closed(failure));
+    return this;
+  }
+
+  get local(): Address {
+    return addressOf(this.socket.localAddress, this.socket.localPort);
+  }
+
+  get unsentBytes(): number {
+    return this.socket.writableLength;
+  }
+
+  write(bytes: Uint8Array): boolean {
+    return !this.#isEnded && !this.socket.destroyed && this.socket.write(bytes);
+  }
+
+  pause(): void {
+    if (!this.#isEnded) this.socket.pause();
+  }
+
+  resume(): void {
+    this.socket.resume();
+  }
+
+  /** Reads on: closing a socket with unread input sends a TCP reset, which discards what the peer has not read yet. */
+  end(): void {
+    if (this.#isEnded || this.socket.destroyed) return;
+    this.#isEnded = true;
+    this.socket.resume().end().once("close", this.clock.after(LINGER_MS, () => this.destroy()));
+  }
+
+  destroy(): void {
+    this.#isEnded = true;
+    this.socket.destroy();
+  }
+}
+
+function addressOf(host = "?", port = 0): Address {
+  return joinAddress({ host, port });
+}
