@@ -32,13 +32,13 @@ export enum Outcome {
   CREATED = 1,
   UPDATED = 2,
   DELETED = 3,
-  /** NOT_FOUND - Delete of a key that has no value: nothing changed. */
+  /** NOT_FOUND - Delete of a missing key: nothing changed. */
   NOT_FOUND = 4,
   /** CONDITION_FAILED - Nothing changed; `version` is the present version, 0 when there is no value. */
   CONDITION_FAILED = 5,
-  /** ADDED - The value is the sum now. */
+  /** ADDED - The value is now the sum. */
   ADDED = 6,
-  /** EXPIRED - Only in logs: the value was deleted when its time was over. */
+  /** EXPIRED - Only in logs: the key has expired. */
   EXPIRED = 7,
 }
 
@@ -69,42 +69,42 @@ export interface ErrorDetail {
   clientIdAboveMs?: number | undefined;
 }
 
-/** What a conditional write asks of the key's present state. */
+/** The condition of a conditional write. */
 export interface Condition {
   kind?: { $case: "absent"; absent: boolean } | { $case: "version"; version: number } | undefined;
 }
 
 /**
- * Makes a write take effect at most once, however often it is sent. Another write under the same id and sequence is answered
- * INVALID and not executed. Without an id a retry may repeat the write. So Put, Delete and Add are INVALID without one,
- * unless they say at_most_once: false.
+ * Deduplicates a write, so that it is applied at most once however often it is sent. A different write with the same id
+ * and sequence is INVALID. Without an id a retry may repeat the write, so Put, Delete and Add then require
+ * at_most_once: false.
  */
 export interface WriteId {
   /**
-   * 16 bytes, a UUID version 7 that the client drew when it started. Others, and those with a time ten years ahead, are
-   * INVALID.
+   * 16 bytes: a UUID version 7 that the client generated at its start. Anything else is INVALID, as is a timestamp ten
+   * years ahead.
    */
   clientId: Uint8Array;
   /** Counts the client's writes, from 1. */
   sequence: number;
-  /** The lowest sequence that the client still waits for; results below it are forgotten. */
+  /** The lowest sequence that the client still waits for. The server forgets the results below it. */
   lowestUnfinished: number;
-  /** Set when an earlier sending of the same sequence may have taken effect, or still may. */
+  /** Set if an earlier attempt with the same sequence may have been applied, or still may be. */
   retry: boolean;
 }
 
 export interface GetRequest {
   key: Uint8Array;
-  /** A server has passed it on. The next one answers, or refuses. */
+  /** Set by a server that forwards the call. The receiver does not forward it again. */
   passedOn?: boolean | undefined;
 }
 
 export interface GetReply {
   found: boolean;
   value: Uint8Array;
-  /** LSN of the write that made the value. */
+  /** The LSN of the write that stored the value. */
   version: number;
-  /** After this time the value goes by itself; 0: it stays. */
+  /** The TTL: the key expires after this many milliseconds. 0: it never expires. */
   ttlMs: number;
 }
 
@@ -138,12 +138,12 @@ export interface DeleteRequest {
 
 export interface AddRequest {
   key: Uint8Array;
-  /** What is there and what comes out must be whole numbers that a double holds exactly, else: INVALID. */
+  /** The stored value and the sum must be integers within ±(2^53 - 1). Otherwise the call is INVALID. */
   by: number;
   writeId:
     | WriteId
     | undefined;
-  /** As in GetReply, if the key has no value yet. One that is there keeps its time. */
+  /** The TTL if the key is created. An existing key keeps its TTL. */
   ttlMs: number;
   /** As in PutRequest. */
   atMostOnce?: boolean | undefined;
@@ -158,17 +158,17 @@ export interface AddReply {
 
 export interface WriteReply {
   outcome: Outcome;
-  /** LSN of this write; of the present value where nothing changed. */
+  /** The LSN of this write, or the current version if nothing changed. */
   version: number;
-  /** Epoch of the slot in which this was answered. */
+  /** The slot's epoch at the time of the reply. */
   epoch: number;
-  /** With CONDITION_FAILED: the present value, unless it has more than 4096 bytes, or a retry is answered. */
+  /** With CONDITION_FAILED: the current value, unless it is longer than 4096 bytes or the request is a retry. */
   value?: Uint8Array | undefined;
 }
 
-/** One operation on a stream. The client id of its writes stands once, in the batch. */
+/** One operation on a stream. The client id for writes is in the batch. */
 export interface Operation {
-  /** Chosen by the client, unique among its unanswered operations on this stream. */
+  /** Chosen by the client, and unique among its operations in flight on this stream. */
   id: number;
   kind: OperationKind;
   key: Uint8Array;
@@ -176,7 +176,7 @@ export interface Operation {
   condition: Condition | undefined;
   sequence: number;
   retry: boolean;
-  /** So long the caller still waits. A node that has not begun by then answers UNAVAILABLE. 0: without limit. */
+  /** The caller's remaining timeout. A node that has not begun by then replies UNAVAILABLE. 0: no deadline. */
   timeLeftMs: number;
   /** As in PutRequest and AddRequest. */
   ttlMs: number;
@@ -189,8 +189,8 @@ export interface OperationBatch {
 }
 
 /**
- * Either an error, or the answer to a get (found, value, version) or to a write (outcome, version, epoch). With ADDED,
- * `value` is the sum as decimal text. With CONDITION_FAILED, `found` tells whether it is there, as in WriteReply.
+ * An error, or the reply to a get (found, value, version) or to a write (outcome, version, epoch). With ADDED, `value`
+ * is the sum as decimal text. With CONDITION_FAILED, `found` says whether `value` is present, as in WriteReply.
  */
 export interface Reply {
   id: number;
@@ -208,19 +208,22 @@ export interface Reply {
 
 export interface ReplyBatch {
   replies: Reply[];
-  /** The node's id; only in the first message, which has no replies and comes before anything was asked. */
+  /**
+   * The node's id. Only in the first message, which has no replies and is sent unprompted. Older releases omit that
+   * message.
+   */
   nodeId: string;
 }
 
 export interface ListRequest {
-  /** Slots to look at; empty: all that the node owns. */
+  /** The slots to scan; empty: all that the node owns. */
   slots: number[];
-  /** Keys that are not below `from`, and are below `until`; empty: there is no such bound. */
+  /** The key range [from, until). An empty bound is open. */
   from: Uint8Array;
   until: Uint8Array;
-  /** At most so many; 0: as many as a page takes. */
+  /** The maximum number of entries; 0: as many as fit in a page. */
   limit: number;
-  /** Leave the values out. */
+  /** Omit the values. */
   keysOnly: boolean;
   /** Include the keys that hold a Redis collection, with their type and without a value. */
   types?: boolean | undefined;
@@ -240,7 +243,7 @@ export interface ListReply {
   entries: ListedEntry[];
   /** The next page begins here; empty: there is none. */
   next: Uint8Array;
-  /** Slots that the node does not give, each with the reason. This page has nothing of them. */
+  /** Slots that the node does not serve, each with the reason. This page has none of their keys. */
   refused: ErrorDetail[];
 }
 
@@ -250,17 +253,17 @@ export interface CountReply {
 }
 
 export interface WatchRequest {
-  /** The keys, as in ListRequest. They count in the first message of a stream. */
+  /** The key range, as in ListRequest. Read only from the first message of a stream. */
   from: Uint8Array;
   until: Uint8Array;
-  /** Slots to watch from now on, each from its place on. */
+  /** Slots to add to the watch, each with the position to resume from. */
   places: WatchPlace[];
-  /** Replies through this number were taken. A few others are sent at most. */
+  /** Flow control: the client has consumed the replies through this number. The node sends only a few beyond it. */
   taken: number;
   /**
-   * The keys that are there may come in any order, which costs the owner far less. It counts in the first message.
-   * Nobody can go on from such a place. A stretch then says nothing of the keys that it does not name: only that it is the
-   * first one, by the `from` of this request, or the last one, by an empty `until`.
+   * Send the existing keys in any order, which is much cheaper for the owner. Read only from the first message. Such a
+   * watch cannot be resumed. A stretch then says nothing about keys that it omits: the first has the `from` of this
+   * request, and the last has an empty `until`.
    */
   anyOrder: boolean;
   /**
@@ -270,14 +273,14 @@ export interface WatchRequest {
   types?: boolean | undefined;
 }
 
-/** How much of a slot was told. To go on from a place, send it to the slot's present owner. */
+/** A watch's position in one slot. To resume, send it to the slot's current owner. */
 export interface WatchPlace {
   slot: number;
-  /** All changes through here; 0: nothing yet. */
+  /** All changes through this LSN were sent; 0: none yet. */
   lsn: number;
-  /** Only keys below this one were told so far; empty: all. */
+  /** Of the existing keys, only those below this one were sent so far; empty: all. */
   below: Uint8Array;
-  /** The client counts here how often it has asked for the slot. News have the same, so that late ones are known. */
+  /** The client's count of its requests for this slot. Replies echo it, so that stale ones can be ignored. */
   asking: number;
 }
 
@@ -286,16 +289,16 @@ export interface WatchReply {
   news: SlotNews[];
 }
 
-/** First come the changes, then what else is there. */
+/** The events of one slot. Apply `changes` first, then `stretch`. */
 export interface SlotNews {
-  /** How much was told with these news, or before. */
+  /** The position after these events. */
   place: WatchPlace | undefined;
   changes: Change[];
-  /** The keys between two others. Those that are not named are not there. */
+  /** All existing keys of a subrange. Keys that it omits do not exist. */
   stretch:
     | Stretch
     | undefined;
-  /** The slot is not watched here any more. */
+  /** This node has stopped watching the slot. */
   refused: ErrorDetail | undefined;
 }
 
@@ -305,7 +308,7 @@ export interface Change {
   value: Uint8Array;
   version: number;
   deleted: boolean;
-  /** It was deleted because its time was over. */
+  /** The key was deleted because its TTL ran out. */
   expired: boolean;
   /** As in GetReply. */
   ttlMs: number;
@@ -315,7 +318,7 @@ export interface Change {
 
 export interface Stretch {
   from: Uint8Array;
-  /** Empty: to the end of what is watched. */
+  /** Empty: the end of the watched range. */
   until: Uint8Array;
   entries: ListedEntry[];
 }
@@ -323,7 +326,7 @@ export interface Stretch {
 export interface DumpRequest {
   /** Empty: all slots that the node owns. */
   slots: number[];
-  /** Leave the values out. */
+  /** Omit the values. */
   keysOnly: boolean;
 }
 
@@ -355,7 +358,7 @@ export interface GetSlotReply {
   slot: number;
   epoch: number;
   ringVersion: number;
-  /** Its label is 0 where it is a standby that has stepped in, which has none. */
+  /** The label is 0 if the owner is a standby, which has none. */
   owner: RingNode | undefined;
 }
 
@@ -383,41 +386,41 @@ export interface SlotStatus {
   keys: number;
   bytes: number;
   serving: boolean;
-  /** Why it is not served, where it is not. */
+  /** Why the slot is not served, if it is not. */
   reason: string;
-  /** Its copy is damaged. */
+  /** This node's replica is corrupt. */
   damaged: boolean;
 }
 
-/** Whole copies of slots on their way to another node. */
+/** Snapshots being sent to another node. */
 export interface TransferStatus {
   /** Slots that are being sent or wait for it. */
   slots: number;
   bytesSent: number;
-  /** Still to come, about: what the other one has already is counted in. */
+  /** An estimate, which includes data that the receiver already has. */
   bytesLeft: number;
   /** Since the transfer began. */
   bytesPerSecond: number;
 }
 
-/** A process that copies slots of the answering node. */
+/** A follower of slots that the replying node owns. */
 export interface FollowerStatus {
   node: NodeRef | undefined;
   address: string;
-  /** Slots that it copies or is to copy, and those of them with which it is in sync. */
+  /** The slots that it replicates or should replicate, and those of them in which it is in sync. */
   slots: number;
   inSync: number;
-  /** Records that it has not acknowledged, in the slot where it is farthest behind. */
+  /** Its unacknowledged records in the slot where it lags most. */
   lag: number;
-  /** Absent: nothing is on its way. */
+  /** Absent if no snapshot is being sent. */
   transfer: TransferStatus | undefined;
 }
 
-/** Copies of a slot were not the same. */
+/** The replicas of a slot had diverged. */
 export interface MismatchStatus {
   slot: number;
   lsn: number;
-  /** Whose copies were taken for wrong, and given up. */
+  /** The nodes whose replicas were judged wrong and discarded. */
   wrong: NodeRef[];
   agoMs: number;
 }
@@ -435,7 +438,7 @@ export interface StatusReply {
   /** Program version. */
   version: string;
   writer: string;
-  /** Of data nodes and standbys: who copies their slots, and what they were configured with. */
+  /** Data nodes and standbys: their followers and their configuration. */
   followers: FollowerStatus[];
   minInSync: number;
   transferBytesPerSecond: number;
@@ -443,15 +446,15 @@ export interface StatusReply {
   masters: string[];
   /** Found by this node as the owner, in the last 24 hours. */
   mismatches: MismatchStatus[];
-  /** Of data nodes and standbys: why they refuse writes, such as for a full disk; empty: they take them. */
+  /** Data nodes and standbys: why they refuse writes, such as a full disk; empty if they accept them. */
   refusesWrites: string;
-  /** Of data nodes and standbys: slots of which older copies lie in the folder aside/. */
+  /** Data nodes and standbys: slots with a quarantined replica in the directory aside/. */
   aside: number[];
-  /** Of a master: why it writes no ring although it holds the lock; empty: it does not hold it, or it writes. */
+  /** Masters: why it writes no ring although it holds the lock; otherwise empty. */
   halted: string;
-  /** The longest time for which the process answered nobody, within the last one to two minutes. */
+  /** The longest stall of the event loop within the last one to two minutes. */
   longestPauseMs: number;
-  /** Of data nodes and standbys. */
+  /** Data nodes and standbys only. */
   traffic:
     | Traffic
     | undefined;
@@ -460,12 +463,12 @@ export interface StatusReply {
   valueBytesMax?: number | undefined;
 }
 
-/** What clients were answered in the last minutes, in steps; the newest one comes last. */
+/** Operations served in the last minutes, in steps of `step_ms`, the newest last. */
 export interface Traffic {
   stepMs: number;
   reads: number[];
   writes: number[];
-  /** Of 100 operations 99 took no longer; 0: there were none. */
+  /** The 99th percentile of latency; 0 if there were no operations. */
   slowMs: number[];
 }
 
@@ -3304,26 +3307,12 @@ export const Traffic = {
 };
 
 /**
- * The data of one key lies on one data node, the owner of its slot. Get, Put, Delete and Add may be sent to any server,
- * which passes them on. For all else ask any server for the ring (Routing), and send the request to the owner. Another
- * node answers FAILED_PRECONDITION with the detail WRONG_OWNER and the version of its ring.
+ * Each key is served by one data node, the owner of its slot. Send Get, Put, Delete and Add to any server, which forwards
+ * them. For the other methods, get the ring from any server (Routing) and call the owner. Another node replies
+ * FAILED_PRECONDITION with the detail WRONG_OWNER and the version of its ring.
  *
- * Errors: the gRPC status carries, in `grpc-status-details-bin`, a google.rpc.Status with one kv.v1.ErrorDetail.
- *
- *   code                 gRPC status           meaning
- *   WRONG_OWNER          FAILED_PRECONDITION   this node does not own the slot; fetch the ring and go to the owner
- *   UNAVAILABLE          UNAVAILABLE           not now; nothing was done; try again
- *   TOO_LARGE            INVALID_ARGUMENT      key or value over the limit named in the message
- *   INVALID              INVALID_ARGUMENT      the request makes no sense
- *   OUTCOME_UNKNOWN      UNKNOWN               the write may or may not have taken effect
- *   CLIENT_FORGOTTEN     ABORTED               nothing was done; take a new client id and send the write again
- *   DISK_FULL            RESOURCE_EXHAUSTED    nothing was done; the node has no room for writes
- *   DAMAGED              DATA_LOSS             this node's copy of the slot is damaged and not served
- *   REFUSED              FAILED_PRECONDITION   understood, and declined for the reason in the message
- *   INTERNAL             INTERNAL              a bug
- *   UNREACHABLE          UNAVAILABLE           a node that was needed did not answer; it may have been done
- *   OVERLOADED           RESOURCE_EXHAUSTED    nothing was done; the caller has too much under way already
- *   FORBIDDEN            PERMISSION_DENIED     nothing was done; the caller has no right to this
+ * Errors: the trailer `grpc-status-details-bin` has a google.rpc.Status with one kv.v1.ErrorDetail. proto/README.md
+ * lists each code with its gRPC status, and says whether a write may have been applied.
  */
 export type KVDefinition = typeof KVDefinition;
 export const KVDefinition = {
@@ -3354,7 +3343,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Adds to a decimal number in one step. Without a value the key counts as 0. */
+    /** Adds to a decimal integer atomically. A missing key counts as 0. */
     add: {
       name: "Add",
       requestType: AddRequest,
@@ -3364,8 +3353,8 @@ export const KVDefinition = {
       options: {},
     },
     /**
-     * Many operations on one stream, answered in any order, each reply naming the id of its request. This is the fast
-     * way: put as many requests as are at hand into one message.
+     * Many operations on one stream. Replies come in any order, each with the id of its request. This is the fast path:
+     * batch all available requests into one message.
      */
     operate: {
       name: "Operate",
@@ -3376,8 +3365,8 @@ export const KVDefinition = {
       options: {},
     },
     /**
-     * Keys of the slots that this node owns, in the order of their bytes, page by page. A list has no common moment. What is
-     * there all the time is in it once.
+     * Lists the keys of the slots that this node owns, in byte order, page by page. A list is not a snapshot, but a key
+     * that exists throughout appears exactly once.
      */
     list: {
       name: "List",
@@ -3395,7 +3384,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Tells what some keys are, and then each committed change of them, in the order of the changes of each key. */
+    /** Sends the current entries of a key range, and then every committed change, in order for each key. */
     watch: {
       name: "Watch",
       requestType: WatchRequest,
@@ -3420,7 +3409,7 @@ export const KVDefinition = {
   },
 } as const;
 
-/** Who owns what. Served by masters and data nodes. */
+/** The ring and the state of a server. Served by masters and data nodes. */
 export type RoutingDefinition = typeof RoutingDefinition;
 export const RoutingDefinition = {
   name: "Routing",
@@ -3434,7 +3423,7 @@ export const RoutingDefinition = {
       responseStream: false,
       options: {},
     },
-    /** The ring now, and each newer one. Each 10 s comes an empty message, with version 0: the server lives. */
+    /** Sends the current ring and each newer one. An empty message with version 0 comes every 10 s as a keepalive. */
     watchRing: {
       name: "WatchRing",
       requestType: WatchRingRequest,

@@ -7,11 +7,11 @@
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
 
-/** What a user may do with keys. With several rules the one with the longest prefix of a key counts. */
+/** A user's right to keys. If several rules match a key, the one with the longest prefix applies. */
 export enum KeyAccess {
   NONE = 0,
   READ = 1,
-  /** WRITE - Reading is included. */
+  /** WRITE - Includes READ. */
   WRITE = 2,
 }
 
@@ -44,7 +44,7 @@ export function keyAccessToJSON(object: KeyAccess): string {
   }
 }
 
-/** A process of a node: the id stands in its data folder, the incarnation tells when the process was started. */
+/** One process of a node. The id is stored in its data directory; the incarnation derives from the process's start time. */
 export interface NodeRef {
   id: string;
   incarnation: number;
@@ -59,42 +59,42 @@ export interface RingNode {
   address: string;
   /** From 0 to msn-1. */
   label: number;
-  /** It hands its slots to its neighbours and gets no new ones. */
+  /** The node is draining: it hands its slots over, and gets no new ones. */
   leaving: boolean;
-  /** A standby has this label until a data node comes that has none. */
+  /** A standby holds this label until a data node without one joins. */
   standIn: boolean;
   /** Nodes of one zone may fail together, such as those in one rack. Empty: the host of the address. */
   zone: string;
 }
 
-/** A node without a label that copies the slots of data nodes and takes over when one dies. */
+/** A node without a label. It replicates the slots of data nodes, and takes over when one fails. */
 export interface RingStandby {
   ref: NodeRef | undefined;
   address: string;
-  /** It goes as soon as others have the copies that it has. */
+  /** The standby leaves as soon as other nodes hold its replicas. */
   leaving: boolean;
   /** As for a data node. */
   zone: string;
 }
 
-/** A run of neighbouring slots that are in the same state. */
+/** A run of consecutive slots in the same state. */
 export interface SlotRun {
   first: number;
   /** Inclusive. */
   last: number;
-  /** Absent: nobody has ever owned these slots. */
+  /** Absent if these slots have never had an owner. */
   owner:
     | NodeRef
     | undefined;
-  /** Rises at each change of owner, and each time a restarted owner is listed again. */
+  /** Increases with each change of owner, and each time a restarted owner is listed again. */
   epoch: number;
-  /** The nodes that hold every acknowledged write, the owner included. */
+  /** The in-sync set: the nodes that hold every acknowledged write, the owner included. */
   isr: NodeRef[];
-  /** Rises at each change of isr and at each change of owner. */
+  /** Increases with each change of isr or owner. */
   isrSeq: number;
   /**
-   * The epoch in which an operator last forced an owner on the slots, 0 for never: a copy whose log ends in an earlier
-   * epoch is of another history, and is never merged with the owner's.
+   * The epoch in which an operator last forced an owner on the slots; 0: never. A replica whose log ends in an earlier
+   * epoch has another history, and is never merged with the owner's.
    */
   lineage: number;
   /** By epoch, ascending. */
@@ -102,8 +102,8 @@ export interface SlotRun {
 }
 
 /**
- * An owner that was started again began an epoch without having heard another copy. They may have acknowledged writes
- * that it lacks.
+ * An unclean election: a restarted owner began an epoch without hearing from another replica. Other replicas may hold
+ * acknowledged writes that it lacks.
  */
 export interface LoneStart {
   epoch: number;
@@ -116,19 +116,19 @@ export interface LoneStart {
 export interface ForcedOwner {
   /** Ascending. */
   slots: number[];
-  /** Who owned them. The same as `to` where a damaged copy was salvaged. */
+  /** The previous owner. Equal to `to` if a corrupt replica was salvaged. */
   from: NodeRef | undefined;
   to:
     | NodeRef
     | undefined;
-  /** Who did it, as the client told, and when, in milliseconds since 1970 by the master's clock. */
+  /** The operator as named by the client, and the master's Unix time in milliseconds. */
   by: string;
   atMs: number;
-  /** The version of the ring that said so first. */
+  /** The first ring version with this change. */
   ringVersion: number;
 }
 
-/** A run of neighbouring slots that are assigned to the same label. */
+/** A run of consecutive slots assigned to the same label. */
 export interface AssignedRun {
   first: number;
   /** Inclusive. */
@@ -138,11 +138,11 @@ export interface AssignedRun {
 
 /** Settings that can never change once a cluster has been created. */
 export interface ClusterSettings {
-  /** Maximum server number: so many slots has the ring. A prime from 13 to 1021. */
+  /** Maximum server number: the number of slots. A prime from 13 to 1021. */
   msn: number;
   /** Name of the hash of keys: "fnv1a32". */
   hash: string;
-  /** Levels of folders in a data directory, 1..4. */
+  /** Levels of subdirectories in a data directory, 1..4. */
   levels: number;
 }
 
@@ -151,7 +151,7 @@ export interface Rule {
   access: KeyAccess;
 }
 
-/** Somebody who is let in with a certificate of this name, or with a token. */
+/** A user, who authenticates with a certificate of this name or with a token. */
 export interface User {
   name: string;
   /** SHA-256 in hex; empty: there is no token. */
@@ -161,12 +161,12 @@ export interface User {
 }
 
 /**
- * The one document that says who owns what. Stored as JSON in the coordinator, sent as it is to nodes and clients.
- * Route a key: slot = fnv1a32(key) mod msn, then the owner of the run that holds the slot, then that node's address;
- * an owner may also be a standby that has stepped in for a dead node.
+ * The document that says which node owns which slots. The coordinator stores it as JSON. To route a key: slot =
+ * fnv1a32(key) mod msn; find the run with that slot, and the address of its owner. The owner may be a standby that has
+ * replaced a failed node.
  */
 export interface Ring {
-  /** Rises by one with each write. A lower version than one already seen is to be ignored. */
+  /** Increases by one with each write. Ignore a ring whose version is below one already seen. */
   version: number;
   clusterId: string;
   settings: ClusterSettings | undefined;
@@ -180,23 +180,23 @@ export interface Ring {
   previousNonce: string;
   /** In order of id. */
   standbys: RingStandby[];
-  /** Copies of each slot, that of the owner included. */
+  /** The replication factor: replicas of each slot, the owner's included. */
   copies: number;
   /** `copies` less the owner, for clients that were written before `copies`. Servers send it, and do not store it. */
   replicas?:
     | number
     | undefined;
-  /** For how long a follower's promise not to serve holds, in milliseconds. Never changes. */
+  /** Lease duration in milliseconds: a follower does not take over for this long after a heartbeat. Never changes. */
   promiseMs: number;
-  /** Which label is to own which slots, where that was evened out: all slots, ascending; empty: the rule says it. */
+  /** After a rebalance: the label that should own each slot, ascending. Empty: the default placement applies. */
   assigned: AssignedRun[];
-  /** What operators forced, the newest last; the oldest are dropped. */
+  /** Owners forced by operators, the newest last. The oldest entries are dropped. */
   forced: ForcedOwner[];
-  /** By name. Only servers and admins are told. */
+  /** Sorted by name. Sent only to servers and admins. */
   users: User[];
-  /** What all servers of the cluster understand. Only then a newer version of kv writes what an older one does not know. */
+  /** The feature level that all servers support. A newer release writes new formats only once the level allows them. */
   level: number;
-  /** Writes get higher versions, because a backup was restored. */
+  /** After a restore: all later writes get versions above this. */
   versionsAbove: number;
 }
 
