@@ -1,7 +1,7 @@
 /** The master's decisions about nodes that join, return and leave. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { candidates, relist, withLevel } from "../../../core/master/members.ts";
+import { candidates, join, listStandbys, relist, withLevel } from "../../../core/master/members.ts";
 import { assertSuccessor } from "../../../core/master/ring_writer.ts";
 import { keyOf, type SlotEntry, zoneOf } from "../../../core/ring/ring.ts";
 import { followersOf, placementOf, withoutMember } from "../../../core/ring/placement.ts";
@@ -386,6 +386,27 @@ Deno.test("ring writer: an invalid successor of a ring fails an assertion", () =
     assertMatch(bugOf(() => assertSuccessor(slots(last), slots({ ...last, ...change }))), what);
   }
   assertSuccessor(slots(last), slots({ ...last, owner: member, epoch: 6, isrSeq: 6 }));
+});
+
+Deno.test("level: a node below the ring's level is refused, whether it is new or returns", () => {
+  const cases = [["b", "data", join], ["t", "standby", listStandbys], ["a", "data", relist], [
+    "s",
+    "standby",
+    relist,
+  ]] as const;
+  for (const [id, role, decide] of cases) {
+    const world = cluster(["a"], ["s"]);
+    world.kill(id);
+    world.start(id, role, 2);
+    const { view, answers } = world;
+    const registered = view.registered.map((each) => each.ref.id === id ? { ...each, level: 2 } : each);
+    const refusal = decide({ ...view, registered }, answers);
+    assert(refusal !== undefined && "candidate" in refusal, id);
+    assertEquals(refusal.candidate.ref.id, id);
+    assertMatch(refusal.reason, /has feature level 3, .* only level 2; start the node with a newer version/);
+    const duringUpgrade = decide({ ...view, ring: { ...view.ring, level: 2 }, registered }, answers);
+    assert(duringUpgrade !== undefined && "slots" in duringUpgrade, id);
+  }
 });
 
 Deno.test("level: rises when all members support a higher one, but not while one is absent", () => {

@@ -2,9 +2,22 @@ import { assert } from "@std/assert";
 import type { Random } from "../../../core/platform/ports.ts";
 import { type Engine, type EngineLimits, type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { DataRecordEncoder, KEEP, PUT, RESULTS } from "../../../core/storage/entries/data_record.ts";
+import { effectsOf, tagOf } from "../../../core/storage/log/effects.ts";
 import { sessionsFromBytes } from "../../../core/storage/entries/sessions.ts";
 import type { Choose, SimDisk } from "../../sim/world/disk.ts";
-import { bytesOf, commitAll, contentOf, openOn, recordFor, seeded, textOf } from "./world.ts";
+import {
+  bytesOf,
+  commitAll,
+  contentOf,
+  contentText,
+  effect,
+  many,
+  nameOf,
+  openOn,
+  recordFor,
+  seeded,
+  textOf,
+} from "./world.ts";
 
 type Entries = Map<string, [key: string, version: number, value: string]>;
 
@@ -96,9 +109,12 @@ function fits(found: string, content: Content): boolean {
 function folded(base: Base, log: readonly LogRecord[]): Base {
   if (log.length === 0) return base;
   const entries = new Map(base.entries);
-  for (const { kind, key, value, lsn } of log) {
-    if (kind === RecordKind.Put) entries.set(key, [key, lsn, textOf(value)]);
-    if (kind === RecordKind.Delete) entries.delete(key);
+  for (const record of log) {
+    for (const { space, key, row } of effectsOf(record)) {
+      const name = nameOf(space, key);
+      if (row === undefined) entries.delete(name);
+      else entries.set(name, [name, record.lsn, contentText(row.type, row.value)]);
+    }
   }
   const { lsn, epoch } = log[log.length - 1]!;
   return { lsn, epoch, entries, ...sessionsOf(base, log) };
@@ -283,6 +299,11 @@ export class EveryChoice {
   }
 }
 
+/** The same keys occur in several spaces. */
+const NAMES = ["k0", "k1", "k2", "k3", "k4", "3#k0", "3#k1", "16#k0", "21#k1"];
+
+const randomContent = (random: Random) => nameOf(random.below(3), "s".repeat(random.below(100)));
+
 /** A random step for long runs. */
 export function randomStep(random: Random): Step {
   const slot = random.below(4);
@@ -304,18 +325,25 @@ function randomSnapshot(run: Run, slot: number, random: Random): Sent {
   const since = random.below(committedLsn + 1);
   // Above `since`: nothing has changed between a state and itself.
   const lsn = Math.max(committedLsn + random.below(4), since + 1);
-  const keys = Array.from({ length: 5 }, (_, i) => `k${i}`).filter(() => random.below(3) > 0);
+  const keys = NAMES.filter(() => random.below(3) > 0);
   const entries = keys.map((key): Sent["entries"][number] => {
     const version = known.get(key)?.[1] ?? Infinity;
     if (version <= since) return [key, version];
-    return [key, since + 1 + random.below(lsn - since), "s".repeat(random.below(100))];
+    return [key, since + 1 + random.below(lsn - since), randomContent(random)];
   });
   return { lsn, epoch: Math.max(1, lastEpoch + random.below(2)), since, entries };
 }
 
 function ordinaryStep(slot: number, random: Random): Step {
   const key = `k${random.below(5)}`;
-  const kind = random.below(23);
+  const kind = random.below(28);
+  if (kind >= 23) {
+    const names = NAMES.filter(() => random.below(3) === 0);
+    const effects = names.map((name) =>
+      effect(name, random.below(3) === 0 ? undefined : randomContent(random))
+    );
+    return (run) => run.append(slot, many(...effects));
+  }
   if (kind === 22) return (run) => run.drop(slot);
   if (kind >= 20) return cutStep(slot, random.number());
   if (kind < 10) return (run) => run.put(slot, key, "v".repeat(random.below(200)));
@@ -357,8 +385,9 @@ export function part(
   key: string,
   version: number,
   value: Uint8Array,
+  tag = 0,
 ): Uint8Array {
-  return new DataRecordEncoder().encode(kind, slot, version, 0, key, value, 0, 0).slice();
+  return new DataRecordEncoder().encode(kind, slot, version, 0, key, value, 0, 0, tag).slice();
 }
 
 /** Resolves when the snapshot has replaced the slot's replica. */
@@ -368,8 +397,10 @@ export function fetched(engine: Engine, slot: number, sent: Sent): Promise<void>
   const records = [results.subarray(0, 40), results.subarray(40)].map((piece) =>
     part(slot, RESULTS, "", 0, piece)
   );
-  for (const [key, version, value] of entries) {
-    records.push(part(slot, value === undefined ? KEEP : PUT, key, version, bytesOf(value ?? "")));
+  for (const [name, version, content] of entries) {
+    const { space, key, row } = effect(name, content);
+    const tag = tagOf(space, row?.type ?? 0);
+    records.push(part(slot, row === undefined ? KEEP : PUT, key, version, row?.value ?? bytesOf(""), tag));
   }
   // One write: each doubles what a power loss may leave.
   incoming.add(Uint8Array.from(records.flatMap((record) => [...record])));

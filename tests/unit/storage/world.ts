@@ -9,6 +9,8 @@ import {
   type Random,
 } from "../../../core/platform/ports.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
+import { type Effect, type RowType } from "../../../core/keyspace/rows.ts";
+import { encodeEffects, SPACES } from "../../../core/storage/log/effects.ts";
 import type { SlotState } from "../../../core/storage/entries/slot_state.ts";
 import { Engine, type EngineLimits, type LogRecord, RecordKind } from "../../../core/storage/engine.ts";
 import { scanSegment } from "../../../core/storage/log/scan.ts";
@@ -184,6 +186,48 @@ export function listed(engine: Engine, slot: number) {
   return engine.keysFrom(slot, "", "").toArray().map((key) => ({ key, ...engine.read(slot, key)! }));
 }
 
+/** A row's name in tests: `key` in space 0, else `space#key`. */
+export const nameOf = (space: number, key: string) => space === 0 ? key : `${space}#${key}`;
+
+/** A row's content in tests: the value of a string, else `type#value`. */
+export const contentText = (type: number, value: Uint8Array) => nameOf(type, textOf(value));
+
+/** The inverse of both. */
+export function numbered(text: string): [number, string] {
+  const match = /^(\d+)#/.exec(text);
+  return match === null ? [0, text] : [Number(match[1]), text.slice(match[0].length)];
+}
+
+/** Without a content, it deletes the row. */
+export function effect(name: string, content?: string, expiresAtMs = 0): Effect {
+  const [space, key] = numbered(name);
+  const [type, value] = numbered(content ?? "");
+  const row = content === undefined
+    ? undefined
+    : { type: type as RowType, value: bytesOf(value), expiresAtMs };
+  return { space, key, row, expired: false };
+}
+
+/** The fields of a `Many` record. */
+export const many = (...effects: Effect[]) => ({
+  kind: RecordKind.Many,
+  value: encodeEffects(effects, false),
+});
+
+/** The committed rows of all spaces: name, version and content. */
+export function rowsOf(engine: Engine, slot: number): [string, number, string][] {
+  const rows: [string, number, string][] = [];
+  for (let space = 0; space < SPACES; space++) {
+    for (
+      const key of space === 0 ? listed(engine, slot).map(({ key }) => key) : engine.rowKeys(slot, space)
+    ) {
+      const { version, type, value } = engine.readRow(slot, space, key)!;
+      rows.push([nameOf(space, key), version, contentText(type, value)]);
+    }
+  }
+  return rows.sort();
+}
+
 /** All that can be read from the engine, as text that can be compared. */
 export function contentOf(engine: Engine): string {
   const slots: unknown[] = [];
@@ -191,9 +235,9 @@ export function contentOf(engine: Engine): string {
     const { lastLsn, lastEpoch, damage } = engine.slot(slot);
     assert(damage === undefined, `slot ${slot} is damaged: ${JSON.stringify(damage)}`);
     if (lastLsn === 0) continue;
-    const entries = listed(engine, slot).map(({ key, value, version }) => [key, version, textOf(value)]);
+    const entries = rowsOf(engine, slot);
     const sessions = engine.sessions(slot);
-    slots.push([slot, lastLsn, lastEpoch, entries.sort(), sessions.forgotten, [...sessions.saved()]]);
+    slots.push([slot, lastLsn, lastEpoch, entries, sessions.forgotten, [...sessions.saved()]]);
   }
   return JSON.stringify(slots);
 }
