@@ -1,12 +1,12 @@
-/** kv: a distributed key-value store. `kv help` lists the commands, one file each in `commands/`. */
+/** The entry point of kv. The table of commands is in `commands/program.ts`. */
 
 import { ExitCode } from "./commands/framework/command.ts";
 import { type Io, systemIo } from "./commands/framework/io.ts";
 import { messageOf } from "./core/platform/errors.ts";
 
 /**
- * Libraries are loaded only here, where a missing one is caught. Deno itself would end with exit code 1, which means
- * "not found" in kv.
+ * Loads the program and its libraries inside a `try`. If one were missing at a static import, Deno would exit with 1,
+ * which means "not found" in kv.
  */
 async function load() {
   try {
@@ -14,19 +14,19 @@ async function load() {
   } catch (error) {
     systemIo().err(
       `kv: cannot be loaded: ${messageOf(error)}\n` +
-        "(the first start fetches the libraries of deno.lock from npm's registry: is the network there?)",
+        "(The first start downloads the libraries in deno.lock from the npm registry. Check the network.)",
     );
     Deno.exit(ExitCode.other);
   }
 }
 
-/** Has a mistake in kv end the process with a message of its own: nobody knows in what state the mistake has left it. */
+/** Makes an uncaught error end the process with a bug report: its state can no longer be trusted. */
 export function endAtBugs(io: Pick<Io, "err">): void {
   const end = (error: unknown) => {
     io.err(`kv: ${messageOf(error)}
-This is a mistake in kv, not in what you did. The process ends, so that the mistake can do no harm.
-If it was a server, a standby takes over. Its folder is untouched: start the server again with the same command.
-Please report the mistake with these lines:
+Internal error: this is a bug in kv. The process exits so that the bug cannot corrupt data.
+If it was a server, another replica takes over. Its directory is intact: start the server again.
+Please report the bug with these lines:
 ${error instanceof Error ? error.stack : "(no stack)"}`);
     Deno.exit(ExitCode.bug);
   };
@@ -38,6 +38,6 @@ if (import.meta.main) {
   const io = systemIo();
   endAtBugs(io);
   const { program } = await load();
-  // The exit ends connections too: closing them one by one gains nothing.
+  // Exiting also ends the connections that are still closing.
   Deno.exit(await program(Deno.args, io));
 }

@@ -1,4 +1,4 @@
-/** `kv bench`: the loads, and the three of them that print each outcome. `bench/check.ts` has the one that is checked. */
+/** `kv bench`: its flags, and the three workloads that print each outcome. The other two are in `bench/`. */
 
 import { DEFAULT_MIX } from "./bench/load.ts";
 import { dump, nodeText } from "./dump.ts";
@@ -20,7 +20,7 @@ import type { Clock } from "../core/platform/ports.ts";
 import { systemClock } from "../core/platform/system.ts";
 
 const checkFlags: readonly Flag[] = [
-  flag("rate N", "check: operations per second, by all clients together", {
+  flag("rate N", "check: operations per second, of all clients together", {
     min: 1,
     max: 100_000,
     default: "500",
@@ -30,21 +30,21 @@ const checkFlags: readonly Flag[] = [
     max: 1000,
     default: "8",
   }),
-  flag("keys N", "check: number of keys; with fewer keys, more operations meet on each", {
+  flag("keys N", "check: number of keys; fewer keys mean more contention", {
     min: 1,
     max: 1_000_000,
     default: "1000",
   }),
-  flag("mix WEIGHTS", "check: how often each kind of operation comes; those with -if have a condition", {
+  flag("mix WEIGHTS", "check: the weight of each kind of operation; those with -if are conditional", {
     default: DEFAULT_MIX,
   }),
   flag("history FILE", "check: write the history to this file, each operation as a line of JSON"),
   flag("verify FILE", "check: check the history in this file; needs no cluster"),
   flag("keep", "check: do not remove the keys of this run"),
-  { ...outputFlag, description: "check, speed: print text for people, or JSON for programs" },
+  { ...outputFlag, description: "check, speed: output format" },
 ];
 
-/** The flags of each, beside those of every client. */
+/** The flags of each workload, besides those of every client. */
 const FLAGS: Readonly<Record<string, readonly string[]>> = {
   speed: ["seconds", "output"],
   sequential: [],
@@ -54,24 +54,23 @@ const FLAGS: Readonly<Record<string, readonly string[]>> = {
 };
 
 export const benchCommand: Command = {
-  summary: "load a cluster, and check that it loses nothing",
+  summary: "measure a cluster, or check its linearizability",
   usage: "bench speed|check|sequential|concurrent|crazyloop [flags]",
   description:
-    `  check       proves on your own cluster that kv loses nothing. Clients read and write at a given rate
-              while you kill, stop and cut off servers. Then kv reads every key once more, and tells
-              whether some order of the operations explains all answers. If not, it shows operations
-              that contradict each other:
-                lost        an answered write is missing
+    `  check       runs reads and writes at a fixed rate while you kill, stop and partition servers. Then
+              it reads every key again, and checks that the history is linearizable. If it is not,
+              it shows the operations that contradict each other:
+                lost        an acknowledged write is missing
                 duplicated  a write took effect twice
-                stale       an answer was older than one before it
-                other       for example, a write is seen that had failed
-              It uses keys of its own, check-..., and removes them in the end. Exit codes: 0 passed,
-              1 violated, 3 no server answered, 6 not shown: kv could not read or judge a key
-  speed       tells in 10 s how many reads and writes a second the cluster answers, and how fast
-  sequential  some operations on four keys, bench:..., one after the other, and a dump of these
-  concurrent  one writer and three readers of the same key at the same time, and a dump
-  crazyloop   operations without end, to watch what a failure does, with a count of errors and the
-              longest pause. If every operation failed, the exit code is that of the last error`,
+                stale       a result was older than an earlier one
+                other       for example, a failed write is visible
+              It uses its own keys, check-..., and removes them at the end. Exit codes: 0 passed,
+              1 violated, 3 no server answered, 6 not shown: a key could not be read or checked
+  speed       measures the throughput and latency of writes and reads, in 10 s
+  sequential  runs a fixed series of operations on four keys, bench:..., and dumps them
+  concurrent  runs one writer and three readers on the same key, and dumps it
+  crazyloop   runs operations until stopped, and counts errors and the longest pause: use it to
+              watch a failover. If every operation failed, the exit code is that of the last error`,
   examples: [
     "kv bench speed",
     "kv bench check --addr :9666,:9667 --seconds 60 --rate 1000 --history run.jsonl",
@@ -133,7 +132,7 @@ async function runCrazyloop({ io, flags }: Context, bench: Bench): Promise<numbe
 }
 
 interface Bounds {
-  /** Operations; undefined: no bound. */
+  /** Operations; undefined for no limit. */
   readonly count?: number | undefined;
   readonly seconds?: number | undefined;
   /** From the end of an operation to the start of the next. */
@@ -148,7 +147,7 @@ interface Tally {
   longestPauseMs: number;
 }
 
-/** All that these loads touch. */
+/** These workloads touch only keys with this prefix. */
 const PREFIX = "bench:";
 const KEYS = ["os", "ds", "ca", "st"].map((name) => PREFIX + name);
 const TALLY_PERIOD_MS = 1000;

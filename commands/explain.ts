@@ -1,4 +1,4 @@
-/** `kv explain`: where a key is. */
+/** `kv explain`: the slot, owner and replicas of a key. */
 
 import {
   clientFlags,
@@ -16,15 +16,15 @@ import { followersOf, placementOf } from "../core/ring/placement.ts";
 import { membersOf, NO_LABEL, type Ring, sameRef } from "../core/ring/ring.ts";
 
 export const explainCommand: Command = {
-  summary: "show which servers have a key",
+  summary: "show which servers store a key",
   usage: "explain KEY [flags]",
-  description: `Shows which data node owns a key and which servers copy it, and how kv finds it there:
+  description: `Shows the owner and the replicas of a key, and how kv routes to them:
   hash, slot     the slot is the hash modulo the number of slots; all keys of a slot stay together
-  owner, label   the data node that answers for the key, and its place on the ring
-  epoch          rises whenever the slot changes its owner
-  file           the file in the owner's data folder
+  owner, label   the data node that serves the key, and its position on the ring
+  epoch          increases whenever the slot gets a new owner
+  file           the file in the owner's data directory
   version        of the value
-  copies         a copy in sync has every answered write
+  copies         the replicas; one that is in sync has every acknowledged write
 With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies", "movesTo", "file",
 "version", "ringVersion"}. The exit code is 3 if the owner does not answer.`,
   examples: ["kv explain a", "kv explain a --output json"],
@@ -46,7 +46,7 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
   },
 };
 
-/** The JSON document: everything that the ring says of a key, and the version of its value. */
+/** The JSON document: the placement of a key in the ring, and the version of its value. */
 function explain(ring: Ring, key: Uint8Array, version: number | undefined) {
   const hash = fnv1a32(key);
   const slot = slotOf(hash, ring.settings.msn);

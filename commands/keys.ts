@@ -1,4 +1,4 @@
-/** `kv get`, `kv put` and `kv del`. */
+/** The commands on single keys: `kv get`, `kv put`, `kv add` and `kv del`. */
 
 import {
   clientFlags,
@@ -19,7 +19,7 @@ import { PartialFailure } from "../core/client/bulk.ts";
 import { KvError, messageOf } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
-const ttlFlag = flag("ttl TIME", "the value goes by itself after this time, such as 30s, 10m or 2d");
+const ttlFlag = flag("ttl DURATION", "expire the key after this duration, such as 30s, 1h30m or 2d");
 
 const ifVersionFlag = flag(
   "if-version N",
@@ -34,10 +34,10 @@ export const getCommand: Command = {
   summary: "print the value of a key",
   usage: "get KEY... [flags]",
   description:
-    `Prints the value and a line end. If the key has no value, it prints "not found" on standard error,
-and the exit code is 1. With --output json it prints {"key", "found", "value", "version", "ttlMs"};
-a value that is no text is in "valueBase64", and "ttlMs" is there if the value will go by itself. Of
-several keys it prints each that has a value, with its name before.`,
+    `Prints the value and a newline. For a missing key it prints "not found" on standard error, and the
+exit code is 1. With several keys it prints a line for each: the key, a tab, and the value.
+With --output json it prints {"key", "found", "value", "version", "ttlMs"}. A value that is not
+UTF-8 is in "valueBase64", and "ttlMs" is present if the key has a TTL.`,
   examples: [
     "kv get a",
     "kv get picture --raw > picture.png",
@@ -46,7 +46,7 @@ several keys it prints each that has a value, with its name before.`,
   ],
   arity: [1, 10_000],
   isBrief: true,
-  flags: [...clientFlags, outputFlag, flag("raw", "print the value alone, without a line end")],
+  flags: [...clientFlags, outputFlag, flag("raw", "print the value of one key without a newline")],
   async run(context) {
     const { args } = context;
     const found = await (await context.connect()).getMany(args.map(bytesOf));
@@ -73,7 +73,7 @@ function showFound({ io, args, flags }: Context, key: string, found: Versioned |
     const line = oneLine(found.value);
     io.out(`${line === NOT_FOUND ? quoted(found.value) : line}\n`);
   } else {
-    // Written at once: only then the exit code tells that all of it was.
+    // One write, so that exit code 0 means that the whole value was printed.
     io.out(flags.boolean("raw") ? found.value : withLineEnd(found.value));
   }
 }
@@ -93,8 +93,8 @@ export const putCommand: Command = {
   usage: "put KEY VALUE|- [flags]",
   description:
     `Stores the value, and prints "created" or "updated". With - it reads the value from standard input,
-byte for byte. If the condition of --if-absent or --if-version does not hold, it writes nothing, and
-the exit code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v`,
+byte for byte. If the condition of --if-absent or --if-version fails, it writes nothing, and the exit
+code is 1. Write -- before a key or value that looks like a flag: kv put -- mode -v`,
   examples: [
     "kv put a 1",
     "kv put picture - < picture.png",
@@ -107,7 +107,7 @@ the exit code is 1. Write -- before a key or value that looks like a flag: kv pu
   flags: [
     ...clientFlags,
     outputFlag,
-    flag("if-absent", "write only if the key has no value"),
+    flag("if-absent", "write only if the key does not exist"),
     ifVersionFlag,
     ttlFlag,
   ],
@@ -122,12 +122,12 @@ the exit code is 1. Write -- before a key or value that looks like a flag: kv pu
 };
 
 export const addCommand: Command = {
-  summary: "add to a number",
+  summary: "add to an integer atomically",
   usage: "add KEY [NUMBER] [flags]",
   description:
-    `Adds the number, or 1, to the value of the key, in one step, and prints the sum. A key without a
-value counts as 0. A negative number subtracts: kv add stock -3
-The time of --ttl counts from the first add.`,
+    `Atomically adds the integer (default 1) to the value of the key, and prints the sum. A missing key
+counts as 0. A negative number subtracts: kv add stock -3
+The TTL counts from the add that creates the key.`,
   examples: ["kv add visits", "kv add visits 10", "kv add calls:7 --ttl 60s"],
   arity: [1, 2],
   isBrief: true,
@@ -156,9 +156,11 @@ export const delCommand: Command = {
   summary: "delete a key, or all with a prefix",
   usage: "del KEY [flags]",
   description:
-    `Deletes the key, and prints "deleted". If the key has no value, it prints "not found", and the exit
-code is 1. The same happens if the condition of --if-version does not hold. With --prefix it deletes
-all keys that begin so, one by one, and prints how many. It asks before.`,
+    `Deletes the key, and prints "deleted". If the key is missing or the condition of --if-version fails,
+the exit code is 1.
+
+With --prefix it asks for confirmation, deletes all keys with that prefix, and prints their number.
+That is not atomic: if it fails halfway, it prints the number so far, and the exit code is 5.`,
   examples: ["kv del a", "kv del a --if-version 7", "kv del --prefix session:"],
   arity: [0, 1],
   isBrief: true,
@@ -166,8 +168,8 @@ all keys that begin so, one by one, and prints how many. It asks before.`,
     ...clientFlags,
     outputFlag,
     ifVersionFlag,
-    flag("prefix TEXT", "delete all keys that begin so"),
-    flag("yes", "with --prefix: do not ask"),
+    flag("prefix TEXT", "delete all keys with this prefix"),
+    flag("yes", "with --prefix: do not ask for confirmation"),
   ],
   async run(context) {
     const { args, flags, connect } = context;
@@ -227,12 +229,12 @@ function report(context: Context, key: string, result: WriteResult): number {
   } catch (error) {
     // A script must stop here. A single write keeps its own exit code.
     if (context.io.isLineByLine) throw error;
-    context.io.err(`${outcomeText(result)}, but standard output takes nothing: ${messageOf(error)}`);
+    context.io.err(`${outcomeText(result)}, but writing to standard output failed: ${messageOf(error)}`);
   }
   return outcome === "not-found" || outcome === "condition-failed" ? ExitCode.notFound : ExitCode.done;
 }
 
-/** `created`, `updated`, `deleted`, `not found`, or why the condition does not hold. */
+/** `created`, `updated`, `deleted`, `not found`, or why the condition failed. */
 export function outcomeText({ outcome, version }: WriteResult): string {
   if (outcome === "not-found") return NOT_FOUND;
   if (outcome !== "condition-failed") return outcome;

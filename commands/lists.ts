@@ -1,4 +1,4 @@
-/** `kv list`, `kv count` and `kv watch`: all keys that begin so. */
+/** `kv list`, `kv count` and `kv watch`: the commands on all keys with a prefix. */
 
 import { clientFlags, type Command, ExitCode, flag, outputFlag, printResult } from "./framework/command.ts";
 import { bytesOf, type Io, jsonLine, oneLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
@@ -9,18 +9,18 @@ export const listCommand: Command = {
   summary: "print the keys that begin with a prefix",
   usage: "list [PREFIX] [flags]",
   description:
-    `Prints each key with its value, in the order of the keys' bytes. Without a prefix it prints all keys.
-Others may write meanwhile: what is there all the time is printed once. With --output json it prints a
-document for each key.`,
+    `Prints each key, a tab, and its value, in byte order of the keys. Without a prefix it prints all
+keys. The list is not a snapshot, but a key that exists throughout is printed exactly once. With
+--output json it prints {"key", "value", "version"} for each key.`,
   examples: ["kv list user:", "kv list user: --keys-only --limit 10 --after user:41"],
   arity: [0, 1],
   isBrief: true,
   flags: [
     ...clientFlags,
     outputFlag,
-    flag("keys-only", "leave the values out"),
-    flag("limit N", "print at most so many keys", { min: 1 }),
-    flag("after KEY", "print only keys behind this one"),
+    flag("keys-only", "omit the values"),
+    flag("limit N", "print at most N keys", { min: 1 }),
+    flag("after KEY", "start after this key"),
   ],
   async run({ io, args, flags, connect }) {
     const [after, limit] = [flags.text("after"), flags.integer("limit")];
@@ -59,7 +59,7 @@ export function warnOfWildcard(io: Io, prefix = ""): void {
 export const countCommand: Command = {
   summary: "count the keys that begin with a prefix",
   usage: "count [PREFIX] [flags]",
-  description: "Prints how many keys begin so. Without a prefix it counts all keys.",
+  description: "Prints the number of keys with the prefix. Without a prefix it counts all keys.",
   examples: ["kv count user:"],
   arity: [0, 1],
   isBrief: true,
@@ -74,15 +74,15 @@ export const countCommand: Command = {
 };
 
 export const watchCommand: Command = {
-  summary: "print keys, and then each change of them",
+  summary: "print the keys with a prefix, then their changes",
   usage: "watch [PREFIX] [flags]",
   description:
-    `First prints the keys that begin so, and then each change, until Ctrl-C. For each key the changes
-come in order, also if servers fail: "put KEY VALUE", "del KEY", and "expired KEY" when its time was
-over. "gap" says that changes may be missing; the last one of each key follows.`,
+    `Prints the keys with the prefix, and then each change, until Ctrl-C. The changes of one key come in
+order, also across failovers: "put KEY VALUE", "del KEY" and "expired KEY". Keys and values with
+spaces are quoted. "gap" means that changes may be missing; the current state of each key follows.`,
   examples: ["kv watch settings:", "kv watch jobs: --limit 1 --output json"],
   arity: [0, 1],
-  flags: [...clientFlags, outputFlag, flag("limit N", "end after so many lines", { min: 1 })],
+  flags: [...clientFlags, outputFlag, flag("limit N", "stop after N lines", { min: 1 })],
   async run({ io, args, flags, connect }) {
     const client = await connect();
     const changes = client.watch({ prefix: bytesOf(args[0] ?? "") });

@@ -21,12 +21,11 @@ import type { Ring } from "../core/ring/ring.ts";
 export const planCommand: Command = {
   summary: "show which data would move if a server joined or left",
   usage: "plan join | plan drain NODE | plan rebalance [--undo] [flags]",
-  description:
-    `Shows which slots would move between which servers, how many bytes, and for how long. It changes
-nothing.
+  description: `Shows which slots would move between which servers, their size, and the estimated duration. It
+changes nothing.
   join         one more data node joins
   drain NODE   this data node or standby leaves, as by kv admin drain
-  rebalance    all data nodes get even shares, as by kv admin rebalance; --undo: they lose them again
+  rebalance    all data nodes get even shares, as by kv admin rebalance; --undo reverts that
 With --output json: {"what", "moves": [{"from", "to", "handedOver", "copied", "keys", "bytes"}],
 "sizeUnknown", "seconds"}.`,
   examples: ["kv plan join", "kv plan drain 127.0.0.1:9701 --output json", "kv plan rebalance --undo"],
@@ -34,11 +33,11 @@ With --output json: {"what", "moves": [{"from", "to", "handedOver", "copied", "k
   flags: [
     ...clientFlags,
     outputFlag,
-    flag("undo", "rebalance: each slot goes to the nearest label again"),
+    flag("undo", "rebalance: return each slot to the nearest label"),
   ],
   choices: ["join", "drain", "rebalance"],
   async run(context) {
-    checkWords(context);
+    checkArguments(context);
     const view = await viewOf(await context.connect());
     const { what, after } = changedRing(view.ring, context);
     const moves = movesFor(after, view);
@@ -77,15 +76,17 @@ function movesJson(after: Ring, what: string, { moves, sizeUnknown, seconds }: M
   return { what, moves: named, sizeUnknown, seconds };
 }
 
-function checkWords({ args: [change, node], typed }: Context): void {
+function checkArguments({ args: [change, node], typed }: Context): void {
   if (change !== "rebalance") refuseTyped(typed, ["undo"], (flag) => `${flag} is only for kv plan rebalance`);
-  if (change === "drain" && node === undefined) throw new UsageError("which node? Type kv plan drain NODE");
+  if (change === "drain" && node === undefined) {
+    throw new UsageError("the node is missing. Usage: kv plan drain NODE");
+  }
   if (change !== "drain" && node !== undefined) {
-    throw new UsageError(`kv plan ${change} takes no further word`);
+    throw new UsageError(`kv plan ${change} takes no further argument`);
   }
 }
 
-/** The ring as it would be. */
+/** The ring after the change. */
 function changedRing(ring: Ring, { args: [change, node], flags }: Context): { what: string; after: Ring } {
   if (change === "rebalance") return rebalancedRing(ring, flags.boolean("undo"));
   if (change === "join") {

@@ -1,4 +1,4 @@
-/** `kv up`: a whole cluster by one command, with a shell on it at a terminal. */
+/** `kv up`: starts a whole cluster, and runs a shell or a script on it. */
 
 import {
   cfgFlag,
@@ -38,22 +38,22 @@ scripts/zk stop --dir DIR/zookeeper stops it.`,
   examples: ["kv up", "kv up --data 3 --dir /var/tmp/kv --addr :7000 --auto-port", "kv up --zookeeper"],
   flags: [
     cfgFlag,
-    flag("addr ADDR", "address of the first master; the others take the ports after it", {
+    flag("addr ADDR", "address of the first master; the others take the following ports", {
       default: ":9666",
     }),
     count("masters", "masters; one is active, the others wait"),
     count("data", "data nodes, each on a free port"),
     count("standbys", "standbys, which replace data nodes that fail; each on a free port", 0),
-    flag("dir FOLDER", "folder for all data", { default: "kv-data" }),
+    flag("dir DIR", "directory for all data", { default: "kv-data" }),
     flag(
       "zookeeper",
-      "a process for each server, coordinated by ZooKeeper. Only then --zk, --root, " +
-        "--session-timeout-ms and --call-timeout-ms are allowed",
+      "run each server in its own process, coordinated by ZooKeeper. Required for --zk, --root, " +
+        "--session-timeout-ms and --call-timeout-ms",
     ),
-    flag("http ADDR", "the page that shows the cluster; if the port is taken, a free one", {
+    flag("http ADDR", "address of the status page; if the default port is taken, a free one is used", {
       default: ":9780",
     }),
-    flag("tls", "encrypt everything; the certificates are made in FOLDER/certs"),
+    flag("tls", "use TLS everywhere; the certificates are created in DIR/certs"),
     insecureFlag,
     flag("auto-port", "if a port is taken, use the next free one"),
   ],
@@ -84,7 +84,7 @@ async function open(context: Context): Promise<number> {
   // SIGHUP comes when the terminal is closed.
   const signal = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const say = (line: string) => io.stdinIsTerminal && io.err(line);
-  say(`starting a cluster in the folder ${plan.folder}`);
+  say(`starting a cluster in the directory ${plan.folder}`);
   const started = new Started();
   const starting = flags.boolean("zookeeper")
     ? import("./up/processes.ts").then(({ startProcesses }) => startProcesses(plan, started))
@@ -101,7 +101,7 @@ async function open(context: Context): Promise<number> {
   }
 }
 
-/** Returns how to close it. Nobody waits for a port that he has not named. */
+/** Opens the status page, and returns its closer. Only a port that the user named must be free. */
 async function openPage(
   context: Context,
   servers: readonly Monitored[],

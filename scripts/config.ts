@@ -1,4 +1,4 @@
-/** Writes the file named, `cfg.yaml`, from the table of settings: `scripts/deno task config`. */
+/** Generates `cfg.yaml` from the table of settings: `scripts/deno task config`. */
 
 import { sentence, shown, WIDTH, wrap } from "../core/platform/config.ts";
 import type { Setting } from "../core/platform/setting_kinds.ts";
@@ -7,8 +7,8 @@ import { SETTING_NAMES, SETTINGS } from "../core/platform/settings.ts";
 /** The text of `cfg.yaml`: every setting with its comment and its default. */
 export function configText(): string {
   const lines = wrap(
-    "Configuration of kv. Every setting stands here with its default. To change one, take the # before its name away. " +
-      "A flag of the same name (sessionTimeoutMs: --session-timeout-ms) goes before the value in this file.",
+    "Configuration of kv. Every setting is listed with its default. To change one, remove the # before its name. " +
+      "A flag of the same name (sessionTimeoutMs: --session-timeout-ms) overrides this file.",
     WIDTH - 2,
     "# ",
   );
@@ -40,6 +40,6 @@ if (import.meta.main) {
     console.error("name the file to write: scripts/config.ts cfg.yaml");
     Deno.exit(2);
   }
-  // By ourselves and not by the shell, which would empty the file before the text is there.
+  // A shell redirection would truncate the file even if this script failed.
   Deno.writeTextFileSync(path, configText());
 }

@@ -1,4 +1,4 @@
-/** `kv bench check`: runs a load, or reads a history that was kept, and prints the verdict on it. */
+/** `kv bench check`: runs a workload or reads a saved history, and prints the checker's verdict. */
 
 import { type CheckedRun, parseMix, runCheck, type RunOptions } from "./load.ts";
 import { type Context, ExitCode, printResult, UsageError } from "../framework/command.ts";
@@ -19,7 +19,7 @@ import type { DiskFile } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { fileLines } from "../../core/platform/text_input.ts";
 
-/** The history is in memory until the verdict. So many operations take a few GB. */
+/** The history is in memory until the verdict. This many operations take a few GB. */
 const OPERATIONS_MAX = 20_000_000;
 
 /** Resolves with the exit code. */
@@ -87,7 +87,7 @@ const EXIT_CODES: Readonly<Record<Outcome, number>> = {
   "unreachable": ExitCode.unavailable,
 };
 
-/** Several lines for people. The last one is `verdict: ` and the outcome. */
+/** The report as text. Its last line is `verdict: ` and the outcome. */
 function verdictText(verdict: RunVerdict): string {
   const { lost, duplicated, stale, other } = verdict.violations;
   return [
@@ -103,8 +103,8 @@ function verdictText(verdict: RunVerdict): string {
     `duplicated writes: ${duplicated}`,
     `stale reads: ${stale}`,
     `other violations: ${other}`,
-    ...(verdict.told === undefined ? [] : [`changes told by a watch: ${verdict.told}`]),
-    ...verdict.mistold.map(({ key, reason }) => `told wrongly: key ${key}: ${reason}`),
+    ...(verdict.told === undefined ? [] : [`watch events: ${verdict.told}`]),
+    ...verdict.mistold.map(({ key, reason }) => `wrong watch event: key ${key}: ${reason}`),
     ...verdict.examples.map(exampleText),
     ...verdict.gaveUp.map(({ key, reason }) => `not decided: key ${key}: ${reason}`),
     `linearizable: ${linearizableText(verdict)}`,
@@ -227,7 +227,7 @@ class HistoryWriter {
   }
 }
 
-/** Throws `KvError` `invalid` for a line that makes no sense. */
+/** Throws `KvError` `invalid` for a malformed line. */
 function readHistory(path: string): Partial<CheckedRun> & Pick<CheckedRun, "records"> {
   const records = new Records();
   const byKey = new Map<string, readonly Told[]>();

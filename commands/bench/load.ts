@@ -1,8 +1,8 @@
-/** The load of `kv bench check`, and the record of every operation. */
+/** The workload of `kv bench check`: an open loop of random reads and writes. */
 
 import { UsageError } from "../framework/command.ts";
-import { Beside } from "./beside.ts";
-import { LateReader, type NamedClient, Recorder } from "./recorder.ts";
+import { Background } from "./background.ts";
+import { type NamedClient, Recorder, StaleReader } from "./recorder.ts";
 import { type Condition, type Request } from "../../core/check/history.ts";
 import { type OperationRecord, Records } from "../../core/check/records.ts";
 import { type OperationKind, type Watched } from "../../core/check/verdict.ts";
@@ -17,7 +17,7 @@ export interface RunOptions extends Omit<LoadOptions, "clients" | "keys" | "sums
   readonly keys: number;
   /** The keys stay in the cluster. */
   readonly keepKeys: boolean;
-  /** The names of all keys begin with it. Nobody else may use it. */
+  /** The names of all keys begin with it. No other client may use it. */
   readonly prefix: string;
 }
 
@@ -28,7 +28,7 @@ interface RunContext {
   readonly connect: () => Promise<Client>;
   /** Called with every operation that has ended. */
   readonly keep: (record: OperationRecord) => void;
-  /** Prints a line for people. */
+  /** Prints a progress message. */
   readonly report: (line: string) => void;
   /** Ends the load early. */
   readonly stop: Promise<void>;
@@ -39,13 +39,13 @@ const PROGRESS_MS = 1000;
 const LAST_READ_MS = 60_000;
 const LAST_READS_AT_ONCE = 64;
 const WARM_UP_KEYS = 100;
-/** The first of so many clients hears late of a new ring. */
-const CLIENTS_PER_LATE = 4;
+/** One in this many clients has a stale reader. */
+const CLIENTS_PER_STALE_READER = 4;
 
-/** Keys with numbers to add to. */
+/** The number of counters. */
 const SUMS = 10;
 
-/** The history of a run, and what a watch has told meanwhile. */
+/** The history of a run, and the events that a watch delivered meanwhile. */
 export interface CheckedRun {
   readonly records: Records;
   readonly watched: Watched;
@@ -60,7 +60,7 @@ export async function runCheck(options: RunOptions, context: RunContext): Promis
   const clients = await Promise.all(
     Array.from({ length: options.clients }, async (_, i) => {
       const client = await connect();
-      const late = i % CLIENTS_PER_LATE === 0 ? new LateReader(client, clock) : undefined;
+      const late = i % CLIENTS_PER_STALE_READER === 0 ? new StaleReader(client, clock) : undefined;
       return { name: `c${i + 1}`, client, late };
     }),
   );
@@ -69,20 +69,20 @@ export async function runCheck(options: RunOptions, context: RunContext): Promis
   await Promise.all(clients.map(({ client }) => warmUp(client, keys)));
   const recorder = new Recorder(clock, keep);
   const cancel = clock.every(PROGRESS_MS, progress(recorder, context));
-  const beside = new Beside(recorder, await connect(), options.prefix, keys, context);
-  await beside.ready;
+  const background = new Background(recorder, await connect(), options.prefix, keys, context);
+  await background.ready;
   try {
     await new Load({ ...options, clients, keys, sums }, recorder, clock, random).run(context.stop);
-    context.report(`reading all ${keys.length} keys once more`);
+    context.report(`reading all ${keys.length} keys again`);
     const last = { name: "last", client: await connect() };
     const all = [...keys, ...sums];
     await inParallel(all, (key) => recorder.operate(last, key, { kind: "get" }, LAST_READ_MS));
-    const watched = await beside.end(last.client);
+    const watched = await background.end(last.client);
     if (!options.keepKeys) await removeAll(last.client, options.prefix, context);
     return { records: recorder.records, watched };
   } finally {
     cancel();
-    await beside.stop();
+    await background.stop();
   }
 }
 
@@ -109,7 +109,7 @@ function progress(recorder: Recorder, { report }: RunContext): () => void {
   };
 }
 
-/** A write of unknown outcome may still put a key back later. Nobody can wait for that. */
+/** A write of unknown outcome may still recreate a key later; that cannot be prevented. */
 async function removeAll(client: Client, prefix: string, { report }: RunContext): Promise<void> {
   await client.deleteAll(prefix).catch((error) => {
     report(`not all keys of the run could be removed: ${messageOf(error)}. Try: kv del --prefix ${prefix}`);
@@ -127,9 +127,9 @@ async function inParallel(keys: readonly string[], act: (key: string) => Promise
 interface LoadOptions {
   readonly clients: readonly NamedClient[];
   readonly keys: readonly string[];
-  /** Keys of numbers. */
+  /** The keys of the counters. */
   readonly sums: readonly string[];
-  /** Operations a second, by all clients together. */
+  /** Operations per second, of all clients together. */
   readonly rate: number;
   readonly durationMs: number;
   readonly timeoutMs: number;
@@ -137,19 +137,19 @@ interface LoadOptions {
 }
 
 const TICK_MS = 5;
-/** If the load is further behind its rate, because its process was stopped, it leaves the rest out. */
+/** If the load falls further behind its rate, as when its process was paused, it skips the backlog. */
 const BEHIND_MS_MAX = 200;
-/** Operations on one key at once. Otherwise a key that does not answer would collect the whole load. */
+/** The most operations in flight on one key. Otherwise an unavailable key would collect the whole load. */
 const PENDING_MAX = 16;
 const DRAWS_MAX = 20;
 
-/** Begins operations at a given rate, and does not wait for answers: some keys may be available while others are not. */
+/** Starts operations at a fixed rate, without waiting for replies: some keys may be available while others are not. */
 class Load {
   readonly #pending = new Map<string, number>();
   /** The last known version of a key, 0 for no value. Conditional writes compare with it. */
   readonly #versions = new Map<string, number>();
   readonly #running = new Set<Promise<void>>();
-  /** Keys that gave no answer. They are tried again soon, to see when they are available again. */
+  /** Keys whose last operation failed. They are retried soon, to measure when they are available again. */
   readonly #unanswered = new Set<string>();
   #lastWritten: string | undefined;
   #values = 0;
@@ -200,7 +200,7 @@ class Load {
       }
       const isAnswered = answer.kind !== "failed" && answer.kind !== "unknown";
       if (isAnswered) this.#unanswered.delete(key);
-      // Only adds may reach a number.
+      // A counter is not retried: only adds may touch it.
       else if (request.kind !== "add") this.#unanswered.add(key);
     }).catch((error) => {
       this.#failure ??= { error };
@@ -211,13 +211,13 @@ class Load {
     this.#running.add(running);
   }
 
-  /** Right after a write elsewhere, the answer of a node that has lost the key is wrong. */
+  /** The best key for a stale reader: right after a write, a former owner's reply would be visibly stale. */
   #justWritten(): string | undefined {
     const key = this.#lastWritten;
-    return key !== undefined && this.#hasRoom(key) ? key : undefined;
+    return key !== undefined && this.#hasCapacity(key) ? key : undefined;
   }
 
-  #hasRoom(key: string): boolean {
+  #hasCapacity(key: string): boolean {
     return (this.#pending.get(key) ?? 0) < PENDING_MAX;
   }
 
@@ -232,18 +232,18 @@ class Load {
     }
     for (let i = 0; i < DRAWS_MAX; i++) {
       const key = keys[this.random.below(keys.length)]!;
-      if (this.#hasRoom(key)) return key;
+      if (this.#hasCapacity(key)) return key;
     }
     return undefined;
   }
 }
 
-/** "put-ttl": the value goes by itself. */
+/** "put-ttl" is a put with a TTL. */
 type MixedKind = OperationKind | "put-ttl";
 
 const KINDS: readonly MixedKind[] = ["get", "put", "put-ttl", "delete", "put-if", "delete-if", "add"];
 
-/** How often each kind of operation comes, as weights. */
+/** The weight of each kind of operation. */
 type Mix = Readonly<Record<MixedKind, number>>;
 
 export const DEFAULT_MIX = "get=36,put=24,put-ttl=6,delete=8,put-if=14,delete-if=6,add=6";
@@ -280,7 +280,7 @@ export function drawRequest(mix: Mix, random: Random, value: () => string, versi
   return kind.startsWith("put") ? { kind: "put", value: value(), condition } : { kind: "delete", condition };
 }
 
-/** Mostly one that holds unless somebody wrote meanwhile. */
+/** Most conditions hold, unless another client wrote meanwhile. */
 function drawCondition(random: Random, version: number): Condition {
   if (version === 0 || random.number() < 0.2) return { kind: "absent" };
   return { kind: "version", version };

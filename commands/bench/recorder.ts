@@ -1,4 +1,4 @@
-/** Carries out operations of `kv bench check`, and records them. */
+/** Runs the operations of `kv bench check`, and records them. */
 
 import {
   type Answer,
@@ -23,21 +23,21 @@ import { asKvError } from "../../core/rpc/errors.ts";
 export interface NamedClient {
   readonly name: string;
   readonly client: Client;
-  /** Its gets go this way first. */
-  readonly late?: LateReader | undefined;
+  /** If set, the client's gets try this reader first. */
+  readonly late?: StaleReader | undefined;
 }
 
 const RING_PERIOD_MS = 3000;
 
-/** Goes by a ring that was the newest 3 to 6 s ago. So it asks nodes that have lost the key: they must not answer. */
-export class LateReader {
+/** Routes by a ring that is 3 to 6 s old, so it asks former owners. They must refuse the read. */
+export class StaleReader {
   #ring: Ring | undefined;
   #nextRing: Ring | undefined;
   #untilMs = -Infinity;
 
   constructor(private readonly client: Client, private readonly clock: Clock) {}
 
-  /** Undefined: the node refused, or did not answer. */
+  /** Resolves with undefined if the node refused or did not reply. */
   async get(key: string): Promise<Answer | undefined> {
     const nowMs = this.clock.monotonicMs();
     if (nowMs >= this.#untilMs) {
@@ -51,7 +51,7 @@ export class LateReader {
   }
 }
 
-/** Records operations from the call to the answer. */
+/** Records operations from the call to the reply. */
 export class Recorder {
   readonly records = new Records();
   failed = 0;
@@ -80,7 +80,7 @@ export class Recorder {
     const lateUs = this.nowUs;
     const answer = request.kind === "get" ? await by.late?.get(key) : undefined;
     if (answer !== undefined) return this.#add(by, key, request, { answer }, lateUs);
-    // Its operation begins only now: the refusal was no failure, and the time until then no pause.
+    // The operation begins only now: a stale reader's refusal is no failure, and its duration is no pause.
     const callUs = this.nowUs;
     this.#pauses.called(key, callUs);
     this.inFlight++;
@@ -101,7 +101,7 @@ export class Recorder {
     return given;
   }
 
-  /** Lists those of the keys that begin so. Each counts as read. */
+  /** Lists the prefix, and records a read for each of `keys` that has it. */
   async list(by: NamedClient, prefix: string, keys: readonly string[]): Promise<void> {
     const callUs = this.nowUs;
     const found = new Map<string | undefined, Answer>();
@@ -146,7 +146,7 @@ async function ask(client: Client, key: string, request: Request, timeoutMs: num
       : await client.delete(key, options);
     return { answer: answerOfWrite(result), epoch: result.epoch };
   } catch (error) {
-    // A client should not throw any other error. It could mean anything.
+    // A client should not throw any other error. If it does, the outcome is unknown.
     return { answer: answerOfError(error) ?? { kind: "unknown" }, error: asKvError(error).code };
   }
 }

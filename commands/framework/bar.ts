@@ -1,3 +1,5 @@
+/** A progress bar for commands that handle many keys. */
+
 import type { Io } from "./io.ts";
 
 const BAR_WIDTH = 30;
@@ -7,7 +9,7 @@ const SHOW_EVERY_MS = 100;
 export class Bar {
   #shownMs = 0;
 
-  /** @param total 0: nobody knows */
+  /** @param total 0 if the total is unknown */
   constructor(private readonly io: Io, private readonly total: number) {}
 
   show(done: number, keys: number, more = ""): void {

@@ -1,4 +1,4 @@
-/** The form of a subcommand, its context when it runs, and the exit codes. Imports no library: main.ts needs it. */
+/** The interface of a command, its context, common flags, and the exit codes. Imports no library: main.ts needs it. */
 
 import { type Io, jsonLine } from "./io.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -11,18 +11,18 @@ import { excerpt } from "../../core/platform/text.ts";
 export interface Command {
   /** A line for `kv help`. */
   readonly summary: string;
-  /** The words behind `kv `, such as `get KEY [flags]`. */
+  /** The syntax after `kv `, such as `get KEY [flags]`. */
   readonly usage: string;
   /** A few lines for `kv help NAME`. */
   readonly description: string;
   /** Complete command lines that can be typed as they are. */
   readonly examples: readonly string[];
-  /** How many arguments there may be beside the flags, inclusive; absent: none. */
+  /** The least and the most arguments, not counting flags. Default: none. */
   readonly arity?: readonly [least: number, most: number];
   readonly flags: readonly Flag[];
-  /** It makes a few calls and ends. So its client uses `CliTransport`, which is loaded faster. */
+  /** The command makes only a few calls, so its client uses `CliTransport`, which loads faster. */
   readonly isBrief?: boolean;
-  /** All that the first argument may be; absent: anything. */
+  /** The allowed values of the first argument. Default: any. */
   readonly choices?: readonly string[];
   /** Resolves with the exit code. If it throws, the message is printed, and `exitCodeOf` gives the exit code. */
   run(context: Context): Promise<number>;
@@ -31,22 +31,22 @@ export interface Command {
 /** The input of one run. */
 export interface Context {
   readonly io: Io;
-  /** The words beside the flags. */
+  /** The positional arguments. */
   readonly args: readonly string[];
   readonly flags: FlagValues;
-  /** The flags as they were typed, by name without dashes. */
+  /** Only the flags that the user typed, by name without dashes. */
   readonly typed: Readonly<Record<string, unknown>>;
-  /** The settings: flags before `cfg.yaml` before defaults. */
+  /** The settings: flags override `cfg.yaml`, which overrides the defaults. */
   readonly config: Config;
   /**
-   * Opens a client of the cluster at these addresses, separated by commas. Without them --addr counts, then the
-   * environment variable KV_ADDR, then port 9666 of this machine. `tls` is as in the settings. It is closed after the run.
+   * Opens a client, which is closed after the run. `addresses` defaults to --addr, then to KV_ADDR, then to port 9666 of
+   * this machine. `tls` defaults to the setting.
    */
   connect(addresses?: string, tls?: string): Promise<Client>;
   readonly commands: Commands;
 }
 
-/** All commands, for those that are about others. */
+/** The table of commands, for the shell and for completion. */
 export interface Commands {
   readonly names: readonly string[];
   /** Rejects with {@link UsageError} if there is no such command. */
@@ -91,7 +91,7 @@ export class FlagValues {
     return value === undefined ? undefined : Number(value);
   }
 
-  /** In milliseconds; typed as in 30s. */
+  /** The milliseconds of a flag such as `--ttl 1h30m`. */
   duration(name: string): number | undefined {
     const value = this.text(name);
     if (value === undefined) return undefined;
@@ -114,11 +114,11 @@ export interface Flag {
   readonly name: string;
   /** A line for the help. */
   readonly description: string;
-  /** Stands for the value in the help, such as ADDR; `a|b` allows only these two. Undefined for a switch: it has none. */
+  /** The placeholder in the help, such as ADDR; `a|b` allows only these two values. Undefined for a switch. */
   readonly value?: string | undefined;
-  /** Counts if the flag is absent; shown in the help. */
+  /** Applies if the flag is absent; shown in the help. */
   readonly default?: string;
-  /** Bounds of a whole number, inclusive. Other values have no `min`. */
+  /** Bounds of an integer, inclusive. Other values have no `min`. */
   readonly min?: number;
   readonly max?: number;
   /** The integer counts units of this many milliseconds, so the flag also takes a duration. */
@@ -135,47 +135,46 @@ export function flag(
   return { name: name!, value, description, ...more };
 }
 
-export const outputFlag = flag("output simple|json", "print text for people, or JSON for programs", {
+export const outputFlag = flag("output simple|json", "output format", {
   default: "simple",
 });
 
 export const cfgFlag = flag(
   "cfg FILE",
-  "configuration file; without it cfg.yaml in this folder, if there is one",
+  "configuration file (default ./cfg.yaml, if it exists)",
 );
 
 /** The flags of every command that is a client of a cluster. */
 export const clientFlags: readonly Flag[] = [
   flag(
     "addr ADDRS",
-    "servers of the cluster, separated by commas; :9666 is port 9666 of this machine. Without it the " +
-      "environment variable KV_ADDR counts, then :9666",
+    "servers of the cluster, separated by commas; :9666 is port 9666 of this machine (default $KV_ADDR, then :9666)",
   ),
   cfgFlag,
 ];
 
 export const httpFlag = flag(
   "http ADDR",
-  "also answer HTTP there: / is a page that shows the cluster, /metrics is for Prometheus, /livez and /readyz for " +
+  "also serve HTTP at this address: / is the status page, /metrics is for Prometheus, /livez and /readyz for " +
     "load balancers",
 );
 
 export const insecureFlag = flag(
   "insecure",
-  "listen on an address that others reach, though there are no certificates: everybody there may do everything",
+  "listen on a non-loopback address without TLS; every client that reaches it has full access",
 );
 
-/** The flags of every command that runs a server, beside `addr`. */
+/** The flags of every command that runs a server, besides `addr`. */
 export const serverFlags: readonly Flag[] = [
   flag(
     "end-with-stdin",
-    "end when standard input ends; for programs that start servers, so that no server outlives them",
+    "stop when standard input is closed, so that the server does not outlive the program that started it",
   ),
   cfgFlag,
   flag(
     "advertise ADDR",
-    "the address at which others reach this server, if it is not --addr, as in a container. Without a port it has " +
-      "the same one",
+    "the address at which others reach this server, if it differs from --addr, as in a container. " +
+      "The port defaults to that of --addr",
   ),
   httpFlag,
   insecureFlag,
@@ -197,7 +196,7 @@ export function refuseTyped(
   }
 }
 
-/** The numbers are a promise to scripts. */
+/** Scripts rely on these numbers: they never change. */
 export const ExitCode = {
   done: 0,
   /** Not found, or the condition of a write does not hold. */
@@ -206,23 +205,23 @@ export const ExitCode = {
   violated: 1,
   /** The command line, the configuration, a key or a value is wrong. */
   usage: 2,
-  /** Unavailable, or timed out: nothing was done, and it may be tried again. */
+  /** Unavailable, or timed out: nothing was done, so a retry is safe. */
   unavailable: 3,
-  /** The change was begun, but is not complete. It goes on by itself, or the message tells how. */
+  /** The change has started but is not complete. It continues in the background, or the message says how to finish it. */
   unfinished: 4,
   /** A write may or may not have taken effect. */
   outcomeUnknown: 5,
   other: 6,
-  /** A mistake in kv itself, see `endAtBugs` in main.ts. */
+  /** A bug in kv; see `endAtBugs` in main.ts. */
   bug: 7,
 } as const;
 
-/** The change was begun, but the command cannot see that it is complete. */
+/** The change has started, but the command cannot confirm that it is complete. */
 export class UnfinishedError extends Error {
   override name = "UnfinishedError";
 }
 
-const OF_CODE: Readonly<Record<ErrorCode, number>> = {
+const EXIT_CODE_OF: Readonly<Record<ErrorCode, number>> = {
   "wrong-owner": ExitCode.unavailable,
   "unavailable": ExitCode.unavailable,
   "unreachable": ExitCode.unavailable,
@@ -242,7 +241,7 @@ const OF_CODE: Readonly<Record<ErrorCode, number>> = {
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UsageError) return ExitCode.usage;
   if (error instanceof UnfinishedError) return ExitCode.unfinished;
-  if (error instanceof KvError) return OF_CODE[error.code];
+  if (error instanceof KvError) return EXIT_CODE_OF[error.code];
   if (error instanceof CoordinatorError) {
     return error.fault === "connection-loss" ? ExitCode.unavailable : ExitCode.other;
   }

@@ -1,6 +1,6 @@
 /**
- * Standard input, output and error as commands see them: results go to `out`, messages for people to `err`. And the
- * forms in which bytes, times and sizes are printed. Imports no library: main.ts needs it.
+ * The standard streams and signals as commands see them: results go to `out`, messages to `err`. Also formats durations
+ * and sizes. Imports no library: main.ts needs it.
  */
 
 import { KvError } from "../../core/platform/errors.ts";
@@ -10,25 +10,25 @@ export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "./escapes.t
 
 export interface Io {
   readonly stdinIsTerminal: boolean;
-  /** The width of the terminal that shows standard output; absent: it goes elsewhere. */
+  /** The width of the terminal that shows standard output; undefined for a pipe or a file. */
   readonly columns?: number | undefined;
-  /** Each answer takes one line, as in the shell. */
+  /** Set in the shell: each result takes one line, and standard input is not the command's. */
   readonly isLineByLine?: boolean;
-  /** Shows a text in the last line of the terminal, in place of the one before; "" takes it away. Absent: nobody looks. */
+  /** Replaces the progress line; "" clears it. Undefined if standard error is not a terminal. */
   progress?(text: string): void;
-  /** Resolves when the user types Ctrl-C; absent: that is a signal. */
+  /** Resolves when the user types Ctrl-C in the shell. Elsewhere it is undefined, and Ctrl-C is a signal. */
   interrupted?(): Promise<void>;
   /** Reports that a conditional write did not happen. A script fails then, even if later commands succeed. */
   conditionFailed?(): void;
-  /** Writes to standard output. Throws if that cannot be done: a full disk, or a reader that has gone away. */
+  /** Writes to standard output. Throws if the disk is full or the pipe is closed. */
   out(text: string | Uint8Array): void;
   /** Writes a message and a line end to standard error. Characters that a terminal would obey are escaped. */
   err(line: string): void;
-  /** Standard input, piece by piece. */
+  /** Standard input, in chunks. */
   stdin(): AsyncIterable<Uint8Array>;
 }
 
-/** The process's own. */
+/** The streams of this process. */
 export function systemIo(): Io {
   const encoder = new TextEncoder();
   const show = (text: string) => quietly(() => writeAll(Deno.stderr, encoder.encode(`\r\x1b[K${text}`)));
@@ -42,12 +42,12 @@ export function systemIo(): Io {
   };
 }
 
-/** For servers: they go on when nobody can read what they print. */
+/** Ignores errors of standard output: a server keeps running when its reader is gone. */
 export function unheeded(io: Io): Io {
   return { ...io, out: (text) => quietly(() => io.out(text)) };
 }
 
-/** The result; undefined if it fails, and that does no harm. */
+/** The result of `attempt`, or undefined if it throws. For steps whose failure does no harm. */
 export function quietly<T>(attempt: () => T): T | undefined {
   try {
     return attempt();
@@ -56,7 +56,7 @@ export function quietly<T>(attempt: () => T): T | undefined {
   }
 }
 
-/** A terminal or pipe that another process has made non-blocking takes a part at a time. */
+/** A terminal or pipe that another process has made non-blocking accepts partial writes. */
 function writeAll(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8Array): void {
   for (let written = 0; written < bytes.length;) {
     try {
@@ -71,8 +71,7 @@ function writeAll(stream: { writeSync(bytes: Uint8Array): number }, bytes: Uint8
 const KILLED = 130;
 
 /**
- * From now on the first of these signals only resolves the promise; a second one ends the process at once. In the shell it is
- * resolved by Ctrl-C.
+ * Resolves at the first of these signals; a second one ends the process at once. In the shell it resolves at Ctrl-C.
  */
 export function stopSignal<S extends Deno.Signal>(
   io: Pick<Io, "err" | "interrupted">,
@@ -92,7 +91,7 @@ export function stopSignal<S extends Deno.Signal>(
   return first.promise;
 }
 
-/** All of standard input, as a value. Reads no further than the longest value goes: the input may have no end. */
+/** All of standard input, as a value. Stops reading at the largest value size, because the input may be endless. */
 export async function readValue(io: Io): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let length = 0;

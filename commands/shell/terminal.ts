@@ -1,4 +1,4 @@
-/** The shell at a terminal: prompt, history, and keys with a meaning of their own. */
+/** The shell at a terminal: prompt, completion, history and its search. */
 
 import process from "node:process";
 import { createInterface, type Interface } from "node:readline";
@@ -19,7 +19,7 @@ export const PROMPT = "kv@ds$ ";
 export async function runTerminal(shell: Shell, io: Io): Promise<number> {
   const history = new History(historyPath(environment));
   const lines = history.load();
-  /** Ends the command that runs; undefined: none does, or it ends by itself. */
+  /** Interrupts the running command. Undefined if none is running, or it cannot be interrupted. */
   let interrupt: (() => void) | undefined;
   const readline = openReadline(
     shell,
@@ -48,7 +48,7 @@ export async function runTerminal(shell: Shell, io: Io): Promise<number> {
       io.err(messageOf(error));
     }
     interrupt = undefined;
-    // Lines that were typed before Ctrl-D are still carried out.
+    // Lines that were typed before Ctrl-D still run.
     if (!closed) readline.prompt();
   }
   closed = true;
@@ -92,21 +92,21 @@ function dropLine(readline: Interface): void {
 const KEYS_SHOWN_MAX = 50;
 const KEYS_WAIT_MS = 1000;
 
-/** All that the last word of the line may become, and that word. */
+/** The completions of the line's last word, and that word. */
 async function complete(
   { names, commands, session: { client } }: Shell,
   line: string,
 ): Promise<[string[], string]> {
   const last = /\S*$/.exec(line)![0];
   const [name, ...rest] = line.trimStart().split(/\s+/);
-  const beginningSo = (words: readonly string[]) =>
+  const matching = (words: readonly string[]) =>
     words.filter((word) => word.startsWith(last)).map((word) => `${word} `);
-  if (rest.length === 0) return [beginningSo(names), last];
-  if (name === "help") return [beginningSo(names), last];
+  if (rest.length === 0) return [matching(names), last];
+  if (name === "help") return [matching(names), last];
   const { flags, choices, usage } = await commands.load(name!);
   const flagNames = [...flags.map((flag) => flag.name), ...settingFlags(name!)];
-  if (last.startsWith("--")) return [beginningSo(flagNames.map((flag) => `--${flag}`)), last];
-  if (choices !== undefined && rest.length === 1) return [beginningSo(choices), last];
+  if (last.startsWith("--")) return [matching(flagNames.map((flag) => `--${flag}`)), last];
+  if (choices !== undefined && rest.length === 1) return [matching(choices), last];
   if (!/KEY|PREFIX/.test(usage) || rest.length > 1 && name === "put") return [[], last];
   const keys: string[] = [];
   const options = { keysOnly: true, limit: KEYS_SHOWN_MAX, timeoutMs: KEYS_WAIT_MS };
@@ -115,13 +115,13 @@ async function complete(
 }
 
 /**
- * Ctrl-R: the prompt shows the latest line that contains what is typed from then on. Ctrl-R again looks further back, Enter
- * carries the line out, and Escape ends the search.
+ * Ctrl-R: the prompt shows the latest line that contains what is typed from then on. Ctrl-R again searches further back,
+ * Enter runs the line, and Escape ends the search.
  */
 class Search {
   #isOn = false;
-  /** How many later ones are passed over. */
-  #passed = 0;
+  /** The number of newer matches that are skipped. */
+  #skipped = 0;
   #found: string | undefined;
 
   constructor(private readonly readline: Interface, private readonly lines: readonly string[]) {
@@ -140,7 +140,7 @@ class Search {
 
   #pressed({ ctrl, name }: { readonly ctrl: boolean; readonly name?: string }): void {
     if (ctrl && name === "r") {
-      this.#passed = this.#isOn ? this.#passed + 1 : 0;
+      this.#skipped = this.#isOn ? this.#skipped + 1 : 0;
       this.#isOn = true;
       this.#show();
     } else if (this.#isOn && (name === "return" || name === "enter")) this.#end();
@@ -149,7 +149,7 @@ class Search {
       this.#end();
       this.readline.prompt(true);
     } else if (this.#isOn) {
-      this.#passed = 0;
+      this.#skipped = 0;
       this.#show();
     }
   }
@@ -162,7 +162,7 @@ class Search {
   #show(): void {
     const wanted = this.readline.line;
     const found = this.lines.filter((line) => line.includes(wanted)).reverse();
-    this.#found = found[Math.min(this.#passed, found.length - 1)];
+    this.#found = found[Math.min(this.#skipped, found.length - 1)];
     this.readline.setPrompt(`(${this.#found ?? "no such line"}) search: `);
     this.readline.prompt(true);
   }
@@ -178,12 +178,12 @@ export function historyPath(env: (name: string) => string | undefined): string |
   return home ? `${home}/.local/state/kv/history` : undefined;
 }
 
-/** The lines typed in earlier runs of the shell. If they cannot be read or kept, the shell works all the same. */
+/** The lines typed in earlier runs of the shell. The shell also works if the file cannot be read or written. */
 export class History {
   /** Without a `path` nothing is kept. */
   constructor(private readonly path: string | undefined) {}
 
-  /** The last lines, the oldest first. Shortens a file that is twice as long. */
+  /** The latest lines, oldest first. Truncates the file when it has twice as many. */
   load(): string[] {
     return this.#quietly((path) => {
       const texts = Array.from(fileLines(path), (line) => quietly(() => line.text()) ?? "");
@@ -194,7 +194,7 @@ export class History {
     }) ?? [];
   }
 
-  /** Writes at once, so that a killed shell and two shells side by side keep theirs. Only the user may read the file. */
+  /** Writes at once, so that killed and concurrent shells keep their lines. Only the user may read the file. */
   append(line: string): void {
     if (line.trim() === "") return;
     this.#quietly((path) => {

@@ -1,12 +1,12 @@
 /**
- * Assertions, also in production. A value that should be impossible is a mistake in kv. The process must not go on
- * with it: it could write it to its disk, or send it to others.
+ * Assertions, which stay on in production. An impossible value is a bug in kv. The process must not continue with it: it
+ * could write it to disk, or replicate it.
  *
- * Assert only what this program itself must ensure. Bytes, messages, settings and files come from outside: whoever
- * finds them wrong throws a `KvError`.
+ * Assert only what this program itself must ensure. Bytes, messages, settings and files come from outside: code that
+ * finds them invalid throws a `KvError`.
  */
 
-/** A mistake in kv, found by `assert` or `known`. Nobody catches it: it has ended the process before. */
+/** A bug in kv, found by `assert` or `known`. No `catch` sees it: the process has ended by then. */
 export class Bug extends Error {
   override name = "Bug";
 }
@@ -16,7 +16,7 @@ export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) end(`this must be true, and is not: ${what}`);
 }
 
-/** The value, which must be there. `what` names it, such as "the owner of the slot". */
+/** Returns the value, which must be defined. `what` names it, such as "the owner of the slot". */
 export function known<T>(value: T | undefined | null, what: string): T {
   if (value === undefined || value === null) end(`this must be known, and is not: ${what}`);
   return value;
@@ -24,7 +24,7 @@ export function known<T>(value: T | undefined | null, what: string): T {
 
 /**
  * Reports the bug as an uncaught error, which ends the process here and now. An exception would first meet the
- * `catch` of some caller, made for other errors. It is only thrown where a test listens to "error" and prevents the
+ * `catch` of some caller, written for other errors. It is only thrown where a test listens to "error" and prevents the
  * end.
  */
 function end(message: string): never {

@@ -1,3 +1,5 @@
+/** CRC-32 for the stored formats, with seeds that bind a checksum to its position. */
+
 import { crc32 as zlibCrc32 } from "node:zlib";
 
 /** Up to this length the loop below costs less than zlib, which needs a view of the bytes, too. */
@@ -10,7 +12,7 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
   return zlibCrc32(bytes, seed);
 }
 
-/** The same of the bytes from `from` to `to`. */
+/** As {@link crc32}, of the bytes from `from` to `to`. */
 export function crc32Within(bytes: Uint8Array, from: number, to: number, seed = 0): number {
   return to - from <= LOOP_BYTES_MAX
     ? sliced(bytes, from, to, seed)
@@ -50,8 +52,8 @@ function crcTables(): Int32Array {
 }
 
 /**
- * Returns a function that tells which bits a seed flips in the CRC of `length` bytes. A CRC is linear, so that does not
- * depend on the bytes: nobody has to read them again.
+ * Returns a function that computes which bits a seed flips in the CRC of `length` bytes. A CRC is linear, so that does not
+ * depend on the bytes: a checksum can be reseeded without reading them.
  */
 export function seedEffects(length: number): (seed: number) => number {
   const zeros = new Uint8Array(length);
@@ -64,7 +66,7 @@ export function seedEffects(length: number): (seed: number) => number {
 
 /**
  * Seed for the checksum of a frame's header. The frame is then valid only at its own position, so a misplaced or
- * stale block is noticed. It is valid only in its own folder, so no value can hold a forged frame: clients do not
+ * stale block is noticed. It is valid only in its own data directory, so no value can hold a forged frame: clients do not
  * know the salt.
  */
 export function placeSeed(salt: number, position: number): number {

@@ -170,7 +170,7 @@ function brokenRelations(config: Config, given: Given): string[] {
   });
 }
 
-/** Texts for people have lines of at most so many characters. */
+/** The line width of help texts and of `cfg.yaml`. */
 export const WIDTH = 100;
 
 /** The settings that `command` has as flags, each with a value. */
@@ -192,15 +192,17 @@ export function settingsHelp(command: string): string {
   }).join("");
 }
 
+/** A default as a flag would have it. */
 export function shown(value: unknown): string {
   return Array.isArray(value) ? value.join(",") : String(value);
 }
 
+/** The phrase with a capital and a full stop. */
 export function sentence(form: string): string {
   return `${form[0]!.toUpperCase()}${form.slice(1)}.`;
 }
 
-/** Breaks `text` at blanks into lines of at most `width` characters, each after `prefix`. */
+/** Breaks `text` at spaces into lines of at most `width` characters, each after `prefix`. */
 export function wrap(text: string, width: number, prefix: string): string[] {
   const lines: string[] = [];
   let line = "";

@@ -1,5 +1,5 @@
 /**
- * Errors that one process may tell another. The code never changes; the message names the problem and the way out.
+ * Errors that can be sent to another process. The codes are stable; the message names the problem and the way out.
  */
 
 export type ErrorCode =
@@ -41,7 +41,7 @@ export class KvError extends Error {
 /** The other process did not answer in time, or the connection broke. It may have handled the request. */
 export class UnreachableError extends KvError {
   override name = "UnreachableError";
-  /** Why there is nobody at the address, such as "connection refused". Then nothing was sent. Otherwise undefined. */
+  /** Set if no server is at the address, with a reason such as "connection refused". Then nothing was sent. */
   readonly absence: string | undefined;
   constructor(message: string, options: ErrorOptions & { absence?: string | undefined } = {}) {
     super("unreachable", message, {}, options);

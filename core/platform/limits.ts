@@ -1,4 +1,4 @@
-/** Bounds that the configuration and the ring both check. */
+/** Limits that several layers check: the configuration, the ring, servers and clients. */
 
 /** Slots of the smallest ring. */
 export const MSN_MIN = 13;
@@ -9,7 +9,7 @@ export const MSN_MAX = 1021;
  * 1 MiB (`jute.maxbuffer`), and closes the connection when a larger one comes. The rest is for paths and headers.
  */
 export const COORDINATOR_BYTES_MAX = 1_000_000;
-/** Levels of the largest data folder: 3 x 5 x 7 x 11 = 1155 files. */
+/** Levels of the largest data directory: 3 x 5 x 7 x 11 = 1155 files. */
 export const LEVELS_MAX = 4;
 /** Bytes of the longest key that a cluster can be set to take. */
 export const KEY_BYTES_MAX = 2 ** 12;
@@ -17,14 +17,14 @@ export const KEY_BYTES_MAX = 2 ** 12;
 export const VALUE_BYTES_MAX = 2 ** 21;
 /** The longest TTL: 100 years. */
 export const TTL_MS_MAX = 100 * 366 * 24 * 3_600_000;
-/** A shorter promise would end between two heartbeats of a busy node. */
+/** A shorter lease would expire between two heartbeats of a busy node. */
 export const PROMISE_MS_MIN = 100;
 /**
- * Results of a client that a slot remembers. When there are more, the earlier half is dropped. A client with
- * more writes under way in one slot may not learn the earliest outcomes if the owner fails.
+ * Results per client that a slot keeps for deduplication. When there are more, the earlier half is dropped. A client with
+ * more writes in flight in one slot may not learn the earliest outcomes if the owner fails.
  */
 export const RESULTS_MAX = 8192;
-/** Replies to a watch that may be on their way. The client tells when it has taken half as many. */
+/** The flow-control window of a watch, in replies. The client acknowledges after half as many. */
 export const UNTAKEN_MAX = 16;
 
 /** By trial division, so for small numbers. */

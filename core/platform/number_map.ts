@@ -1,7 +1,9 @@
+/** A hash map with integer keys that does not burden the garbage collector. */
+
 const CELLS_MIN = 8;
 
 /**
- * A map from whole numbers, for entries that come and go all the time: open addressing with linear probing.
+ * A map from integers, for short-lived entries: open addressing with linear probing.
  *
  * A Map replaces its table after some deletions, and each former table points to the next. Once one of them is in V8's old
  * generation, all that passes through the Map outlives the young one. Then each collection takes 25 ms instead of one.
@@ -28,7 +30,7 @@ export class NumberMap<T extends object | true> {
     if (4 * this.#size > cells.length) this.#grow();
   }
 
-  /** Takes the entry out, and returns its value. Later entries close the gap (Knuth, TAOCP vol. 3, 6.4, algorithm R). */
+  /** Removes the entry, and returns its value. Later entries close the gap (Knuth, TAOCP vol. 3, 6.4, algorithm R). */
   take(key: number): T | undefined {
     const cells = this.#cells;
     const mask = cells.length - 1;
@@ -51,7 +53,7 @@ export class NumberMap<T extends object | true> {
     return this.#unordered().sort((a, b) => a[0] - b[0]);
   }
 
-  /** Their values. */
+  /** The values, in the order of their keys. */
   values(): T[] {
     return this.entries().map((entry) => entry[1]);
   }

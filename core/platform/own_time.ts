@@ -1,27 +1,29 @@
+/** Timing under load: a clock that excludes this process's pauses, throttling, and an adaptive timeout. */
+
 import type { Cancel, Clock } from "./ports.ts";
 
 const TICK_MS = 50;
-/** A timer that is late by no more than this is as good as in time. */
+/** A timer that is late by no more than this counts as on time. */
 const LATE_MS = 10;
 const PERIOD_MS = 60_000;
 
 /**
- * A clock that stands still while this process does: on a busy or suspended machine, or behind its own disk. Meanwhile it
- * could not hear others, so their silence says nothing.
+ * A clock that stops while this process is paused: on a busy or suspended machine, or blocked by its disk. During a pause
+ * the process cannot receive messages, so the silence of a peer is no evidence of its failure.
  */
 export class OwnTime {
   readonly stop: Cancel;
-  /** How long the process stood still in all, up to the last tick. */
-  #heldUpMs = 0;
+  /** The total duration of pauses, up to the last tick. */
+  #pausedMs = 0;
   #tickedMs: number;
-  /** The longest time that it stood still in this period, and in the one before. */
+  /** The longest pause in this period, and in the one before. */
   #longestMs: readonly [number, number] = [0, 0];
 
   constructor(private readonly clock: Clock) {
     let sinceMs = this.#tickedMs = clock.monotonicMs();
     this.stop = clock.every(TICK_MS, () => {
       const lateMs = this.#lateMs();
-      this.#heldUpMs += lateMs;
+      this.#pausedMs += lateMs;
       this.#tickedMs = clock.monotonicMs();
       const [longestMs, beforeMs] = this.#longestMs;
       const isOver = this.#tickedMs - sinceMs >= PERIOD_MS;
@@ -31,10 +33,10 @@ export class OwnTime {
   }
 
   nowMs(): number {
-    return this.clock.monotonicMs() - this.#heldUpMs - this.#lateMs();
+    return this.clock.monotonicMs() - this.#pausedMs - this.#lateMs();
   }
 
-  /** How long the process stood still at a time, within the last one to two minutes. Up to a tick of it is not seen. */
+  /** The longest pause in the last one to two minutes. It may be up to one tick too short. */
   get longestPauseMs(): number {
     return Math.max(...this.#longestMs);
   }
@@ -46,36 +48,36 @@ export class OwnTime {
   }
 }
 
-const [REST_MS_MIN, REST_MS_MAX] = [1, 100];
+const [SLEEP_MS_MIN, SLEEP_MS_MAX] = [1, 100];
 
-/** Rests behind a step of work that nobody waits for. On a busy machine the step takes longer, and so does the rest. */
+/** Throttles background work: sleeps `times` as long as the step since `startMs` took, so longer on a busy machine. */
 export function restBehind(clock: Clock, startMs: number, times: number): Promise<void> {
-  const restMs = times * (clock.monotonicMs() - startMs);
-  return clock.sleep(Math.max(REST_MS_MIN, Math.min(REST_MS_MAX, restMs)));
+  const sleepMs = times * (clock.monotonicMs() - startMs);
+  return clock.sleep(Math.max(SLEEP_MS_MIN, Math.min(SLEEP_MS_MAX, sleepMs)));
 }
 
-/** Somebody may be silent for so many times as long as the slowest of its last answers took. */
+/** The timeout is this multiple of the peer's slowest recent reply. */
 const TIMES = 4;
 const PATIENCE_MS_MAX = 2000;
-/** A slow answer counts half after this time. */
+/** The weight of a slow reply halves in this time. */
 const HALF_LIFE_MS = 15_000;
 
-/** Tells how long somebody may be silent. One who answers slowly is busy, not dead. */
+/** An adaptive timeout for one peer. A peer that replies slowly is busy, not dead. */
 export class Patience {
   #slowestMs = 0;
   #atMs = 0;
 
   answered(tookMs: number, nowMs: number): void {
-    this.#slowestMs = Math.max(tookMs, this.#fadedMs(nowMs));
+    this.#slowestMs = Math.max(tookMs, this.#decayedMs(nowMs));
     this.#atMs = nowMs;
   }
 
-  /** At least `leastMs`, which is enough for one who is quick. */
+  /** The timeout now: at least `leastMs`, which is enough for a fast peer. */
   ms(leastMs: number, nowMs: number): number {
-    return Math.max(leastMs, Math.min(PATIENCE_MS_MAX, TIMES * this.#fadedMs(nowMs)));
+    return Math.max(leastMs, Math.min(PATIENCE_MS_MAX, TIMES * this.#decayedMs(nowMs)));
   }
 
-  #fadedMs(nowMs: number): number {
+  #decayedMs(nowMs: number): number {
     return this.#slowestMs * 0.5 ** ((nowMs - this.#atMs) / HALF_LIFE_MS);
   }
 }

@@ -1,29 +1,31 @@
+/** Detects a cold page cache, and prefetches values off the event loop while it is cold. */
+
 import type { Clock } from "./ports.ts";
 
 /** A read that takes longer than these two together has waited for the disk. */
 const [MISS_MS, MISS_MS_PER_BYTE] = [0.1, 1e-6];
-/** The cache is cold after so many misses among about so many reads. A few are no sign: other processes interrupt reads. */
+/** The cache is cold after this many misses in about this many reads. A few prove nothing: reads get preempted. */
 const [MISSES_MAX, RECENT_READS] = [10, 256];
-/** A read behind a prefetch never misses. So the cache counts as cold for this time, and then gets a new chance. */
+/** A read after a prefetch never misses. So the cache counts as cold for this time, and is then measured again. */
 const COLD_MS = 30_000;
 /** Prefetches that run at once. Each takes a file descriptor, and one of the threads that syncs need, too. */
 const LANES = 16;
 const BATCH_READS_MAX = 64;
-/** While so many wait, values are read at once. That holds up whoever asks for more. */
+/** While this many batches wait, values are read synchronously. That is backpressure on the clients. */
 const BATCHES_MAX = 16;
-/** The same if one takes so long. A node whose disk hangs must fall silent, so that another one takes over. */
+/** The same applies while a batch has run for this long. A node whose disk hangs must fall silent, so that another one takes over. */
 const BATCH_MS_MAX = 1000;
 
 type Read = () => Promise<void>;
 
 /** Keeps the event loop from waiting for the disk, where the system's page cache does not hold all values. */
 export class PageCache {
-  /** Each fades with the reads that follow. */
+  /** Recent misses, with exponential decay per read. */
   #misses = 0;
   #coldUntilMs = 0;
   /** Batches run one after the other. */
   #lastBatch = Promise.resolve();
-  /** The reads of the last one, until it begins. */
+  /** The reads of the last batch, until it starts. */
   #open: Read[] | undefined;
   #batches = 0;
   /** When the batch began that runs now. */
@@ -31,7 +33,7 @@ export class PageCache {
 
   constructor(private readonly clock: Clock) {}
 
-  /** Takes notice of a blocking read that has just ended. */
+  /** Records a blocking read that has just ended. */
   wasRead(bytes: number, startMs: number): void {
     const endMs = this.clock.monotonicMs();
     const isMiss = endMs - startMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
@@ -39,7 +41,7 @@ export class PageCache {
     if (this.#misses > MISSES_MAX) this.#coldUntilMs = endMs + COLD_MS;
   }
 
-  /** Each get asks, so it looks at the time only if it must. */
+  /** Every get calls this, so it reads the clock only when it must. */
   get isCold(): boolean {
     if (this.#coldUntilMs === 0) return false;
     const nowMs = this.clock.monotonicMs();
@@ -48,7 +50,7 @@ export class PageCache {
       nowMs - this.#runningSinceMs < BATCH_MS_MAX;
   }
 
-  /** Runs `read`, and never rejects. Those that come together end together, so that their answers share a message. */
+  /** Runs `read`, and never rejects. Reads of one batch resolve together, so that their replies share a message. */
   prefetch(read: Read): Promise<void> {
     if (this.#open === undefined || this.#open.length === BATCH_READS_MAX) {
       const batch = this.#open = [];

@@ -3,7 +3,7 @@ import type { KvError } from "./errors.ts";
 /**
  * The ports: all that logic knows of the world outside the process. Logic is given a {@link World}, or a part of it.
  * It never calls `Date.now`, `setTimeout`, `Math.random`, `Deno.*` or a library that does. The real implementations
- * are in this folder and in `core/rpc`. Those of the simulation, driven by one seed, are in `tests/sim/world`.
+ * are in this directory and in `core/rpc`. Those of the simulation, driven by one seed, are in `tests/sim/world`.
  */
 export interface World {
   readonly clock: Clock;
@@ -13,7 +13,7 @@ export interface World {
   readonly log: Log;
 }
 
-/** Stops a timer, a watch or a lock. To call it twice does nothing. */
+/** Stops a timer, a watch or a lock. A second call does nothing. */
 export type Cancel = () => void;
 
 export interface Clock {
@@ -67,7 +67,7 @@ export interface DiskFile {
   /** Writes `bytes` at `offset` into the page cache. If it fails with `full`, a part may have been written. */
   write(bytes: Uint8Array, offset: number): void;
   truncate(sizeBytes: number): void;
-  /** fdatasync, beside the event loop. Resolves when all writes before the call are on stable storage. */
+  /** fdatasync, off the event loop. Resolves when all writes before the call are on stable storage. */
   sync(): Promise<void>;
   /** fdatasync, blocking. It is faster if little was written. */
   syncNow(): void;
@@ -78,30 +78,30 @@ export interface DiskFile {
 export interface Disk {
   /** Opens for reading and writing. `create`: "never" fails with not-found, "new" fails with exists. */
   open(path: string, create: "never" | "new" | "if-missing"): DiskFile;
-  /** Names in the folder, sorted; `not-found` if there is no such folder. */
+  /** Names in the directory, sorted; `not-found` if there is no such directory. */
   list(path: string): string[];
   exists(path: string): boolean;
   /** Whether the file has another name too, as backups do that share it. */
   isShared(path: string): boolean;
-  /** Has the system read these bytes into its page cache, beside the event loop. Errors are left to the read that follows. */
+  /** Has the system read these bytes into its page cache, off the event loop. Errors are left to the read that follows. */
   prefetch(path: string, offset: number, bytes: number): Promise<void>;
   /** Whether that is worth it for a single value: reads have lately missed the page cache. */
   isCold(): boolean;
-  /** Creates the folder and its parents, unless they exist. Durable only after {@link syncFolder} of the parent. */
+  /** Creates the directory and its parents, unless they exist. Durable only after {@link syncFolder} of the parent. */
   makeFolder(path: string): void;
-  /** Beside the event loop. */
+  /** Off the event loop. */
   rename(from: string, to: string): Promise<void>;
   /** The same, blocking. */
   renameNow(from: string, to: string): void;
-  /** Removes the file, which nobody reads any more. The room of a large one may come back a little later. */
+  /** Removes a file that is no longer read. The space of a large one may be freed a little later. */
   remove(path: string): void;
-  /** Makes creations, renames and removals in this folder durable, beside the event loop. */
+  /** Makes creations, renames and removals in this directory durable, off the event loop. */
   syncFolder(path: string): Promise<void>;
   /** The same, blocking. */
   syncFolderNow(path: string): void;
   /**
-   * Takes the exclusive lock on the folder (flock), or fails with `locked` at once. Some file systems lock no folders:
-   * there it locks a file in the folder, and warns.
+   * Takes the exclusive lock on the directory (flock), or fails with `locked` at once. Some file systems cannot lock directories:
+   * there it locks a file in the directory, and warns.
    */
   lock(folder: string, warn: (message: string) => void): Cancel;
   /** Free bytes of the file system that holds `path`; Infinity if it does not say. */
@@ -136,7 +136,7 @@ export interface Outgoing<M> {
 
 /** The sending half at the end that answers. It can also make the other side wait. */
 export interface Replies<M> extends Outgoing<M> {
-  /** Receives no more messages until `resume`, except a few that are on their way. The others wait at the sender. */
+  /** Receives no more messages until `resume`, except a few that are in flight. The others wait at the sender. */
   pause(): void;
   resume(): void;
 }
@@ -144,7 +144,7 @@ export interface Replies<M> extends Outgoing<M> {
 /** The receiving half of a stream, at either end. `closed` is called exactly once, and last. */
 export interface Incoming<M> {
   message(message: M): void;
-  /** There is room again after `send` returned false. */
+  /** The buffer has drained after `send` returned false. */
   drained?(): void;
   /** The client has ended its half, and all its messages have come. Servers only. */
   ended?(): void;
@@ -161,7 +161,7 @@ export interface Peer {
   readonly token: string | undefined;
 }
 
-/** Whoever calls a method. */
+/** The authenticated caller of a method, with its rights. */
 export interface Caller {
   /** It may do everything. */
   readonly isAdmin: boolean;
@@ -171,7 +171,7 @@ export interface Caller {
   refusalOfAll(from: Uint8Array, until: Uint8Array): KvError | undefined;
 }
 
-/** A server of the cluster. Without certificates everybody counts as one. */
+/** A server of the cluster. Without TLS every caller counts as one. */
 export const MEMBER: Caller = {
   isAdmin: true,
   refusal: () => undefined,
@@ -214,8 +214,8 @@ export interface Listener {
 
 /**
  * Messages between processes. They may be lost or late, but never corrupted. If a handler throws a `KvError`, the
- * caller gets the same. If the connection breaks or the time limit passes, the caller gets an `UnreachableError`;
- * then nobody knows whether the request was handled.
+ * caller gets the same. If the connection breaks or the timeout passes, the caller gets an `UnreachableError`;
+ * then it is unknown whether the request was handled.
  */
 export interface Transport {
   call<Q, A>(to: Address, method: Method<Q, A>, request: Q, timeoutMs: number): Promise<A>;
@@ -228,5 +228,5 @@ export interface Transport {
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** Writes a line for people to standard error. `fields` are appended as `name=value`. */
+/** Writes a log line to standard error. `fields` are appended as `name=value`. */
 export type Log = (level: LogLevel, message: string, fields?: Record<string, unknown>) => void;

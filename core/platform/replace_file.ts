@@ -1,7 +1,9 @@
+/** Reads and atomically replaces whole files through the disk port. */
+
 import { type Disk, DiskError } from "./ports.ts";
 
 /**
- * Replaces a whole file by these parts, and rests behind each. After a crash at any moment it has the old content or the
+ * Replaces a whole file by these parts, and awaits `rest` after each. After a crash at any moment it has the old content or the
  * new one.
  */
 export async function replaceFile(
@@ -26,7 +28,7 @@ export async function replaceFile(
     isWhole = true;
   } finally {
     file.close();
-    // On a full disk somebody else needs the room.
+    // The disk may be full, so free the space.
     if (!isWhole) disk.remove(`${path}.new`);
   }
   await disk.rename(`${path}.new`, path);

@@ -19,8 +19,26 @@ const SERVERS = ["master", "data", "standby", "up"];
 const MASTERS = ["master", "up"];
 const NODES = ["data", "standby", "up"];
 const CLIENTS = [
-  ...["shell", "bench", "up", "get", "put", "del", "add", "list", "count", "watch", "export", "import"],
-  ...["dump", "status", "explain", "plan", "admin", "user", "backup", "restore"],
+  "shell",
+  "bench",
+  "up",
+  "get",
+  "put",
+  "del",
+  "add",
+  "list",
+  "count",
+  "watch",
+  "export",
+  "import",
+  "dump",
+  "status",
+  "explain",
+  "plan",
+  "admin",
+  "user",
+  "backup",
+  "restore",
 ];
 
 const KIB = 2 ** 10;
@@ -37,7 +55,7 @@ const encryption = {
 };
 const coordinator = { section: "Coordinator", commands: SERVERS };
 const cluster = { section: "Cluster: fixed when the cluster is created", commands: SERVERS };
-const copying = { section: "Copies", commands: NODES };
+const replication = { section: "Replication", commands: NODES };
 const storage = { section: "Data nodes", commands: NODES };
 const client = { section: "Clients", commands: CLIENTS };
 
@@ -45,13 +63,13 @@ export const SETTINGS = {
   tls: orOff(text({
     ...encryption,
     about:
-      "The folder with the certificates of this process, as kv cert makes them. Then everything is encrypted, also on the " +
-      "way to ZooKeeper, and only those with a certificate or a token may do something.",
+      "The directory with this process's certificates, as kv cert writes them. With it, all connections " +
+      "use TLS, also those to ZooKeeper, and every client needs a certificate or a token.",
   }, { default: "off", pattern: /^[^\0]+$/, form: "directory" })),
 
   zk: addresses({
     ...coordinator,
-    about: "The ZooKeeper servers. Name all of them: if one fails, kv uses another.",
+    about: "The ZooKeeper servers. List all of them: if one fails, kv uses another.",
   }, {
     default: ["127.0.0.1:2181", "127.0.0.1:2281", "127.0.0.1:2381"],
     defaultPort: 2181,
@@ -67,29 +85,30 @@ export const SETTINGS = {
   sessionTimeoutMs: integer({
     ...coordinator,
     about:
-      "If ZooKeeper hears nothing from a process for this long, it takes the process for dead. ZooKeeper limits the " +
-      "value to 2 to 20 times its tickTime.",
+      "ZooKeeper expires the session of a process that is silent for this long. It clamps the value to " +
+      "2 to 20 times its tickTime.",
   }, { default: 3000, min: 500, max: 60_000, unit: "ms" }),
   callTimeoutMs: integer({
     ...coordinator,
-    about: "If a call to ZooKeeper takes longer, it has failed, and kv tries another server.",
+    about: "The timeout of one call to ZooKeeper; kv then tries another server. If it is not set, it is at " +
+      "most half of sessionTimeoutMs.",
   }, { default: 1000, min: 50, max: 30_000, unit: "ms" }),
   registerLockMs: integer({
     ...coordinator,
     commands: MASTERS,
-    about: "If a data node holds the lock `register` for longer, the active master breaks it.",
+    about: "The active master breaks the lock `register` if a data node holds it for longer. If it is not " +
+      "set, it is at least twice sessionTimeoutMs.",
   }, { default: 10_000, min: 1000, max: 600_000, unit: "ms" }),
 
   promiseMs: integer({
     ...cluster,
     commands: MASTERS,
-    about:
-      "A copy promises for this long not to replace its owner. If a data node fails, its keys are unavailable for at " +
-      "least this long.",
+    about: "Lease duration: a follower does not take over for this long after a heartbeat. If a data node " +
+      "fails, its keys are unavailable for at least this long.",
   }, { default: 600, min: PROMISE_MS_MIN, max: 60_000, unit: "ms" }),
   msn: integer({
     ...cluster,
-    about: "The number of slots, and so the most data nodes. A prime.",
+    about: "The number of slots, which is also the most data nodes that the cluster can have. A prime.",
   }, {
     default: 137,
     min: MSN_MIN,
@@ -100,71 +119,69 @@ export const SETTINGS = {
   levels: integer({
     ...cluster,
     about:
-      "Levels of folders in a data folder: 1 has 3 files, 2 have 3 x 5, 3 have 3 x 5 x 7, 4 have 3 x 5 x 7 x 11.",
+      "Directory levels of a data directory: 1 level has 3 data files, 2 have 3 x 5, 3 have 3 x 5 x 7, " +
+      "4 have 3 x 5 x 7 x 11.",
   }, { default: 2, min: 1, max: LEVELS_MAX }),
 
   copies: integer({
-    ...copying,
+    ...replication,
     commands: MASTERS,
     about:
-      "The number of copies of each key, on as many nodes. Different hosts go first, then standbys, then other data " +
-      "nodes. The active master's value counts.",
+      "The replication factor: the number of nodes that store each key, including its owner. Placement " +
+      "prefers other zones, then standbys, then other data nodes. The active master's value applies.",
   }, { default: 3, min: 1, max: 100 }),
   replicas: orOff(integer({
-    ...copying,
+    ...replication,
     commands: MASTERS,
     about:
       "The older way to set the replication factor: the number of followers of each slot, so copies minus 1. With 0, " +
       "the factor rises above copies as far as is needed for the owner and every standby. Prefer copies.",
   }, { default: 0, min: 0, max: 100 })),
   zone: text({
-    ...copying,
-    about:
-      "Nodes of one zone may fail together. So the copies of a key are in different zones, if there are enough. By default " +
-      "each host is a zone. If all hosts of a rack may fail together, name the rack here.",
+    ...replication,
+    about: "The failure domain of this node. The replicas of a key are in different zones if there are " +
+      "enough. By default each host is a zone; name the rack here if its hosts may fail together.",
   }, {
     default: "host",
     pattern: /^[A-Za-z][A-Za-z0-9._-]{0,63}$/,
     form: "name such as rack-7: a letter, then up to 63 letters, digits, dots, dashes and underscores",
   }),
   healAfterMs: integer({
-    ...copying,
+    ...replication,
     commands: MASTERS,
     about:
-      "If a node does not answer for this long, its copies are made anew on other nodes. If a key has only one copy " +
-      "left, that begins after 5 seconds.",
+      "If a node is silent for this long, its replicas are rebuilt on other nodes. For a slot with only " +
+      "one replica left, that begins after 5 seconds.",
   }, { default: 60_000, min: 1000, max: 86_400_000, unit: "ms" }),
   minInSync: integer({
-    ...copying,
-    about: "If fewer copies than this are in sync, writes are refused. The owner's copy counts, too.",
+    ...replication,
+    about: "Writes are refused while fewer replicas than this are in sync. The owner counts as one.",
   }, { default: 1, min: 1, max: 100 }),
   lagMsMax: integer({
-    ...copying,
-    about:
-      "If a copy lacks a write of this age, it is no longer in sync, and writes do not wait for it. A copy that stores " +
-      "nothing at all is no longer in sync after a second.",
+    ...replication,
+    about: "A follower that lacks a write of this age leaves the in-sync set, and writes stop waiting for " +
+      "it. A follower that acknowledges nothing at all leaves after a second.",
   }, { default: 5000, min: 1000, max: 60_000, unit: "ms" }),
   waitForCopiesMs: integer({
-    ...copying,
-    about:
-      "After a restart, a data node compares its keys with the other copies, and the most complete copy leads. If no " +
-      "other copy answers, it waits this long, and then goes on alone. 0: it does not wait.",
+    ...replication,
+    about: "After a restart, a data node compares its slots with the other replicas, and the most complete " +
+      "one leads. If no other replica answers, it waits this long, and then serves alone (an unclean " +
+      "election). 0: it does not wait.",
   }, { default: 30_000, min: 0, max: HOUR_MS, unit: "ms" }),
   reads: choice({
-    ...copying,
-    about:
-      "With `leased` a data node answers reads alone, and trusts its clocks. With `confirmed` it first asks the other " +
-      "copies whether they still follow it. Choose that if a host may pause this machine.",
+    ...replication,
+    about: "With `leased`, an owner serves reads locally under its lease, which relies on its clocks. With " +
+      "`confirmed`, it first checks that its followers still follow it. Choose that if a hypervisor may " +
+      "pause this machine.",
   }, { default: "leased", choices: ["leased", "confirmed"] }),
   transferBytesPerSecond: integer({
-    ...copying,
-    about: "The speed at which a node sends whole slots, to all nodes that catch up together.",
+    ...replication,
+    about: "The rate limit for snapshots that this node sends, to all followers together.",
   }, { default: 64 * MIB, min: 64 * KIB, max: 1024 * GIB, unit: "bytes" }),
   compareEveryMs: integer({
-    ...copying,
-    about:
-      "A node compares its slots with their copies, one slot each time; 0: never. A copy that differs from the others " +
-      "is fetched again.",
+    ...replication,
+    about: "A node compares one of its slots with the slot's replicas this often; 0: never. A replica that " +
+      "differs from the others is fetched again.",
   }, { default: 1000, min: 0, max: HOUR_MS, unit: "ms" }),
 
   keyBytesMax: integer({ ...storage, about: "Puts of longer keys are refused." }, {
@@ -182,21 +199,21 @@ export const SETTINGS = {
   pendingBytesMax: integer({
     ...storage,
     about:
-      "If this many bytes wait to be stored, here or by the copies, writes are refused. Otherwise a disk that hangs would " +
-      "fill the memory.",
+      "Writes are refused while this many bytes wait to be stored, here or on the followers. Otherwise " +
+      "a stalled disk would fill the memory.",
   }, { default: 64 * MIB, min: 64 * KIB, max: 1024 * GIB, unit: "bytes" }),
   segmentBytes: integer({
     ...storage,
-    about:
-      "The size of one file of the write-ahead log. Two files should hold a little more than checkpointBytes: a node " +
-      "then writes the same files again and again.",
+    about: "The size of one segment of the write-ahead log. Two segments should hold a little more than " +
+      "checkpointBytes, so that the node can reuse them.",
   }, { default: 34 * MIB, min: 64 * KIB, max: GIB, unit: "bytes" }),
   checkpointBytes: integer({
     ...storage,
     about:
-      "A node makes a checkpoint after this much log. At its next start it reads only the log since the checkpoint.",
+      "A node writes a checkpoint after this much log. At its next start it replays only the log after " +
+      "the checkpoint.",
   }, { default: 64 * MIB, min: 64 * KIB, max: 64 * GIB, unit: "bytes" }),
-  cacheBytesMax: integer({ ...storage, about: "Memory for parts of data files that were read." }, {
+  cacheBytesMax: integer({ ...storage, about: "Memory for the read cache of the data files." }, {
     default: 32 * MIB,
     min: 0,
     max: 1024 * GIB,
@@ -204,44 +221,38 @@ export const SETTINGS = {
   }),
   reserveBytes: integer({
     ...storage,
-    about:
-      "If less than this is free on its disk, a node refuses writes and serves only reads. So there is always room for " +
-      "a checkpoint.",
+    about: "With less free disk space than this, a node refuses writes and serves only reads. So there is " +
+      "always space for a checkpoint.",
   }, { default: 96 * MIB, min: 0, max: 1024 * GIB, unit: "bytes" }),
   compactBytesMin: integer({
     ...storage,
-    about:
-      "Data files are rewritten when their garbage exceeds half of what is alive, and this much more. So they never take " +
-      "much more than twice the room of the data.",
+    about: "Data files are compacted when their garbage exceeds half of the live data plus this much. So " +
+      "they never take much more than twice the space of the data.",
   }, { default: 32 * MIB, min: 4 * KIB, max: 64 * GIB, unit: "bytes" }),
   scrubBytesPerSecond: integer({
     ...storage,
-    about:
-      "A node reads its data files in the background, to find bytes that have changed on the disk. This is its speed; " +
-      "0: never.",
+    about: "The rate at which a node reads its data files in the background to detect corruption; 0: never.",
   }, { default: MIB, min: 0, max: 1024 * GIB, unit: "bytes" }),
   clientsMax: integer({
     ...storage,
-    about:
-      "The number of clients whose results a slot remembers, so that a write that was sent twice takes effect once. It " +
-      "remembers the latest 4096 to 8192 results of each client.",
+    about: "The number of clients whose results a slot keeps for deduplication, so that a retried write is " +
+      "applied at most once. It keeps the latest 4096 to 8192 results of each client.",
   }, { default: 1000, min: 1, max: 1_000_000 }),
 
   pingPeriodMs: integer({
     ...client,
-    about:
-      "While operations wait for a new owner, a client checks this often whether its master still lives. If the master " +
-      "does not answer, the client uses the next address.",
+    about: "While operations wait for a new owner, a client pings its master this often, and moves to the " +
+      "next address if there is no reply. If it is not set, it is at most half of timeoutMs.",
   }, { default: 300, min: 10, max: 60_000, unit: "ms" }),
   timeoutMs: integer({
     ...client,
-    about: "The time limit of an operation, retries included.",
+    about: "The timeout of an operation, including its retries.",
   }, { default: 5000, min: 100, max: HOUR_MS, unit: "ms" }),
 
   logLevel: choice({
-    section: "Messages on standard error",
+    section: "Logging to standard error",
     commands: [...new Set([...SERVERS, ...CLIENTS])],
-    about: "The least important messages that are written.",
+    about: "The lowest level of log messages that is written.",
   }, { default: "info", choices: ["debug", "info", "warn", "error"] }),
 } as const;
 
@@ -269,14 +280,14 @@ export const RELATIONS: readonly Relation[] = [
     smaller: ["callTimeoutMs"],
     formula: "2 x callTimeoutMs",
     least: (config) => 2 * config.callTimeoutMs,
-    why: "so that one silent server does not cost the session",
+    why: "so that the session survives one silent ZooKeeper server",
   },
   {
     larger: "registerLockMs",
     smaller: ["sessionTimeoutMs"],
     formula: "2 x sessionTimeoutMs",
     least: (config) => 2 * config.sessionTimeoutMs,
-    why: "because the lock of a dead process goes with its session",
+    why: "because the lock of a dead process is released when its session expires",
   },
   {
     larger: "timeoutMs",
@@ -290,21 +301,21 @@ export const RELATIONS: readonly Relation[] = [
     smaller: ["keyBytesMax", "valueBytesMax"],
     formula: `keyBytesMax + valueBytesMax + ${RECORD_OVERHEAD_BYTES}`,
     least: (config) => config.keyBytesMax + config.valueBytesMax + RECORD_OVERHEAD_BYTES,
-    why: "because a record must fit into one file of the log",
+    why: "because a record must fit into one log segment",
   },
   {
     larger: "reserveBytes",
     smaller: ["checkpointBytes"],
     formula: "checkpointBytes",
     least: (config) => config.checkpointBytes,
-    why: "because a checkpoint must find room",
+    why: "because a checkpoint needs the disk space",
   },
   {
     larger: "checkpointBytes",
     smaller: ["segmentBytes"],
     formula: "segmentBytes",
     least: (config) => config.segmentBytes,
-    why: "because a checkpoint deletes whole files of the log",
+    why: "because a checkpoint deletes whole log segments",
   },
 ];
 

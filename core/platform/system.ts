@@ -1,4 +1,4 @@
-/** The real clock, random numbers and log; identifiers and pauses made from them. */
+/** The real clock, random numbers and log; identifiers and backoff derived from them. */
 
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 import { printable } from "./text.ts";
@@ -8,13 +8,13 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The clock of the machine. */
 export const systemClock: Clock = clockWith((delayMs, fire) => {
-  // Deno cuts off fractions, which would halve a short rest.
+  // Deno cuts off fractions, which would halve a short delay.
   const timer = setTimeout(fire, Math.ceil(delayMs));
   return () => clearTimeout(timer);
 });
 
 /**
- * The clock of commands that end soon. Before the first `setTimeout` Deno loads parts of Node, which takes longer than such
+ * The clock of short-lived commands. Before the first `setTimeout` Deno loads parts of Node, which takes longer than such
  * a command runs.
  */
 export const briefClock: Clock = clockWith((delayMs, fire) => {
@@ -118,7 +118,7 @@ export function stderrLog(least: LogLevel, name: string): Log {
     try {
       console.error(printable(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`));
     } catch {
-      // Nobody reads the messages any more. That is no reason for a server to end.
+      // Standard error is closed. That is no reason for a server to exit.
     }
   };
 }
@@ -136,8 +136,8 @@ const FIRST_MS = 20;
 const MOST_MS = 250;
 
 /**
- * The pause before the next try after `failures` (1 or more) in a row. It doubles from 20 to 250 ms. Up to
- * half of it is left out at random, so that clients that failed together do not return together.
+ * The backoff before the next attempt after `failures` (1 or more) in a row. It doubles from 20 to 250 ms. Up to
+ * half of it is jitter, so that clients that failed together do not retry together.
  */
 export function backoffMs(failures: number, random: Random): number {
   const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));

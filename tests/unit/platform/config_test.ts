@@ -33,7 +33,7 @@ function problemsOf(text: string, flags: Record<string, unknown> = {}): readonly
   return assertThrows(() => parseConfig(text, "cfg.yaml", flags), ConfigError).problems;
 }
 
-Deno.test("cfg.yaml is what the table of settings generates (deno task config writes it anew)", () => {
+Deno.test("cfg.yaml is what the table of settings generates (deno task config regenerates it)", () => {
   assertEquals(Deno.readTextFileSync(new URL("../../../cfg.yaml", import.meta.url)), configText());
 });
 
@@ -205,7 +205,7 @@ Deno.test("config: a wrong flag is named as it was typed", () => {
   assertStringIncludes(problemsOf("", { "log-level": ["info", "warn"] })[0]!, "--log-level: ");
 });
 
-Deno.test("config: a good flag makes up for nothing wrong elsewhere in the file, and all is told at once", () => {
+Deno.test("config: a good flag does not hide errors in the file, and all errors are reported at once", () => {
   const problems = problemsOf("msn: 12\nlevles: 2\nlevels: 9\n", { root: "kv" });
   assertEquals(problems.map((line) => line.split(" ")[0]), [
     "cfg.yaml:2:",
@@ -218,7 +218,7 @@ Deno.test("config: a good flag makes up for nothing wrong elsewhere in the file,
 Deno.test("config: a broken relation names place, values, bound and the way out", () => {
   assertEquals(problemsOf("levels: 2\nsegmentBytes: 65536\n"), [
     "cfg.yaml:2: segmentBytes 65536 is below 1056768, which is keyBytesMax + valueBytesMax + 4096 (keyBytesMax 4096 by " +
-    "default, valueBytesMax 1048576 by default), because a record must fit into one file of the log: raise " +
+    "default, valueBytesMax 1048576 by default), because a record must fit into one log segment: raise " +
     "segmentBytes to 1056768 or more, or lower keyBytesMax or valueBytesMax",
   ]);
   assertStringIncludes(
@@ -284,11 +284,11 @@ Deno.test("config: a named file must exist; without a name there need be none", 
   }
 });
 
-Deno.test("config: each command has its own settings as flags, and help tells what each takes", () => {
+Deno.test("config: each command has its own settings as flags, and the help describes them", () => {
   assert(settingFlags("master").includes("msn") && !settingFlags("master").includes("segment-bytes"));
   assert(settingFlags("data").includes("segment-bytes") && !settingFlags("get").includes("zk"));
   assertEquals([settingFlags("help"), settingsHelp("help")], [[], ""]);
-  assertStringIncludes(settingsHelp("master"), "  --session-timeout-ms VALUE\n      If ZooKeeper hears");
+  assertStringIncludes(settingsHelp("master"), "  --session-timeout-ms VALUE\n      ZooKeeper expires");
   assertStringIncludes(
     settingsHelp("master").replaceAll(/\s+/g, " "),
     "Integer from 13 to 1021. Default 137.",

@@ -1,4 +1,4 @@
-/** During `kv bench check`, beside its reads and writes: a watch of all keys, lists, and a lock that two want to hold. */
+/** The background work of `kv bench check`: a watch of all keys, lists, and two contenders for a lock. */
 
 import type { Recorder } from "./recorder.ts";
 import type { Told } from "../../core/check/told.ts";
@@ -14,20 +14,20 @@ const LIST_PERIOD_MS = 500;
 const LISTED_DIGITS = 2;
 const LOCK_TTL_MS = 2000;
 const LOCK_WAIT_MS = 10_000;
-/** The watch may be so far behind the last answer: a node may just have failed. */
+/** The watch may lag this far behind the last write: a node may just have failed. */
 const CATCH_UP_MS = 60_000;
-const LOOK_MS = 20;
-const LOOKS_PER_TRY = 50;
+const POLL_MS = 20;
+const POLLS_PER_ATTEMPT = 50;
 
 /** Begins at once, and runs until {@link end} or {@link stop}. */
-export class Beside {
+export class Background {
   readonly #ready = Promise.withResolvers<void>();
-  /** Resolves when the watch tells each change. */
+  /** Resolves when the watch is established. */
   readonly ready = this.#ready.promise;
-  readonly #told = new Map<string, Told[]>();
+  readonly #events = new Map<string, Told[]>();
   #readyAt = Infinity;
   #running = true;
-  /** The highest token of any holder of the lock. */
+  /** The highest fencing token of any holder of the lock. */
   #token = 0;
   #failure: { readonly error: unknown } | undefined;
   readonly #changes: AsyncIterableIterator<Change>;
@@ -57,7 +57,7 @@ export class Beside {
     await this.#work;
   }
 
-  /** Resolves when the watch has told all that was written before. `client` writes the last key of each slot. */
+  /** Resolves when the watch has delivered all earlier writes. To know that, `client` writes a marker into each slot. */
   async end(client: Client): Promise<Watched> {
     this.#running = false;
     await this.#work;
@@ -69,39 +69,43 @@ export class Beside {
       ends.set(slotOf(fnv1a32(new TextEncoder().encode(key)), settings.msn), key);
     }
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    for (let looks = 0;; looks++) {
-      const untold = [...ends.values()].filter((key) => !this.#told.has(key));
-      if (untold.length === 0) break;
+    for (let polls = 0;; polls++) {
+      const unseen = [...ends.values()].filter((key) => !this.#events.has(key));
+      if (unseen.length === 0) break;
       if (this.#failure !== undefined) throw this.#failure.error;
       // Some of these puts may fail.
-      if (looks % LOOKS_PER_TRY === 0) await client.putMany(untold.map((key) => [key, ""])).catch(() => {});
+      if (polls % POLLS_PER_ATTEMPT === 0) {
+        await client.putMany(unseen.map((key) => [key, ""])).catch(() => {});
+      }
       if (clock.monotonicMs() >= untilMs) {
         throw new KvError(
           "unavailable",
-          `the watch has not told all changes ${CATCH_UP_MS} ms after the last one`,
+          `the watch still lacks changes ${CATCH_UP_MS} ms after the last write`,
         );
       }
-      await clock.sleep(LOOK_MS);
+      await clock.sleep(POLL_MS);
     }
-    return { readyAt: this.#readyAt, byKey: this.#told };
+    return { readyAt: this.#readyAt, byKey: this.#events };
   }
 
   async #watch(): Promise<void> {
-    // Nobody can say of which keys changes are missing.
+    // A gap does not say which keys it affects, so it is recorded for all.
     const gaps: Told[] = [];
     for await (const change of this.#changes) {
       if (change.type === "ready") {
         this.#readyAt = this.recorder.nowUs;
         this.#ready.resolve();
       } else if (change.type === "gap") {
-        for (const told of [gaps, ...this.#told.values()]) told.push(change);
+        for (const told of [gaps, ...this.#events.values()]) told.push(change);
       } else {
         const { type, version } = change;
         const key = utf8(change.key)!;
-        const news: Told = type === "put" ? { type, version, value: utf8(change.value)! } : { type, version };
-        const told = this.#told.get(key);
-        if (told === undefined) this.#told.set(key, [...gaps, news]);
-        else told.push(news);
+        const event: Told = type === "put"
+          ? { type, version, value: utf8(change.value)! }
+          : { type, version };
+        const told = this.#events.get(key);
+        if (told === undefined) this.#events.set(key, [...gaps, event]);
+        else told.push(event);
       }
     }
   }
@@ -126,12 +130,12 @@ export class Beside {
         const options = { ttlMs: LOCK_TTL_MS, waitMs: LOCK_WAIT_MS };
         await using lock = await this.client.lock(`${this.prefix}-lock`, options);
         if (lock.token <= before) {
-          throw new Error(`a lock was given with token ${lock.token}, after token ${before}`);
+          throw new Error(`a lock was granted with fencing token ${lock.token}, after token ${before}`);
         }
         this.#token = Math.max(this.#token, lock.token);
         await clock.sleep(random.below(LOCK_TTL_MS / 4));
       } catch (error) {
-        // While nodes fail nobody may get it in time.
+        // During a failover the wait may time out.
         if (!(error instanceof KvError)) throw error;
       }
     }
