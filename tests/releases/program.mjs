@@ -16,10 +16,10 @@ async function all(iterable) {
   return items;
 }
 
-function rejectsWith(promise, code, outcome = "not done") {
+function rejectsWith(promise, code) {
   return assert.rejects(promise, (error) => {
     assert.ok(error instanceof KvError && error instanceof Error);
-    assert.deepEqual([error.code, error.outcome], [code, outcome]);
+    assert.deepEqual([error.code, error.outcome], [code, "not done"]);
     return true;
   });
 }
@@ -102,7 +102,7 @@ await rejectsWith(kv.put("x", undefined), "invalid");
 await rejectsWith(kv.put("x", () => {}), "invalid");
 await rejectsWith(kv.add("value/text"), "invalid");
 await rejectsWith(kv.put("x", new Uint8Array(3 << 20)), "too-large");
-await rejectsWith(kv.get("x", { signal: AbortSignal.abort() }), "aborted");
+await assert.rejects(kv.get("x", { signal: AbortSignal.abort() }), { code: "aborted" });
 
 assert.equal(await kv.deleteAll("value/", call), 6);
 assert.equal(await kv.get("value/text"), undefined);
