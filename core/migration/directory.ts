@@ -61,7 +61,8 @@ export class Migration implements Disposable {
       if (!(error instanceof CorruptionError)) throw error;
       const wayOut =
         `Restore it from a copy. Or run \`kv data\` of that release on it until it logs the affected slots as ` +
-        "damaged, and stop it. The migration then takes all other slots; the damaged ones are repaired from their " +
+        "damaged (for a large value that takes a pass of its scrub), and stop it. " +
+        "The migration then takes all other slots; the damaged ones are repaired from their " +
         "replicas, or by `kv admin salvage`";
       throw corrupt(directory, error.message, wayOut);
     }
