@@ -99,7 +99,9 @@ export class Background {
         for (const told of [gaps, ...this.#events.values()]) told.push(change);
       } else {
         const { type, version } = change;
-        const key = utf8(change.key)!;
+        const key = utf8(change.key);
+        // The keys of the workload are text. Others belong to the lock's queue.
+        if (key === undefined) continue;
         const event: Told = type === "put"
           ? { type, version, value: utf8(change.value)! }
           : { type, version };
@@ -137,6 +139,7 @@ export class Background {
       } catch (error) {
         // During a failover the wait may time out.
         if (!(error instanceof KvError)) throw error;
+        await clock.sleep(POLL_MS);
       }
     }
   }
