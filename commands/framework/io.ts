@@ -4,7 +4,7 @@
  */
 
 import { KvError } from "../../core/platform/errors.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
+import { VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
 import { printable } from "../../core/platform/text.ts";
 export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "./escapes.ts";
 
@@ -105,39 +105,6 @@ export async function readValue(io: Io): Promise<Uint8Array> {
     );
   }
   return Buffer.concat(parts);
-}
-
-/** Room for the longest key and value, each byte written as \xHH, and for words and quotes around them. */
-export const LINE_BYTES_MAX = 4 * (KEY_BYTES_MAX + VALUE_BYTES_MAX) + 1024;
-
-const LINE_END = 10, RETURN = 13;
-
-/** The lines of a stream, as bytes without their ends; the last line needs no end. Rejects for one that is too long. */
-export async function* linesOf(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  let parts: Uint8Array[] = [];
-  let length = 0;
-  let number = 1;
-  const add = (part: Uint8Array) => {
-    length += part.length;
-    if (length > LINE_BYTES_MAX) {
-      throw new KvError(
-        "too-large",
-        `line ${number} has more than ${LINE_BYTES_MAX} bytes, more than any key and value take: break it up`,
-      );
-    }
-    parts.push(part);
-  };
-  for await (const piece of stream) {
-    let from = 0;
-    for (let end = piece.indexOf(LINE_END); end >= 0; end = piece.indexOf(LINE_END, from)) {
-      add(piece.subarray(from, end));
-      const line = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
-      yield line.at(-1) === RETURN ? line.subarray(0, -1) : line;
-      [parts, length, number, from] = [[], 0, number + 1, end + 1];
-    }
-    add(piece.subarray(from));
-  }
-  if (length > 0) yield Buffer.concat(parts);
 }
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;

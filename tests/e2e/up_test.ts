@@ -198,3 +198,14 @@ async function running(text: string): Promise<string[]> {
   const { stdout } = await new Deno.Command("sh", { args: ["-c", script], env: { TEXT: text } }).output();
   return new TextDecoder().decode(stdout).split("\n").filter((line) => line !== "");
 }
+
+Deno.test("kv up runs the commands on its input, prints only their results, and ends", async () => {
+  await using folder = await TempFolder.make();
+  const args = ["--dir", `${folder.path}/cluster`, "up", "--addr", "127.0.0.1:", "--replicas", "1"];
+  const stdin = "# a script\r\nput a 1\r\nget a\r\nput a 2 --if-absent\r\n";
+  const { code, out, err } = await runKv(args, { stdin });
+  assertEquals([code, out.replace(/version \d+/, "version N")], [
+    1,
+    "created\n1\nnot written: the value has version N\n",
+  ], err);
+});

@@ -252,7 +252,9 @@ Deno.test("a line with its own address or settings gets its own client", async (
 
 Deno.test("a huge line gets a short error", async () => {
   const lines = {
-    ["x".repeat(8e6)]: "there is no command",
+    ["x".repeat(1e6)]: "there is no command",
+    [`put a "${"x".repeat(8e6)}"`]: "an argument has more than 2097152 bytes",
+    [`put a "\\n${"x".repeat(2 ** 21)}"`]: "an argument has more than 2097152 bytes",
     ["x ".repeat(4e6)]: `more than ${WORDS_MAX} words`,
   };
   for (const [line, message] of Object.entries(lines)) {
