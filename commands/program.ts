@@ -1,4 +1,4 @@
-/** Runs a command line: finds the command, reads its flags, and makes the exit code. Has the table of all commands. */
+/** The table of commands, and the code that runs a command line and prints help. */
 
 import {
   type Command,
@@ -28,8 +28,8 @@ import { briefClock, environment, stderrLog } from "../core/platform/system.ts";
 import { didYouMean, excerpt } from "../core/platform/text.ts";
 
 /**
- * Each is loaded alone, so that it starts fast. To add a command, write its file and add it here. In the order of
- * `kv help`.
+ * The commands, in the order of `kv help`. Each is loaded on demand, so that it starts fast. To add a command, write its
+ * file and add a row here.
  */
 export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["up", async () => (await import("./up.ts")).upCommand],
@@ -59,7 +59,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["completion", async () => (await import("./completion.ts")).completionCommand],
 ]);
 
-/** Opens the client of a command; tests give another one. */
+/** Opens the client of a command; tests pass a fake. */
 type Connect = (config: Config, addresses: string | undefined, isBrief?: boolean) => Promise<Client>;
 
 const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isBrief) => {
@@ -224,23 +224,23 @@ async function overview(): Promise<string> {
     const { summary, examples } = await load();
     return `  ${name.padEnd(width)}  ${summary}\n  ${" ".repeat(width)}  $ ${examples[0]}\n`;
   }));
-  return `kv keeps values under keys, on several servers at once. To try it, type: kv up
+  return `kv is a sharded, replicated, linearizable key-value store. To try it, run: kv up
 
 Usage: kv COMMAND [arguments] [flags]
 
 ${lines.join("")}
-kv help COMMAND tells everything about a command; kv --version prints the version.
+kv help COMMAND describes a command and its flags; kv --version prints the version.
 
 Exit codes:
-  0    done
-  1    not found, or the condition of a write does not hold
-  2    the command line is wrong
-  3    no answer in time, or the disk is full; nothing was done
-  4    begun, but not finished yet (kv admin)
-  5    it is not known whether the write took effect
+  0    success
+  1    not found, or the condition of a write failed
+  2    invalid command line, configuration or input
+  3    unavailable, timed out, or the disk is full; nothing was done
+  4    started, but not finished yet (kv admin)
+  5    outcome unknown: a write may have taken effect, or only some of many did
   6    any other error
-  7    a mistake in kv itself
-  130  ended by a second signal
+  7    a bug in kv
+  130  killed by a second signal
 `;
 }
 
@@ -255,7 +255,7 @@ async function commandHelp(typed: string): Promise<string> {
     `${description}\n`,
     `Examples:\n${examples.map((line) => `  $ ${line}\n`).join("")}`,
     ...(flags.length === 0 ? [] : [`Flags:\n${flags.map(flagHelp).join("")}`]),
-    ...(settings === "" ? [] : [`Settings (cfg.yaml can have them, too):\n${settings}`]),
+    ...(settings === "" ? [] : [`Settings (also in cfg.yaml):\n${settings}`]),
   ].join("\n");
 }
 

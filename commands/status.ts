@@ -49,7 +49,7 @@ export function statusDocuments({ ring, servers }: ClusterStatus): unknown[] {
   return [{ verdict: healthOf(ring, servers), forced: ring?.forced }, ...servers.map(serverJson)];
 }
 
-/** People notice a server that answers nobody for so long. */
+/** An event loop pause of this length is noticeable to clients. */
 const PAUSE_SHOWN_MS = 100;
 
 /** `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv 0.1.0`, and lines for its followers. */
@@ -65,7 +65,7 @@ function serverText(server: ServerStatus): string {
     `${role} ${address}${role === "master" ? ` ${masterState(reply)}` : label}`,
     ...(slots.length === 0 ? [] : slotsText(slots)),
     ...(sync === undefined ? [] : syncText(sync)),
-    ...(longestPauseMs < PAUSE_SHOWN_MS ? [] : [`stood still for ${duration(longestPauseMs)} lately`]),
+    ...(longestPauseMs < PAUSE_SHOWN_MS ? [] : [`longest recent pause ${duration(longestPauseMs)}`]),
     `up ${duration(uptimeMs)}`,
     `ring ${ringVersion}`,
     `coordinator ${coordinator}`,
@@ -82,27 +82,27 @@ function slotsText(slots: readonly SlotStatus[]): string[] {
     `${sum(({ serving }) => serving ? 1 : 0)} of ${slots.length} slots served${why}`,
     countOf(sum(({ keys }) => keys), "key"),
     size(sum(({ bytes }) => bytes)),
-    `log at ${sum(({ lastLsn }) => lastLsn)}`,
+    `LSN sum ${sum(({ lastLsn }) => lastLsn)}`,
   ];
 }
 
-/** `2 to 3 copies in sync` of the slots that it owns, `in sync with 137 slots` of others. */
+/** `2 to 3 replicas in sync` of the slots that it owns, `in sync with 137 slots` of others. */
 function syncText({ owned, copiesLeast, copiesMost, followed }: SyncSummary): string[] {
   const range = copiesLeast === copiesMost ? copiesMost : `${copiesLeast} to ${copiesMost}`;
-  const copies = owned === 0 ? [] : [`${range} ${copiesMost === 1 ? "copy" : "copies"} in sync`];
+  const copies = owned === 0 ? [] : [`${range} ${copiesMost === 1 ? "replica" : "replicas"} in sync`];
   return [...copies, ...(followed > 0 || owned === 0 ? [`in sync with ${followed} slots of others`] : [])];
 }
 
-/** `  copied by 127.0.0.1:9801: 136 of 137 slots in sync, 12 records behind; ...`, with its line end. */
+/** `  replicated to 127.0.0.1:9801: 136 of 137 slots in sync, lag 12 records; ...`, with its line end. */
 function followerText({ address, slots, inSync, lag, transfer }: FollowerStatus): string {
-  const behind = lag === 0 ? "" : `, ${countOf(lag, "record")} behind`;
+  const behind = lag === 0 ? "" : `, lag ${countOf(lag, "record")}`;
   const transferring = transfer === undefined ? "" : `; ${transferText(transfer)}`;
-  return `  copied by ${address}: ${inSync} of ${slots} slots in sync${behind}${transferring}\n`;
+  return `  replicated to ${address}: ${inSync} of ${slots} slots in sync${behind}${transferring}\n`;
 }
 
 function transferText({ slots, bytesSent, bytesLeft, bytesPerSecond }: TransferStatus): string {
   const left = bytesPerSecond > 0 ? `, ${duration(1000 * bytesLeft / bytesPerSecond)} to go` : "";
-  return `${countOf(slots, "slot")} on the way: ${size(bytesSent)} sent, ${size(bytesLeft)} left, ` +
+  return `${countOf(slots, "slot")} in transfer: ${size(bytesSent)} sent, ${size(bytesLeft)} left, ` +
     `${size(bytesPerSecond)}/s${left}`;
 }
 
@@ -113,7 +113,7 @@ function healthText(io: Io, { state, problems }: Health): string {
   return `verdict: ${painted(io, COLORS[state], state)}\n${lines.join("")}`;
 }
 
-/** On a terminal, long lines go on behind the indentation of their first word. */
+/** On a terminal, wraps long lines with a hanging indent. */
 function fitting({ columns }: Io, text: string): string {
   if (columns === undefined) return text;
   return text.replaceAll(/^( *)(.+)$/gm, (_, indent: string, line: string) => {

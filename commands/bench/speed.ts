@@ -1,4 +1,4 @@
-/** `kv bench speed`: how many reads and writes a second a cluster answers, and how fast. */
+/** `kv bench speed`: the throughput and latency of writes and reads. */
 
 import { type Context, ExitCode, printResult } from "../framework/command.ts";
 import { type Io, stopSignal } from "../framework/io.ts";
@@ -7,8 +7,8 @@ import { known } from "../../core/platform/assert.ts";
 import { systemRandom } from "../../core/platform/system.ts";
 
 const SECONDS = 10;
-/** As many programs that each wait for an answer before they go on. */
-const AT_ONCE = 64;
+/** The load is a closed loop with this many requests in flight. */
+const IN_FLIGHT = 64;
 const KEYS = 1000;
 const VALUE = new Uint8Array(100).fill(0x76);
 const SHOW_EVERY_MS = 200;
@@ -16,7 +16,7 @@ const BAR_WIDTH = 40;
 
 interface Measured extends Percentiles {
   readonly perSecond: number;
-  /** By range, the share of all operations; the first one is up to {@link FIRST_US}, each further one twice as long. */
+  /** The share of operations in each latency bucket. The first ends at {@link FIRST_US}; each further bound doubles. */
   readonly shares: readonly number[];
 }
 
@@ -70,19 +70,19 @@ async function measured(
       beginMs = endMs;
     } while (beginMs < startMs + forMs && !stopped.aborted);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, loop));
+  await Promise.all(Array.from({ length: IN_FLIGHT }, loop));
   io.progress?.("");
   const total = latencies.totalCount;
   return {
     perSecond: Math.round(1000 * total / (performance.now() - startMs)),
-    ...known(percentiles(latencies), "the latencies of a load that was answered"),
+    ...known(percentiles(latencies), "the latencies of a run with at least one reply"),
     shares: Array.from(counts, (count = 0) => count / total),
   };
 }
 
 function speedText(what: string, { perSecond, p50Us, p99Us, shares }: Measured): string {
-  const head = `${perSecond.toLocaleString("en")} ${what} a second, ${AT_ONCE} at a time: ` +
-    `half took up to ${ms(p50Us)}, 99 % up to ${ms(p99Us)}\n`;
+  const head = `${perSecond.toLocaleString("en")} ${what}/s, ${IN_FLIGHT} in flight: ` +
+    `p50 ${ms(p50Us)}, p99 ${ms(p99Us)}\n`;
   const most = Math.max(...shares);
   const bars = shares.map((share, i) => {
     const bar = "█".repeat(Math.ceil(BAR_WIDTH * share / most));

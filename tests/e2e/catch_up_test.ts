@@ -59,7 +59,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
     });
     assert(transfer.slots > 0 && transfer.bytesLeft > 0 && transfer.bytesPerSecond > 0);
     const { out } = await runKv(["status", "--addr", cluster.masterAddresses.join()]);
-    assert(/on the way: .* sent, .* left, .*\/s, .* to go/.test(out), out);
+    assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
     await inSync(observer, cluster.nodes);
     whole = await bytesFetched(standby);
     assert(whole > KEYS * VALUE.length, `${whole}`);

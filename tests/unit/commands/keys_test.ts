@@ -203,12 +203,12 @@ Deno.test("status: a line for each server, exit code 3 when one does not answer"
   assertStringIncludes(
     String(stdout),
     "master 127.0.0.1:9666 active, up 1 min, ring 4, coordinator connected, kv 0.1.0\n" +
-      "data 127.0.0.1:43309 label 68, 1 of 2 slots served (damaged), 6 keys, 140 bytes, log at 18, " +
-      "1 to 3 copies in sync, up 1 min, ring 4, coordinator connected, kv 0.1.0\n" +
-      "  copied by 127.0.0.1:9801: 60 of 68 slots in sync, 1 record behind\n" +
-      "  copied by 127.0.0.1:9802: 0 of 68 slots in sync; " +
-      "68 slots on the way: 3.0 MB sent, 12.0 MB left, 1.5 MB/s, 8 s to go\n" +
-      "standby 127.0.0.1:9801, in sync with 137 slots of others, stood still for 1 s lately, up 1 min, ring 4, " +
+      "data 127.0.0.1:43309 label 68, 1 of 2 slots served (damaged), 6 keys, 140 bytes, LSN sum 18, " +
+      "1 to 3 replicas in sync, up 1 min, ring 4, coordinator connected, kv 0.1.0\n" +
+      "  replicated to 127.0.0.1:9801: 60 of 68 slots in sync, lag 1 record\n" +
+      "  replicated to 127.0.0.1:9802: 0 of 68 slots in sync; " +
+      "68 slots in transfer: 3.0 MB sent, 12.0 MB left, 1.5 MB/s, 8 s to go\n" +
+      "standby 127.0.0.1:9801, in sync with 137 slots of others, longest recent pause 1 s, up 1 min, ring 4, " +
       "coordinator connected, kv 0.1.0\n",
   );
   const first =

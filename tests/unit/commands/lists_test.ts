@@ -16,7 +16,7 @@ async function run(client: FakeClient, ...words: string[]) {
   return [code, stdout, stderr];
 }
 
-Deno.test("list and count: keys that begin so, in order, and where they go on", async () => {
+Deno.test("list and count: the keys with a prefix, in order, from a given key on", async () => {
   const client = await withKeys("b:2", "a:1", "b:1", "b:3");
   assertEquals(await run(client, "list"), [0, "a:1\tof a:1\nb:1\tof b:1\nb:2\tof b:2\nb:3\tof b:3\n", ""]);
   assertEquals(await run(client, "list", "b:", "--keys-only", "--after", "b:1", "--limit", "1"), [
@@ -50,7 +50,7 @@ Deno.test("get: several keys, each with its name", async () => {
   assertEquals(await run(client, "get", "a", "c"), [0, "a\tof a\nc\tof c\n", ""]);
 });
 
-Deno.test("add: the sum, also of what is taken away; a time that is none is refused", async () => {
+Deno.test("add: prints the sum, also for a negative amount; an invalid TTL is refused", async () => {
   const client = new FakeClient();
   assertEquals(await run(client, "add", "n"), [0, "1\n", ""]);
   assertEquals(await run(client, "add", "--", "n", "-3"), [0, "-2\n", ""]);
@@ -59,7 +59,7 @@ Deno.test("add: the sum, also of what is taken away; a time that is none is refu
   assertStringIncludes(String(stderr), '--ttl "soon" is not a duration');
 });
 
-Deno.test("del --prefix: says how many, and needs a yes", async () => {
+Deno.test("del --prefix: prints the count, and needs confirmation", async () => {
   const client = await withKeys("a:1", "a:2", "b");
   const [code, , stderr] = await run(client, "del", "--prefix", "a:");
   assertEquals([code, client.entries.size], [2, 3]);
@@ -83,7 +83,7 @@ Deno.test("del --prefix: a failure halfway prints the count, and the outcome is 
   assertEquals(JSON.parse(json.stdout), { prefix: "a:", deleted: 1, incomplete: true });
 });
 
-Deno.test("watch: keys that are there, and changes", async () => {
+Deno.test("watch: existing keys, then changes", async () => {
   const client = await withKeys("a:1", "b");
   const watching = run(client, "watch", "a:", "--limit", "4");
   await new Promise((resolve) => setTimeout(resolve, 50));
@@ -119,13 +119,13 @@ for (const shell of ["bash", "zsh", "fish"]) {
   });
 }
 
-Deno.test("bench speed: two lines with how many and how fast, and no keys left", async () => {
+Deno.test("bench speed: prints throughput and latency, and leaves no keys", async () => {
   const client = await withKeys("a");
   const { code, stdout } = await kv(client, ["bench", "speed", "--seconds", "1"]);
   assertEquals([code, client.entries.size], [0, 1]);
   assertMatch(
     stdout,
-    /^[\d,]+ writes a second, 64 at a time: half took up to .*\n( {2}up to .*\n)+[\d,]+ reads a second/,
+    /^[\d,]+ writes\/s, 64 in flight: p50 .*\n( {2}up to .*\n)+[\d,]+ reads\/s/,
   );
   const { writes } = JSON.parse(
     (await kv(client, ["bench", "speed", "--seconds", "1", "--output", "json"])).stdout,
