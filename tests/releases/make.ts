@@ -8,8 +8,8 @@
 
 import { eventually, KvProcess, runKv, TempFolder } from "../e2e/harness/process.ts";
 import { binary, bytesOf, filesIn, type Fixture, packed, type Recorded, saveFixture } from "./fixtures.ts";
+import { checkOut } from "./sources.ts";
 
-const PROJECT = `${import.meta.dirname}/../..`;
 /** Ten years: the tests must find these keys alive. */
 const LONG_TTL_MS = 10 * 365 * 86_400_000;
 
@@ -48,15 +48,6 @@ class Writes {
     const entries = [...this.#entries.values()].sort((a, b) => a.key < b.key ? -1 : 1);
     return { entries, deleted: [...this.#deleted.values()] };
   }
-}
-
-async function checkOut(release: string, directory: string): Promise<string> {
-  const tree = `${directory}/${release}`;
-  const script = 'mkdir "$1" && git archive "$0" | tar -x -C "$1"';
-  const { success } = await new Deno.Command("sh", { args: ["-c", script, release, tree], cwd: PROJECT })
-    .output();
-  if (!success) throw new Error(`git has no commit ${release}`);
-  return tree;
 }
 
 async function connectTo(tree: string, address: string, replicas: number): Promise<Client> {

@@ -64,6 +64,12 @@ export function stages(): Stage[] {
     stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),
     stage("all-transfers", "long", "the other transfer tables", tables.slice(2)),
     stage(
+      "upgrade",
+      "long",
+      "a rolling upgrade from the last release",
+      testFiles("tests/releases", "servers"),
+    ),
+    stage(
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",

@@ -1,6 +1,6 @@
 /** The committed state of the slots: keys in memory, values in the data files. */
 
-import { RowType } from "../../keyspace/rows.ts";
+import { DATABASES, RowType } from "../../keyspace/rows.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -206,6 +206,7 @@ export class Entries {
       if (this.places.tag(row) !== tag) this.places.setTag(row, tag);
     }
     if (isNativeCollection(tag)) slot.collections++;
+    if (dueMs > 0 && space < DATABASES) slot.expiring[space]!++;
     this.places.set(row, version, dueMs, file.id, offset, valueBytes, checksum);
     file.addLive(dataRecordBytes(key.length, valueBytes));
     slot.bytes += key.length + valueBytes;
@@ -234,7 +235,9 @@ export class Entries {
     this.leaving(slot, row);
     const valueBytes = this.places.valueBytes(row);
     this.files.byId(this.places.file(row)).addLive(-dataRecordBytes(keyBytes, valueBytes));
-    if (isNativeCollection(this.places.tag(row))) slot.collections--;
+    const tag = this.places.tag(row);
+    if (isNativeCollection(tag)) slot.collections--;
+    if (spaceIn(tag) < DATABASES && this.places.dueMs(row) > 0) slot.expiring[spaceIn(tag)]!--;
     slot.bytes -= keyBytes + valueBytes;
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }

@@ -22,6 +22,7 @@ export class SlotState extends SlotLog implements SlotView {
   rows = 0;
   keys = 0;
   collections = 0;
+  readonly expiring: number[] = new Array(DATABASES).fill(0);
   bytes = 0;
   digest = 0;
   readonly sessions = new ClientSessions();
@@ -145,6 +146,8 @@ export interface SlotView {
   readonly rows: number;
   /** The number of rows in space 0 that are not strings. */
   readonly collections: number;
+  /** By database: the number of rows with a TTL. */
+  readonly expiring: readonly number[];
   /** The bytes of the keys and values of all rows. */
   readonly bytes: number;
   /**

@@ -19,6 +19,8 @@ export interface ClusterOptions {
   readonly nodeFlags?: readonly string[];
   /** Gives each server a host of its own, named as the server; without it all are on this machine. */
   readonly network?: Network;
+  /** Another version of kv, which the servers start with. */
+  readonly program?: string;
 }
 
 /** Masters, data nodes and standbys as separate processes on a real ensemble, below a root of their own. */
@@ -146,7 +148,7 @@ export class Cluster implements AsyncDisposable {
     const host: Host | undefined = this.options.network?.addHost(name);
     const folder = kind === "master" ? undefined : this.#newFolder(name);
     const flags = (kind === "master" ? this.options.masterFlags : this.options.nodeFlags) ?? [];
-    const server = new Server(name, kind, host, folder, [...this.#common, ...flags]);
+    const server = new Server(name, kind, host, folder, [...this.#common, ...flags], this.options.program);
     list.push(server);
     return server;
   }

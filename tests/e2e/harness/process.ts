@@ -220,8 +220,6 @@ export class Server {
   process: KvProcess;
   /** The address printed when it last served. */
   address = "";
-  /** As in {@link SpawnOptions}, from the next start on. */
-  program: string | undefined;
   /** Its listen address. The port is fixed if clients must find it again after a restart. */
   listen: string;
 
@@ -233,6 +231,8 @@ export class Server {
     /** Undefined for masters, which keep nothing. */
     public folder: string | undefined,
     private readonly common: readonly string[],
+    /** As in {@link SpawnOptions}. A change counts from the next start on. */
+    public program: string | undefined = undefined,
   ) {
     // A master restarts at its address. Another test could take an ephemeral port in the meantime.
     this.listen = host ? `${host.address}:` : `127.0.0.1:${kind === "master" ? freePort() : ""}`;

@@ -1,0 +1,79 @@
+/** A cluster of release 5211838 is upgraded under load, by the manual's steps. It needs git's history and ZooKeeper. */
+
+import { assertEquals, assertMatch, assertNotEquals } from "@std/assert";
+import { cpSync } from "node:fs";
+import { checkOut } from "./sources.ts";
+import { Cluster } from "../e2e/harness/cluster.ts";
+import { Load, openClient } from "../e2e/harness/load.ts";
+import { eventually, KvProcess, TempFolder } from "../e2e/harness/process.ts";
+import { Ensemble } from "../e2e/harness/zookeepers.ts";
+import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
+
+const OPERATIONS = 300;
+
+Deno.test("a rolling upgrade from 5211838", async (t) => {
+  await using folder = await TempFolder.make();
+  const tree = await checkOut("5211838", folder.path);
+  const program = `${tree}/scripts/kv`;
+  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using cluster = await Cluster.start({
+    zk: ensemble.addresses,
+    folder: folder.path,
+    data: 2,
+    standbys: 1,
+    program,
+  });
+  using client = openClient(cluster.masterAddresses);
+  const released: { openClient: typeof openClient } = await import(`${tree}/tests/e2e/harness/load.ts`);
+  using releasedClient = released.openClient(cluster.masterAddresses);
+  await client.put("before", "the upgrade");
+  await using load = new Load(releasedClient);
+  await load.more(OPERATIONS);
+  const level = async () => (await client.ring()).level;
+  const standby = cluster.standbys[0]!;
+  const savedDirectory = `${folder.path}/saved`;
+
+  await t.step(
+    "no operation of a released client fails, and the level rises with the last node",
+    async () => {
+      for (const master of cluster.masters) {
+        await master.stop();
+        master.program = undefined;
+        await cluster.restart(master);
+      }
+      await cluster.restartInTurn(async (node) => {
+        assertEquals(await level(), TRANSACTIONS_LEVEL - 1);
+        if (node === standby) cpSync(node.folder!, savedDirectory, { recursive: true });
+        node.program = undefined;
+        await load.more(OPERATIONS);
+      });
+      await eventually("the level rises", async () => await level() === TRANSACTIONS_LEVEL || undefined);
+      await load.more(OPERATIONS);
+      assertEquals(load.failures, []);
+      assertEquals(new TextDecoder().decode((await client.get("before"))?.value), "the upgrade");
+    },
+  );
+
+  await t.step("a released node never joins again, whatever its data directory", async () => {
+    const refusalOf = async (role: string, directory: string) => {
+      const where = ["--zk", ensemble.addresses, "--root", cluster.root, "--data", directory];
+      await using node = new KvProcess([role, "--addr", "127.0.0.1:", ...where], { program });
+      assertNotEquals(await node.ended(), 0);
+      return node.err;
+    };
+    const members = async () => {
+      const { nodes, standbys } = await client.ring();
+      return [...nodes, ...standbys].map(({ ref }) => ref);
+    };
+    await standby.stop();
+    const before = await members();
+    for (const role of ["data", "standby"]) {
+      assertMatch(await refusalOf(role, `${folder.path}/new-${role}`), /level 3/);
+    }
+    assertMatch(await refusalOf("standby", standby.folder!), /format 7/);
+    assertMatch(await refusalOf("standby", savedDirectory), /level 3/);
+    assertEquals(await members(), before);
+    await load.more(OPERATIONS);
+    assertEquals(load.failures, []);
+  });
+});
