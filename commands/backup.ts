@@ -9,7 +9,7 @@ import { BackupWriter, targetOf } from "./backup/writer.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import type { Client, Listed } from "../core/client/api.ts";
-import { countOf } from "../core/client/insight/cluster_view.ts";
+import { countOf } from "./status/cluster_view.ts";
 import { restBehind } from "../core/platform/own_time.ts";
 import { systemClock } from "../core/platform/system.ts";
 

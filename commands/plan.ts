@@ -12,8 +12,8 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { duration, size } from "./framework/io.ts";
-import { countOf, memberNamed, nameOf, slotsName, viewOf } from "../core/client/insight/cluster_view.ts";
-import { type Moves, movesFor, rebalancedRing, ringWithNewcomer } from "../core/client/insight/moves.ts";
+import { countOf, memberNamed, nameOf, slotsName, viewOf } from "./status/cluster_view.ts";
+import { type Moves, movesFor, rebalancedRing, ringWithNewcomer } from "./status/moves.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { withoutMember } from "../core/ring/placement.ts";
 import type { Ring } from "../core/ring/ring.ts";

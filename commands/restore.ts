@@ -16,7 +16,7 @@ import { BulkPut, type Entry } from "./bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
-import { countOf } from "../core/client/insight/cluster_view.ts";
+import { countOf } from "./status/cluster_view.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { systemClock } from "../core/platform/system.ts";

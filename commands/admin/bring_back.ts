@@ -7,7 +7,7 @@ import { inBatches } from "../bulk/put.ts";
 import { type Context, ExitCode, exitCodeOf, printResult } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
 import type { Client, Versioned, WriteOptions } from "../../core/client/api.ts";
-import { countOf } from "../../core/client/insight/cluster_view.ts";
+import { countOf } from "../status/cluster_view.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { jsonField } from "../../core/platform/text.ts";

@@ -3,9 +3,9 @@
 import { confirmed, untilDone } from "./steps.ts";
 import { type Context, ExitCode, printResult } from "../framework/command.ts";
 import { movesText } from "../plan.ts";
-import { type ClusterView, countOf, memberNamed, viewOf } from "../../core/client/insight/cluster_view.ts";
-import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../core/client/insight/health.ts";
-import { movesFor, rebalancedRing } from "../../core/client/insight/moves.ts";
+import { type ClusterView, countOf, memberNamed, viewOf } from "../status/cluster_view.ts";
+import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../status/health.ts";
+import { movesFor, rebalancedRing } from "../status/moves.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { placementOf } from "../../core/ring/placement.ts";
 import { type NodeRef, type Ring, sameRef } from "../../core/ring/ring.ts";

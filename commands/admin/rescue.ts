@@ -16,7 +16,7 @@ import {
   slotsName,
   slotsNamed,
   viewOf,
-} from "../../core/client/insight/cluster_view.ts";
+} from "../status/cluster_view.ts";
 import { known } from "../../core/platform/assert.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { environment } from "../../core/platform/system.ts";

@@ -43,7 +43,7 @@ Deno.test("can-stop: yes and no, with exit codes", async () => {
   told.kill("s");
   assertEquals(await run(clientOf(told), "admin", "can-stop", "a"), [
     1,
-    "no: slots 0..34, 103..136: no other server with a complete copy answers\n",
+    "no: slots 0..34, 103..136: no other server with an in-sync replica answers\n",
     "",
   ]);
   assertEquals((await kv(clientOf(told), ["admin", "can-stop", ":1"])).code, 2);

@@ -212,7 +212,7 @@ Deno.test("status: a line for each server, exit code 3 when one does not answer"
       "coordinator connected, kv 0.1.0\n",
   );
   const first =
-    "verdict: unavailable\n  slots 0..34, 103..136: no server with a complete copy answers: data node ";
+    "verdict: unavailable\n  slots 0..34, 103..136: no server with an in-sync replica answers: data node ";
   assertEquals(String(stdout).slice(0, first.length), first);
   const error = new UnreachableError("127.0.0.1:1 does not answer", { absence: "connection refused" });
   client.servers = [...servers, { address: "127.0.0.1:1", node: node("127.0.0.1:1", 5), error }];
@@ -243,10 +243,10 @@ Deno.test("status: the verdict comes first, and unavailable slots make the exit 
   assertEquals(await status(), [
     3,
     "verdict: unavailable\n" +
-    "  slots 0..34, 103..136: no writes, only reads: 2 copies are in sync, minInSync is 3\n" +
-    "    to do: wait until more copies have caught up, or start one with kv standby --data FOLDER\n" +
+    "  slots 0..34, 103..136: no writes, only reads: 2 replicas are in sync, minInSync is 3\n" +
+    "    to do: wait until more replicas have caught up, or start one with kv standby --data DIR\n" +
     "  ZooKeeper does not answer to s:1. Until it does, failed servers are not replaced\n" +
-    "    to do: look at scripts/zk status --dir FOLDER; FOLDER is zk-data, or kv-data/zookeeper after " +
+    "    to do: check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after " +
     "kv up --zookeeper",
   ]);
   const [, json] = await status("--output", "json");

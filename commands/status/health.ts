@@ -1,11 +1,11 @@
-/** Judges a cluster: everything that is wrong with it, in order of weight, and what a person can do about it. */
+/** Evaluates a cluster's health: its problems by severity, and what an operator can do about each. */
 
-import type { ServerStatus } from "../api.ts";
+import type { ServerStatus } from "../../core/client/api.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
-import { UnreachableError } from "../../platform/errors.ts";
-import type { Address } from "../../platform/ports.ts";
-import { placementOf } from "../../ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../../ring/ring.ts";
+import { UnreachableError } from "../../core/platform/errors.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { placementOf } from "../../core/ring/placement.ts";
+import { membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../../core/ring/ring.ts";
 
 /** Unavailable: some keys cannot be read or written. Degraded: all can, but a further failure could change that. */
 export interface Health {
@@ -17,17 +17,17 @@ export interface Health {
 interface Problem {
   readonly state: "unavailable" | "degraded";
   readonly what: string;
-  /** The next step for a person. */
+  /** The next step for the operator. */
   readonly todo: string;
   /** The slots concerned, ascending; empty when it is not about slots. */
   readonly slots: readonly number[];
 }
 
-/** `ring` is undefined if nobody could tell it. */
+/** `ring` is undefined if no server returned it. */
 export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[]): Health {
   const problems = ring === undefined ? [withoutRing(servers)] : problemsOf(new ClusterView(ring, servers));
-  const grave = problems.some(({ state }) => state === "unavailable");
-  return { state: grave ? "unavailable" : problems.length > 0 ? "degraded" : "healthy", problems };
+  const isUnavailable = problems.some(({ state }) => state === "unavailable");
+  return { state: isUnavailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy", problems };
 }
 
 function withoutRing(servers: readonly ServerStatus[]): Problem {
@@ -55,12 +55,12 @@ function problemsOf(view: ClusterView): Problem[] {
     ...bySlots(view, whyUnserved),
     ...bySlots(view, whyReadOnly),
     ...refusedWrites(view),
-    ...asideCopies(view),
+    ...quarantinedReplicas(view),
     ...silentNodes(view),
     ...missingMasters(view),
     ...withoutCoordinator(view),
-    ...missingCopies(view),
-    ...differentCopies(view),
+    ...missingReplicas(view),
+    ...divergedReplicas(view),
     ...overloadedOwners(view),
   ];
 }
@@ -98,27 +98,27 @@ function whyUnserved(view: ClusterView, slot: number): Cause | undefined {
   const { owner, isr } = ring.slots[slot]!;
   if (view.isServed(slot)) return undefined;
   if (owner === undefined) {
-    return { what: "no data node has joined yet", todo: "start one with kv data --data FOLDER" };
+    return { what: "no data node has joined yet", todo: "start one with kv data --data DIR" };
   }
   const name = nameOf(ring, owner);
   const others = isr.filter((ref) => !sameRef(ref, owner));
   if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, name, others);
-  const heir = [owner, ...others].find((ref) => view.answers(ref));
-  if (heir !== undefined) {
+  const successor = [owner, ...others].find((ref) => view.answers(ref));
+  if (successor !== undefined) {
     return {
-      what: heir === owner
-        ? `${name} was started again, and does not serve yet`
-        : `${name} does not answer; ${nameOf(ring, heir)} has a complete copy`,
+      what: successor === owner
+        ? `${name} has restarted, and does not serve yet`
+        : `${name} does not answer; ${nameOf(ring, successor)} has an in-sync replica`,
       todo:
         "wait a few seconds: the active master lets it take over. Without a master, start one with kv master",
     };
   }
   const names = [owner, ...others].map((ref) => nameOf(ring, ref)).join(" or ");
   return {
-    what: `no server with a complete copy answers: ${names}`,
+    what: `no server with an in-sync replica answers: ${names}`,
     todo:
-      "start these servers again on their folders: nothing is lost then. Only if none of them can ever come " +
-      "back: kv admin force-owner SLOTS NODE gives the slots to another node. That loses for good every answered " +
+      "start these servers again on their data directories: nothing is lost then. Only if none of them can ever come " +
+      "back: kv admin force-owner SLOTS NODE gives the slots to another node. That loses for good every acknowledged " +
       "write that only they had",
   };
 }
@@ -132,10 +132,10 @@ function whyOwnerDoesNotServe(
   const report = view.reportOn(slot);
   const what = `not served by ${name}: ${report?.reason || "it has not taken over yet"}`;
   if (!report?.damaged) {
-    return { what, todo: "wait a few seconds; if this lasts, look at the log of that node" };
+    return { what, todo: "wait a few seconds; if this lasts, check the log of that node" };
   }
   const names = others.map((ref) => nameOf(view.ring, ref)).join(" or ");
-  const better = names === "" ? "" : `start ${names} again on its folder. If that cannot be done: `;
+  const better = names === "" ? "" : `start ${names} again on its data directory. If that cannot be done: `;
   return { what, todo: `${better}kv admin salvage SLOTS saves everything that can still be read` };
 }
 
@@ -145,9 +145,9 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
   if (isr.length >= least || !view.isServed(slot)) return undefined;
   return {
     what: `no writes, only reads: ${
-      countOf(isr.length, "copy is", "copies are")
+      countOf(isr.length, "replica is", "replicas are")
     } in sync, minInSync is ${least}`,
-    todo: "wait until more copies have caught up, or start one with kv standby --data FOLDER",
+    todo: "wait until more replicas have caught up, or start one with kv standby --data DIR",
   };
 }
 
@@ -158,21 +158,20 @@ function refusedWrites({ ring, servers }: ClusterView): Problem[] {
     return [{
       state: slots.length > 0 ? "unavailable" : "degraded",
       what: `${nameOf(ring, node)} refuses writes: ${refusesWrites}`,
-      todo: "make room on that disk, or delete keys. Writes go on by themselves then",
+      todo: "free space on that disk, or delete keys. Writes then resume",
       slots: slots.map(({ slot }) => slot),
     }];
   });
 }
 
 /** A node came back with writes that the others lack, when they had gone on without it. */
-function asideCopies({ ring, servers }: ClusterView): Problem[] {
+function quarantinedReplicas({ ring, servers }: ClusterView): Problem[] {
   return servers.flatMap(({ reply }) => {
     if (reply?.node === undefined || reply.aside.length === 0) return [];
-    const what = `${nameOf(ring, reply.node)} keeps older copies of ${slotsName(reply.aside)}, ` +
-      "which may have answered writes that are lost elsewhere";
-    const todo =
-      "kv admin bring-back ASIDE writes them again; ASIDE is the folder aside/ in its data folder. " +
-      "Then delete that";
+    const what = `${nameOf(ring, reply.node)} keeps quarantined replicas of ${slotsName(reply.aside)}, ` +
+      "which may have acknowledged writes that are lost elsewhere";
+    const todo = "kv admin bring-back ASIDE writes them again; ASIDE is aside/ in its data directory. " +
+      "Then delete ASIDE";
     return [degraded(what, todo, reply.aside)];
   });
 }
@@ -184,10 +183,10 @@ function silentNodes(view: ClusterView): Problem[] {
     if (!view.answers(ref)) {
       return degraded(
         `${name} does not answer`,
-        "start it again on its folder, or a new standby in its place",
+        "start it again on its data directory, or a new standby in its place",
       );
     }
-    return degraded(`${name} was started again, and is not in the ring yet`, "wait a few seconds");
+    return degraded(`${name} has restarted, and is not in the ring yet`, "wait a few seconds");
   });
 }
 
@@ -200,7 +199,7 @@ function oldRing({ masters }: ClusterView): Problem[] {
   )];
 }
 
-/** It took the connection, or nobody refused it, and says nothing. */
+/** The server did not refuse the connection, but does not answer. */
 function hangs({ error }: ServerStatus): boolean {
   return error instanceof UnreachableError && error.absence === undefined;
 }
@@ -224,7 +223,7 @@ function missingMasters({ masters }: ClusterView): Problem[] {
   return [
     degraded(
       `only ${count} ${answering.length === 1 ? "answers" : "answer"}, not ${silent}`,
-      hanging ? "end the process that hangs, and start it again" : "start them again",
+      hanging ? "kill the process that hangs, and start it again" : "start them again",
     ),
   ];
 }
@@ -235,11 +234,11 @@ function withoutCoordinator({ servers }: ClusterView): Problem[] {
   const names = without.map(({ address }) => address).join(", ");
   return [degraded(
     `ZooKeeper does not answer to ${names}. Until it does, failed servers are not replaced`,
-    "look at scripts/zk status --dir FOLDER; FOLDER is zk-data, or kv-data/zookeeper after kv up --zookeeper",
+    "check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
   )];
 }
 
-function missingCopies(view: ClusterView): Problem[] {
+function missingReplicas(view: ClusterView): Problem[] {
   const { ring } = view;
   const { copies } = placementOf(ring);
   const members = [...ring.nodes, ...ring.standbys];
@@ -253,18 +252,18 @@ function missingCopies(view: ClusterView): Problem[] {
     return [degraded(`${nameOf(ring, ref)} has not caught up yet with ${slotsName(slots)}`, "wait", slots)];
   });
   if (members.length >= ring.copies) return problems;
-  const what = `there should be ${ring.copies} copies of each key, but there ${
+  const what = `there should be ${ring.copies} replicas of each key, but there ${
     members.length === 1 ? "is only 1 node" : `are only ${members.length} nodes`
   }`;
-  return [...problems, degraded(what, "start another one with kv standby --data FOLDER")];
+  return [...problems, degraded(what, "start another one with kv standby --data DIR")];
 }
 
-function differentCopies({ ring, servers }: ClusterView): Problem[] {
+function divergedReplicas({ ring, servers }: ClusterView): Problem[] {
   return servers.flatMap(({ reply }) => reply?.mismatches ?? []).map(({ slot, wrong, agoMs }) => {
     const names = wrong.map((ref) => nameOf(ring, ref)).join(", ");
     const ago = countOf(Math.round(agoMs / 60_000), "minute");
     return degraded(
-      `${ago} ago, the copy of ${
+      `${ago} ago, the replica of ${
         slotsName([slot])
       } on ${names} was found to differ from the others. kv replaces it`,
       "check the memory and the disk of that machine, and keep its log",
@@ -273,7 +272,7 @@ function differentCopies({ ring, servers }: ClusterView): Problem[] {
   });
 }
 
-/** Counts what each is to own in the end, because moves under way end by themselves. */
+/** Counts the slots that each node is meant to own, because moves in progress will finish. */
 function overloadedOwners({ ring }: ClusterView): Problem[] {
   const { wanted } = placementOf(ring);
   const mean = wanted.length / ring.nodes.length;
@@ -288,14 +287,14 @@ function overloadedOwners({ ring }: ClusterView): Problem[] {
 }
 
 /**
- * Tells why a data node or standby should not be stopped now. Without it, nobody could read or write some slots, or
- * they wait for another copy already. If it may stop, the result is empty.
+ * The reasons not to stop a data node or standby now: some slots would become unavailable or read-only, or already lack a
+ * replica. Empty if it may stop.
  */
 export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
   const { ring } = view;
   const only: number[] = [];
   const tooFew = new Map<string, number[]>();
-  // One copy of those that there should be may be away at a time. A server that is away now will be back.
+  // One replica of a slot may be down at a time. A server that is down now is expected back.
   const spare = Math.min(ring.copies, membersOf(ring).filter(({ leaving }) => !leaving).length) - 1;
   let owns = false;
   for (const [slot, { owner, isr }] of ring.slots.entries()) {
@@ -305,7 +304,7 @@ export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
     const least = (view.replyOf(owner) ?? view.replyOf(ref))?.minInSync ?? 1;
     if (others === 0) only.push(slot);
     else if (others < Math.max(least, spare)) {
-      const left = countOf(others, "copy", "copies");
+      const left = countOf(others, "replica", "replicas");
       const what = others < least
         ? `writes would stop: ${left} would be in sync, minInSync is ${least}`
         : `${left} would be left. Wait until another server has caught up`;
@@ -313,7 +312,7 @@ export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
     }
   }
   const reasons = [...tooFew].map(([what, slots]) => `${slotsName(slots)}: ${what}`);
-  if (only.length > 0) reasons.unshift(`${slotsName(only)}: no other server with a complete copy answers`);
+  if (only.length > 0) reasons.unshift(`${slotsName(only)}: no other server with an in-sync replica answers`);
   if (owns && !view.masters.some(({ reply }) => reply?.active)) {
     reasons.push("no active master answers, so no other node would take over its keys");
   }

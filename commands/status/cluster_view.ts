@@ -1,16 +1,16 @@
-/** A cluster at one moment, as people are told of it, and the names that nodes and slots have there. */
+/** The state of a cluster as the commands report it, and the names of nodes and slots in their input and output. */
 
-import type { Client, ServerStatus } from "../api.ts";
-import { known } from "../../platform/assert.ts";
-import { KvError } from "../../platform/errors.ts";
-import { type NodeRef, type Ring, sameRef, slotRuns } from "../../ring/ring.ts";
-import type { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
+import type { Client, ServerStatus } from "../../core/client/api.ts";
+import { known } from "../../core/platform/assert.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { type NodeRef, type Ring, sameRef, slotRuns } from "../../core/ring/ring.ts";
+import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-/** The ring, and the answers of the servers at about the same time. */
+/** The ring, and the servers' status replies from about the same time. */
 export class ClusterView {
-  /** The answers of data nodes and standbys, by node id. */
+  /** The replies of data nodes and standbys, by node id. */
   readonly #replies = new Map<string, StatusReply>();
-  /** By slot the report of the node that serves it. */
+  /** For each slot, the report of the node that serves it. */
   readonly #served = new Map<number, SlotStatus>();
 
   constructor(readonly ring: Ring, readonly servers: readonly ServerStatus[]) {
@@ -28,7 +28,7 @@ export class ClusterView {
     );
   }
 
-  /** The answer of this very process; undefined if it gave none. */
+  /** The reply of this exact incarnation; undefined if it gave none. */
   replyOf(ref: NodeRef): StatusReply | undefined {
     const reply = this.#replies.get(ref.id);
     return sameRef(reply?.node, ref) ? reply : undefined;
@@ -38,12 +38,12 @@ export class ClusterView {
     return this.replyOf(ref) !== undefined;
   }
 
-  /** Also true for a later process of the node, which the ring does not list yet. */
+  /** Also true for a later incarnation of the node, which the ring does not list yet. */
   answers({ id }: NodeRef): boolean {
     return this.#replies.has(id);
   }
 
-  /** Whether some node serves the slot. The ring may be a little older or newer than the answers. */
+  /** Whether some node serves the slot. The ring may be a little older or newer than the replies. */
   isServed(slot: number): boolean {
     return this.#served.has(slot);
   }
@@ -56,7 +56,7 @@ export class ClusterView {
   }
 }
 
-/** Asks all servers. Rejects if nobody tells the ring. */
+/** Asks all servers. Rejects if none returns the ring. */
 export async function viewOf(client: Client): Promise<ClusterView> {
   await client.ring();
   const { ring, servers } = await client.status();
@@ -76,7 +76,7 @@ export function slotsName(slots: readonly number[]): string {
   return `${slots.length === 1 ? "slot" : "slots"} ${slotRuns(slots)}`;
 }
 
-/** `1 slot`, `2 slots`; `2 copies` with the plural given. */
+/** `1 slot`, `2 slots`; an irregular plural can be given. */
 export function countOf(count: number, what: string, plural = `${what}s`): string {
   return `${count} ${count === 1 ? what : plural}`;
 }
@@ -87,7 +87,7 @@ export interface Member {
   readonly address: string;
 }
 
-/** The member with this address or id; `:9701` is 127.0.0.1:9701. Throws `invalid`, and tells which members there are. */
+/** The member with this address or id; `:9701` is 127.0.0.1:9701. Throws `invalid`, which lists the members. */
 export function memberNamed(ring: Ring, text: string): Member {
   const members: readonly Member[] = [...ring.nodes, ...ring.standbys];
   const address = text.startsWith(":") ? `127.0.0.1${text}` : text;

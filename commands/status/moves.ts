@@ -1,13 +1,13 @@
-/** Tells what would move if the ring were another one: slots, keys, bytes and time. */
+/** Estimates what a change of the ring would move: slots, keys, bytes and time. */
 
 import type { ClusterView } from "./cluster_view.ts";
-import { KvError } from "../../platform/errors.ts";
-import { followersOf, nextLabel, placementOf, rebalanced, withNode } from "../../ring/placement.ts";
-import { membersOf, type NodeRef, type Ring, type RingNode, sameRef, zoneOf } from "../../ring/ring.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { followersOf, nextLabel, placementOf, rebalanced, withNode } from "../../core/ring/placement.ts";
+import { membersOf, type NodeRef, type Ring, type RingNode, sameRef, zoneOf } from "../../core/ring/ring.ts";
 
 export interface Moves {
   readonly moves: readonly Move[];
-  /** Slots that would be copied, and whose owner does not tell how large they are. */
+  /** Slots that would be copied, and whose owner has not reported their size. */
   readonly sizeUnknown: readonly number[];
   /** At the configured rate of the nodes, if all of them send at the same time. */
   readonly seconds: number;
@@ -19,16 +19,16 @@ interface Move {
   readonly to: NodeRef;
   /** Slots that get a new owner, ascending. */
   readonly handedOver: readonly number[];
-  /** Slots whose data must be copied, ascending; of all others the new owner has a copy. */
+  /** Slots whose data must be copied, ascending; the new owner already has a replica of the others. */
   readonly copied: readonly number[];
-  /** Keys and bytes in the copied slots, as far as their owners tell. */
+  /** Keys and bytes in the copied slots, as far as their owners have reported them. */
   readonly keys: number;
   readonly bytes: number;
 }
 
 type OpenMove = { -readonly [K in keyof Move]: Move[K] extends readonly number[] ? number[] : Move[K] };
 
-/** Everything that must be copied and handed over until the cluster is as in `after`, moves under way included. */
+/** Everything that must be copied and handed over until the cluster is as in `after`, moves in progress included. */
 export function movesFor(after: Ring, view: ClusterView): Moves {
   const moves = new Map<string, OpenMove>();
   const move = (from: NodeRef, to: NodeRef): OpenMove => {
@@ -65,7 +65,7 @@ export function movesFor(after: Ring, view: ClusterView): Moves {
   };
 }
 
-/** Stands for a node that there is not yet. */
+/** A placeholder for a node that has not joined yet. */
 const NEWCOMER: NodeRef = { id: "new", incarnation: 1 };
 
 /** The ring with one more data node; undefined if every label is taken. */
@@ -79,7 +79,7 @@ export function ringWithNewcomer(ring: Ring): { ring: Ring; node: RingNode } | u
   return { ring: withNode(ring, node), node };
 }
 
-/** The ring with even shares, or with `undo` the one without them; `what` says it in words. */
+/** The ring with even shares, or with `undo` the one without them; `what` describes it. */
 export function rebalancedRing(ring: Ring, undo: boolean): { what: string; after: Ring } {
   const after = rebalanced(ring, undo);
   if (typeof after === "string") throw new KvError("refused", `there is nothing to rebalance: ${after}`);

@@ -1,15 +1,11 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { ClusterView, memberNamed, slotsName } from "../../../core/client/insight/cluster_view.ts";
-import {
-  healthOf,
-  reasonsAgainstMasterStop,
-  reasonsAgainstStop,
-} from "../../../core/client/insight/health.ts";
-import { movesFor, ringWithNewcomer } from "../../../core/client/insight/moves.ts";
+import { ClusterView, memberNamed, slotsName } from "../../../commands/status/cluster_view.ts";
+import { healthOf, reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../commands/status/health.ts";
+import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";
 import type { Ring } from "../../../core/ring/ring.ts";
-import { master, ref, Told } from "./insight_world.ts";
+import { master, ref, Told } from "../client/insight_world.ts";
 
 const view = (told: Told) => new ClusterView(told.ring, told.servers);
 
@@ -57,7 +53,7 @@ Deno.test("plan: a data node is drained; what is in sync already is not copied, 
   assertEquals([sizeUnknown.length, seconds], [67, 0]);
 });
 
-Deno.test("plan: the copies of a standby that goes are made anew elsewhere", () => {
+Deno.test("plan: the replicas of a standby that leaves are rebuilt elsewhere", () => {
   const told = new Told(["s", "t"]);
   told.ring = { ...told.ring, copies: 2 };
   told.change((entry) => ({ ...entry, isr: [entry.owner!, ref("s")] }));
@@ -68,37 +64,37 @@ Deno.test("plan: the copies of a standby that goes are made anew elsewhere", () 
   ]);
 });
 
-Deno.test("plan: nothing moves in a cluster at rest; the last data node cannot go", () => {
+Deno.test("plan: nothing moves in a stable cluster; the last data node cannot go", () => {
   const told = new Told();
   assertEquals(movesFor(told.ring, view(told)), { moves: [], sizeUnknown: [], seconds: 0 });
   const alone = { ...told.ring, nodes: told.ring.nodes.slice(0, 1) };
   assert(typeof withoutMember(alone, ref("a")) === "string");
 });
 
-Deno.test("can-stop: a copy in sync elsewhere must be alive, and minInSync kept", () => {
+Deno.test("can-stop: an in-sync replica elsewhere must be alive, and minInSync kept", () => {
   const told = new Told();
   assertEquals(reasonsAgainstStop(view(told), ref("a")), []);
   assertEquals(reasonsAgainstStop(view(told), ref("s")), []);
   told.replies.get("b")!.minInSync = 2;
   assertEquals(reasonsAgainstStop(view(told), ref("s")), [
-    "slots 35..102: writes would stop: 1 copy would be in sync, minInSync is 2",
+    "slots 35..102: writes would stop: 1 replica would be in sync, minInSync is 2",
   ]);
   told.kill("s");
   assertEquals(reasonsAgainstStop(view(told), ref("a")), [
-    "slots 0..34, 103..136: no other server with a complete copy answers",
+    "slots 0..34, 103..136: no other server with an in-sync replica answers",
   ]);
 });
 
-Deno.test("can-stop: while one copy of a slot is away, the others stay", () => {
+Deno.test("can-stop: while one replica of a slot is down, the others stay", () => {
   const told = new Told(["s", "t"]);
   assertEquals(reasonsAgainstStop(view(told), ref("s")), []);
   told.change((entry, slot) => slot > 4 ? entry : { ...entry, isr: [ref("a"), ref("s")] });
   assertEquals(reasonsAgainstStop(view(told), ref("s")), [
-    "slots 0..4: 1 copy would be left. Wait until another server has caught up",
+    "slots 0..4: 1 replica would be left. Wait until another server has caught up",
   ]);
 });
 
-Deno.test("can-stop: a server that is away counts among the copies, if it is to stay", () => {
+Deno.test("can-stop: a server that is down counts among the replicas, if it is to stay", () => {
   const told = new Told(["s"]);
   told.ring = { ...told.ring, copies: 3 };
   told.change((entry) => ({ ...entry, isr: ["a", "b", "s"].map(ref) }));
@@ -106,14 +102,14 @@ Deno.test("can-stop: a server that is away counts among the copies, if it is to 
   told.kill("b");
   told.change((entry) => ({ ...entry, owner: ref("a"), isr: ["a", "s"].map(ref) }));
   assertEquals(reasonsAgainstStop(view(told), ref("s")), [
-    "slots 0..136: 1 copy would be left. Wait until another server has caught up",
+    "slots 0..136: 1 replica would be left. Wait until another server has caught up",
   ]);
   const nodes = told.ring.nodes.filter(({ ref }) => ref.id === "a");
   told.ring = { ...told.ring, nodes };
   assertEquals(reasonsAgainstStop(view(told), ref("s")), [], "one of two may stop");
 });
 
-Deno.test("can-stop: without an active master nobody takes over; the last master stays", () => {
+Deno.test("can-stop: without an active master no node takes over; the last master stays", () => {
   const told = new Told();
   told.masters = [master(":1", false)];
   assertEquals(reasonsAgainstStop(view(told), ref("a")), [
@@ -149,27 +145,27 @@ Deno.test("verdict: all is served and in sync", () => {
   assertEquals(judged(new Told()), ["healthy"]);
 });
 
-Deno.test("verdict: nobody tells the ring", () => {
+Deno.test("verdict: no server returns the ring", () => {
   const { state, problems } = healthOf(undefined, []);
   assertEquals([state, problems.length], ["unavailable", 1]);
 });
 
-Deno.test("verdict: a dead data node, whose copies are in sync elsewhere", () => {
+Deno.test("verdict: a dead data node, whose replicas are in sync elsewhere", () => {
   const told = new Told();
   told.kill("b");
   assertEquals(judged(told), [
     "unavailable",
-    `${B_SLOTS}: data node b:1 does not answer; standby s:1 has a complete copy`,
+    `${B_SLOTS}: data node b:1 does not answer; standby s:1 has an in-sync replica`,
     "data node b:1 does not answer",
   ]);
 });
 
-Deno.test("verdict: no copy in sync is alive, and all that would do are named", () => {
+Deno.test("verdict: no replica in sync is alive, and all that would do are named", () => {
   const told = new Told();
   told.kill("b", "s");
   assertEquals(
     judged(told)[1],
-    `${B_SLOTS}: no server with a complete copy answers: data node b:1 or standby s:1`,
+    `${B_SLOTS}: no server with an in-sync replica answers: data node b:1 or standby s:1`,
   );
 });
 
@@ -179,15 +175,15 @@ Deno.test("verdict: a restarted process that the ring does not list yet serves n
   for (let slot = 35; slot <= 102; slot++) told.tell(slot, { serving: false });
   assertEquals(judged(told), [
     "unavailable",
-    `${B_SLOTS}: data node b:1 was started again, and does not serve yet`,
-    "data node b:1 was started again, and is not in the ring yet",
+    `${B_SLOTS}: data node b:1 has restarted, and does not serve yet`,
+    "data node b:1 has restarted, and is not in the ring yet",
   ]);
   told.kill("b");
   told.replies.get("s")!.node = { id: "s", incarnation: 2 };
   const { problems } = healthOf(told.ring, told.servers);
   assertEquals(
     problems[0]!.what,
-    `${B_SLOTS}: data node b:1 does not answer; standby s:1 has a complete copy`,
+    `${B_SLOTS}: data node b:1 does not answer; standby s:1 has an in-sync replica`,
   );
   assert(!problems.some(({ todo }) => todo.includes("force-owner")));
 });
@@ -209,12 +205,12 @@ Deno.test("verdict: one node is newer than the ring, and serves", () => {
   assertEquals(judged(told), ["healthy"]);
 });
 
-Deno.test("verdict: too few copies for minInSync", () => {
+Deno.test("verdict: too few replicas for minInSync", () => {
   const told = new Told();
   told.replies.get("a")!.minInSync = 3;
   assertEquals(judged(told), [
     "unavailable",
-    "slots 0..34, 103..136: no writes, only reads: 2 copies are in sync, minInSync is 3",
+    "slots 0..34, 103..136: no writes, only reads: 2 replicas are in sync, minInSync is 3",
   ]);
 });
 
@@ -229,16 +225,16 @@ Deno.test("verdict: a full disk, of a data node and of a standby", () => {
   }
 });
 
-Deno.test("verdict: copies that were set aside, until somebody has looked at them", () => {
+Deno.test("verdict: quarantined replicas, until an operator removes them", () => {
   const told = new Told();
   told.replies.get("s")!.aside = [3, 4];
   assertEquals(judged(told), [
     "degraded",
-    "standby s:1 keeps older copies of slots 3..4, which may have answered writes that are lost elsewhere",
+    "standby s:1 keeps quarantined replicas of slots 3..4, which may have acknowledged writes that are lost elsewhere",
   ]);
 });
 
-Deno.test("verdict: fewer nodes than copies, or one that catches up", () => {
+Deno.test("verdict: fewer nodes than replicas, or one that catches up", () => {
   const two = new Told([]);
   assertEquals(judged(two), ["healthy"]);
   two.ring = { ...two.ring, copies: 3 };
@@ -246,7 +242,7 @@ Deno.test("verdict: fewer nodes than copies, or one that catches up", () => {
     "degraded",
     "data node a:1 has not caught up yet with slots 35..102",
     "data node b:1 has not caught up yet with slots 0..34, 103..136",
-    "there should be 3 copies of each key, but there are only 2 nodes",
+    "there should be 3 replicas of each key, but there are only 2 nodes",
   ]);
   const told = new Told(["s", "t"]);
   told.change((entry, slot) => slot < 2 ? { ...entry, isr: entry.isr.slice(0, 2) } : entry);
@@ -296,12 +292,12 @@ Deno.test("verdict: a data node with more than twice the mean, once all moves ar
   });
 });
 
-Deno.test("verdict: copies that were not the same", () => {
+Deno.test("verdict: replicas that had diverged", () => {
   const told = new Told();
   told.replies.get("b")!.mismatches = [{ slot: 40, lsn: 7, wrong: [ref("s")], agoMs: 180_000 }];
   assertEquals(judged(told), [
     "degraded",
-    "3 minutes ago, the copy of slot 40 on standby s:1 was found to differ from the others. kv replaces it",
+    "3 minutes ago, the replica of slot 40 on standby s:1 was found to differ from the others. kv replaces it",
   ]);
 });
 
