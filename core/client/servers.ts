@@ -37,7 +37,12 @@ export class Servers implements Admin {
     ]);
     const reported = new Set([...masters, ...nodes].flatMap(({ reply }) => reply?.masters ?? []));
     const others = [...reported].filter((address) => !given.includes(address)).map(unlisted);
-    return { ring, servers: [...masters, ...await this.#ask(others), ...nodes] };
+    // A given address may be another name of a server that is listed anyway, as localhost is of 127.0.0.1.
+    const listed = new Set([...reported, ...members.map(({ address }) => address)]);
+    const distinct = masters.filter(({ address, reply }) =>
+      reply === undefined || reply.address === address || !listed.has(reply.address)
+    );
+    return { ring, servers: [...distinct, ...await this.#ask(others), ...nodes] };
   }
 
   async drain(node: NodeRef): Promise<void> {

@@ -121,6 +121,12 @@ Deno.test("commands on a cluster", async (t) => {
     assertEquals(out.match(/^data .* label (0|68),/gm)?.length, 2, out);
 
     const node = /^data (\S+) /m.exec(out)![1]!;
+    const aliases = [/^master (\S+) /m.exec(out)![1]!, node].join(" ").replaceAll(
+      "127.0.0.1",
+      "http://localhost",
+    );
+    const servers = (text: string) => text.match(/^(master|data|standby) \S+/gm)?.sort();
+    assertEquals(servers((await runKv(["status", "--addr", aliases])).out), servers(out), "each server once");
     const told = await runKv(["status", "--addr", node]);
     const masters = (text: string) => text.match(/^master \S+ (active|waiting)/gm)?.sort();
     assertEquals(masters(told.out), masters(out), "a data node tells the masters");
