@@ -3,12 +3,15 @@
  * retries, and replication knows nothing of what it means.
  */
 
+import type { RowType } from "./rows.ts";
 import type { Outcome } from "../../proto/gen/kv/v1/kv.ts";
 
 /** The state of a key: committed for a read, last appended for a write. An expired value is already gone. */
 export interface KeyView {
   /** The LSN of the write that made the value; 0: there is no value. */
   readonly version: number;
+  /** `String` if there is no value. */
+  readonly type: RowType;
   /** By the slot's clock; 0: never. */
   readonly expiresAtMs: number;
   /** May cost a disk read. The bytes must not be changed. */

@@ -16,6 +16,7 @@ import {
   type WriteArguments,
   type WriteView,
 } from "./command.ts";
+import { RowType, TYPE_NAMES } from "./rows.ts";
 import { OperationKind, Outcome } from "../../proto/gen/kv/v1/kv.ts";
 
 export const COMMANDS = {
@@ -41,7 +42,11 @@ export function commandOf(code: number): Command | undefined {
 }
 
 function get(view: KeyView): Uint8Array | undefined {
-  return view.value();
+  if (view.type === RowType.String) return view.value();
+  throw new KvError(
+    "refused",
+    `the key holds a ${TYPE_NAMES[view.type]}, not a string; use a Redis client for it`,
+  );
 }
 
 function put(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
@@ -57,7 +62,7 @@ function del(view: WriteView, { condition }: WriteArguments): Decision {
 /** A missing value counts as 0 and gets the TTL. An existing one keeps its expiry time. */
 function add(view: WriteView, { value, condition, ttlMs }: WriteArguments): Decision {
   if (!holds(condition, view)) return conditionFailed(view);
-  const sum = integerIn("value", view.value()) + integerIn("number to add", value);
+  const sum = integerIn("value", get(view)) + integerIn("number to add", value);
   if (!Number.isSafeInteger(sum)) {
     throw new KvError("invalid", `the sum would be beyond ±${Number.MAX_SAFE_INTEGER}; nothing was done`);
   }
@@ -74,7 +79,7 @@ function holds(condition: Condition, { version }: KeyView): boolean {
 const RETURNED_BYTES_MAX = 4096;
 
 function conditionFailed(view: KeyView): Decision {
-  const value = view.value();
+  const value = view.type === RowType.String ? view.value() : undefined;
   return keep(
     Outcome.CONDITION_FAILED,
     value !== undefined && value.length <= RETURNED_BYTES_MAX ? value : undefined,

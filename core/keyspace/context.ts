@@ -80,7 +80,7 @@ export class Abort extends Error {
 export class Refusal extends Abort {
   override name = "Refusal";
   /** @param message names the limit or the right */
-  constructor(readonly code: "too-large" | "forbidden" | "invalid", message: string) {
+  constructor(readonly code: "too-large" | "forbidden" | "invalid" | "internal", message: string) {
     super(message);
   }
 }

@@ -40,6 +40,7 @@ import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import { Health } from "../rpc/health.ts";
 import { Engine } from "../storage/engine.ts";
+import { Transactions } from "../txn/transactions.ts";
 import { RecentRecords } from "../storage/log/recent.ts";
 import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type {
@@ -122,6 +123,16 @@ export class DataNode {
   /** For checkers: the slot as it is now; undefined as long as the storage is not open. */
   replica(slot: number) {
     return this.#copies?.view(slot);
+  }
+
+  /** For checkers; only after {@link start}. */
+  get storage(): Engine {
+    return this.#slots.engine;
+  }
+
+  /** For checkers; only after {@link start}. */
+  get transactions(): Transactions {
+    return this.#slots.transactions;
   }
 
   /** Whether it has been ready, and does not stop. */
@@ -211,8 +222,8 @@ export class DataNode {
     const { engine, ownership } = this.#slots;
     const { config, world } = this.options;
     const { clock } = world;
-    const { senders } = this.#slots;
-    const executor = new Executor(engine, ownership, config, clock);
+    const { senders, transactions, uncommitted } = this.#slots;
+    const executor = new Executor(engine, ownership, transactions, uncommitted, config, clock);
     ownership.onAnswered(senders.sendReplies);
     services.stream(kv.operate, (replies, caller) => {
       replies.send({ replies: [], nodeId: this.self.id });
@@ -452,6 +463,7 @@ export class Copies {
   readonly replica: Replica;
   readonly leftovers: Leftovers;
   readonly watches: Watches;
+  readonly transactions: Transactions;
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
 
@@ -472,7 +484,11 @@ export class Copies {
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
     const committed: OwnerParts["committed"] = (...what) => this.watches.committed(...what);
-    const owners = { ...common, ...memory, uncommitted, began, committed, confirm };
+    const onBegan: OwnerParts["began"] = (owner) => {
+      this.transactions.began(owner);
+      began();
+    };
+    const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
     this.watches = new Watches(engine, ownership, world.clock, config.msn);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
@@ -480,6 +496,14 @@ export class Copies {
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, ...memory, ownership, suspect });
     this.leftovers = new Leftovers({ ...common, ownership, replica });
+    this.transactions = new Transactions({
+      ...world,
+      self,
+      engine,
+      ownership,
+      config,
+      commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
+    });
   }
 
   metrics(): Metric[] {
@@ -519,6 +543,7 @@ export class Copies {
 
   bind(services: Services): void {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
+    this.transactions.bind(services);
     services.unary(cluster.mayDelete, (request) => this.leftovers.answer(request));
   }
 
@@ -529,6 +554,7 @@ export class Copies {
   }
 
   stop(): void {
+    this.transactions.stop();
     this.leftovers.stop();
     this.ownership.salvages.stop();
     this.replica.stop();

@@ -4,20 +4,25 @@
  */
 
 import type { KeyView, ReadCommand } from "../keyspace/command.ts";
+import { rowName, RowType } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 import { timeOfUuidV7 } from "../platform/system.ts";
+import type { CommitWaiter } from "../replication/appender.ts";
 import type { Ownership } from "../replication/ownership.ts";
+import type { Uncommitted } from "../replication/pending.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Waiter, WriteIdentity, WriteRequest } from "../replication/write.ts";
-import { fnv1a32 } from "../ring/keys.ts";
+import { fnv1a32, fnv1a32Binary } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { FileLock } from "../storage/entries/data_files.ts";
 import type { Entry } from "../storage/entries/entries.ts";
+import type { SlotTransactions } from "../txn/slot_transactions.ts";
+import type { Transactions } from "../txn/transactions.ts";
 
 /** A write as a front end hands it in, not yet validated. */
 export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
@@ -61,7 +66,9 @@ export class Executor {
 
   constructor(
     private readonly engine: Engine,
-    private readonly ownership: Pick<Ownership, "ownerOf">,
+    private readonly ownership: Pick<Ownership, "ownerOf" | "owners" | "refuse">,
+    private readonly transactions: Pick<Transactions, "of">,
+    private readonly uncommitted: Uncommitted,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax">,
     private readonly clock: Clock,
   ) {}
@@ -99,12 +106,15 @@ export class Executor {
     this.#lockAndWrite(request, writer, true);
   }
 
-  /** Deletes the key's value if it has expired. The waiter is notified when that has committed. */
-  expire(key: string, hash: number, waiter: Waiter): void {
+  /** Deletes the row if it has expired and is not delegated. The waiter is notified when that has committed. */
+  expire(slot: number, space: number, key: string, waiter: CommitWaiter): void {
+    const hash = fnv1a32Binary(key);
     const lock = this.engine.lockOf(hash);
     lock.write(() => {
       try {
-        this.ownership.ownerOf(hash).expire(key, hash, waiter);
+        const owner = this.ownership.owners.get(slot) ?? this.ownership.refuse(slot);
+        if (this.transactions.of(owner)?.mayExpire(rowName(space, key)) === false) waiter.done();
+        else owner.expire(space, key, hash, waiter);
       } catch (error) {
         waiter.failed(asKvError(error));
       } finally {
@@ -127,13 +137,22 @@ export class Executor {
     try {
       this.#checkDeadline(reader);
       owner = this.ownership.ownerOf(hash);
+      const slot = this.transactions.of(owner);
+      if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
+        const resume = this.#readAgain(read);
+        return slot.wait(rowName(0, key), false, {
+          untilMs: reader.untilMs,
+          resume,
+          failed: (error) => reader.failed(error),
+        });
+      }
       if (owner.mustConfirm && !isConfirmed) {
         owner.checkAnswer();
         return owner.confirm(reader, this.#readAgain(read, true));
       }
       const view = this.#view.of(owner.read(key, hash));
       if (owner.ttlMs(view.expiresAtMs) === 0) {
-        return this.expire(key, hash, {
+        return this.expire(owner.slot, 0, key, {
           done: this.#readAgain(read),
           failed: (error) => reader.failed(error),
         });
@@ -154,27 +173,39 @@ export class Executor {
     return () => read.reader.resume(() => this.#lockAndRead(read, false, isConfirmed));
   }
 
-  #lockAndWrite(request: WriteRequest, writer: Writer, mayWait: boolean): void {
+  /** @param priority its place in the order, if it has waited for its key */
+  #lockAndWrite(request: WriteRequest, writer: Writer, mayWait: boolean, priority = Infinity): void {
     const lock = this.engine.lockOf(request.hash);
-    if (lock.tryWrite()) this.#write(request, writer, lock, mayWait);
-    else lock.write(() => this.#write(request, writer, lock, mayWait));
+    if (lock.tryWrite()) this.#write(request, writer, lock, mayWait, priority);
+    else lock.write(() => this.#write(request, writer, lock, mayWait, priority));
   }
 
   /** Runs under the lock, and releases it. */
-  #write(request: WriteRequest, writer: Writer, lock: FileLock, mayWait: boolean): void {
+  #write(request: WriteRequest, writer: Writer, lock: FileLock, mayWait: boolean, priority: number): void {
     try {
       const nowMs = this.#checkDeadline(writer);
-      this.ownership.ownerOf(request.hash).write(
-        request,
-        writer,
-        mayWait ? this.#writeAgain : undefined,
-        nowMs,
-      );
+      const owner = this.ownership.ownerOf(request.hash);
+      const slot = this.transactions.of(owner);
+      if (slot?.isOpen === false && !slot.admits(rowName(0, request.key), true, priority)) {
+        return this.#waitForKey(slot, request, writer);
+      }
+      owner.write(request, writer, mayWait ? this.#writeAgain : undefined, nowMs);
     } catch (error) {
       writer.failed(asKvError(error));
     } finally {
       lock.releaseWrite();
     }
+  }
+
+  /** The key is delegated or pinned. The write waits without its file's lock. */
+  #waitForKey(slot: SlotTransactions, request: WriteRequest, writer: Writer): void {
+    const release = this.uncommitted.park(request);
+    if (release === undefined) throw new KvError("unavailable", `${this.uncommitted.why}; nothing was done`);
+    slot.wait(rowName(0, request.key), true, {
+      untilMs: writer.untilMs,
+      resume: (priority) => this.#lockAndWrite(release(), writer, true, priority),
+      failed: (error) => (release(), writer.failed(error)),
+    });
   }
 
   readonly #writeAgain = (request: WriteRequest, writer: Writer): void =>
@@ -219,11 +250,13 @@ interface Read {
 /** A committed entry as a view. One instance serves all reads. */
 class CommittedView implements KeyView {
   version = 0;
+  type: RowType = RowType.String;
   expiresAtMs = 0;
   #value: Uint8Array | undefined;
 
   of(entry: Entry | undefined): this {
     this.version = entry?.version ?? 0;
+    this.type = entry?.type ?? RowType.String;
     this.expiresAtMs = entry?.dueMs ?? 0;
     this.#value = entry?.value;
     return this;

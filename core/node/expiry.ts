@@ -1,7 +1,6 @@
 import type { Cancel, Clock } from "../platform/ports.ts";
 import type { Executor } from "./executor.ts";
 import type { Ownership } from "../replication/ownership.ts";
-import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 
 const SWEEP_PERIOD_MS = 100;
@@ -38,7 +37,7 @@ export class Expiry {
       const { keys, next } = this.engine.dueKeys(this.#row, STEP_ROWS, latestMs);
       this.#row = next;
       for (const { slot, space, key } of keys) {
-        if (space === 0 && owners.has(slot)) this.executor.expire(key, fnv1a32Binary(key), NOBODY);
+        if (owners.has(slot)) this.executor.expire(slot, space, key, NOBODY);
       }
     } while (this.#row > 0 && this.clock.monotonicMs() - startMs < SWEEP_MS_MAX);
   }

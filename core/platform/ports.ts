@@ -163,6 +163,8 @@ export interface Peer {
 
 /** The authenticated caller of a method, with its rights. */
 export interface Caller {
+  /** The user's name; empty for a server. */
+  readonly name: string;
   /** It may do everything. */
   readonly isAdmin: boolean;
   /** Why it may not read or write the key; undefined: it may. */
@@ -173,6 +175,7 @@ export interface Caller {
 
 /** A server of the cluster. Without TLS every caller counts as one. */
 export const MEMBER: Caller = {
+  name: "",
   isAdmin: true,
   refusal: () => undefined,
   refusalOfAll: () => undefined,

@@ -1,6 +1,7 @@
 /** The view that a write is decided on: a key's last appended state, committed or not. */
 
 import type { WriteView } from "../keyspace/command.ts";
+import { type Row, rowName, RowType } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { PendingRecord } from "./pending.ts";
@@ -12,6 +13,8 @@ export class AppendedView implements WriteView {
   #key = "";
   #hash = 0;
   #pending: PendingRecord | undefined;
+  /** The key's row, if the pending record has several effects. */
+  #row: Row | undefined;
 
   constructor(
     private readonly engine: Engine,
@@ -24,19 +27,26 @@ export class AppendedView implements WriteView {
     this.#key = key;
     this.#hash = hash;
     this.#pending = pending;
+    this.#row = pending?.effects?.get(rowName(0, key))?.row;
     if (pending === undefined) this.version = this.engine.versionOf(this.slot, key, hash);
-    else this.version = pending.exists ? pending.lsn : 0;
+    else this.version = pending.exists || this.#row !== undefined ? pending.lsn : 0;
     return this;
   }
 
+  get type(): RowType {
+    if (this.#pending === undefined) return this.engine.typeOf(this.slot, this.#key, this.#hash);
+    return this.#row?.type ?? RowType.String;
+  }
+
   get expiresAtMs(): number {
-    return this.#pending?.dueMs ?? this.engine.dueMsOf(this.slot, this.#key, this.#hash);
+    return this.#row?.expiresAtMs ?? this.#pending?.dueMs ??
+      this.engine.dueMsOf(this.slot, this.#key, this.#hash);
   }
 
   value(): Uint8Array | undefined {
     const pending = this.#pending;
     if (pending === undefined) return this.engine.read(this.slot, this.#key, this.#hash)?.value;
-    if (!pending.exists) return undefined;
+    if (!pending.exists) return this.#row?.value;
     return known(this.engine.slot(this.slot).recordFrom(pending.lsn), "an uncommitted record").value;
   }
 

@@ -1,9 +1,10 @@
 /** Writes between append and commit: what is decided on, who waits for an answer, and how much memory that may take. */
 
+import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { NumberMap } from "../platform/number_map.ts";
 import { type LogRecord, RecordKind } from "../storage/log/record.ts";
-import type { Waiter } from "./write.ts";
+import type { Waiter, WriteRequest } from "./write.ts";
 
 /** While there are more clients, those that wait for nothing are not remembered. */
 const IDLE_CLIENTS_MAX = 64;
@@ -21,6 +22,8 @@ export interface PendingRecord {
   readonly exists: boolean;
   /** When that is to be deleted, by the slot's clock; 0: never. */
   readonly dueMs: number;
+  /** Those of a record with several; then `key` is "". */
+  readonly effects: ReadonlyMap<RowName, Effect> | undefined;
   readonly outcome: number;
   /** The version that the answer carries: the record's LSN, or the present value's where nothing is changed. */
   readonly version: number;
@@ -46,6 +49,9 @@ export class PendingRecords {
   #oldest: PendingRecord | undefined;
   #newest: PendingRecord | undefined;
 
+  /** The last record with several effects that has written each row. */
+  readonly #byRow = new Map<RowName, PendingRecord>();
+
   /** Sum over the records. */
   heldBytes = 0;
 
@@ -59,7 +65,19 @@ export class PendingRecords {
     return this.#oldest;
   }
 
-  last(key: string, hash: number): PendingRecord | undefined {
+  get newest(): PendingRecord | undefined {
+    return this.#newest;
+  }
+
+  /** The last record that has written the row. */
+  lastOfRow(space: number, key: string, hash: number): PendingRecord | undefined {
+    const plain = space === 0 ? this.#last(key, hash) : undefined;
+    if (this.#byRow.size === 0) return plain;
+    const many = this.#byRow.get(rowName(space, key));
+    return (many?.lsn ?? 0) > (plain?.lsn ?? 0) ? many : plain;
+  }
+
+  #last(key: string, hash: number): PendingRecord | undefined {
     if (this.isEmpty) return undefined;
     let record = this.uncommitted.byHash.get(hash | 0);
     while (record !== undefined && record.key !== key) record = record.otherKey;
@@ -77,7 +95,13 @@ export class PendingRecords {
   }
 
   /** Adds a record that was just appended. `version` and `reply`: see {@link PendingRecord}. */
-  add(appended: LogRecord, version: number, reply: Uint8Array | undefined, waiter: Waiter | undefined): void {
+  add(
+    appended: LogRecord,
+    version: number,
+    reply: Uint8Array | undefined,
+    waiter: Waiter | undefined,
+    effects?: readonly Effect[],
+  ): void {
     const { lsn, key, outcome, clientId, sequence, requestHash, dueMs } = appended;
     const record: PendingRecord = {
       lsn,
@@ -86,6 +110,7 @@ export class PendingRecords {
       otherKey: undefined,
       exists: appended.kind === RecordKind.Put,
       dueMs,
+      effects: effects && new Map(effects.map((effect) => [rowName(effect.space, effect.key), effect])),
       outcome,
       version,
       reply,
@@ -148,11 +173,14 @@ export class PendingRecords {
     this.#newest = record;
     record.next = undefined;
     if (record.key !== "") this.#setLast(record);
+    if (record.effects !== undefined) {
+      for (const name of record.effects.keys()) this.#byRow.set(name, record);
+    }
   }
 
   #setLast(record: PendingRecord): void {
     const { hash, key } = record;
-    this.#unsetLast(this.last(key, hash));
+    this.#unsetLast(this.#last(key, hash));
     record.otherKey = this.uncommitted.byHash.get(hash);
     this.uncommitted.byHash.set(hash, record);
   }
@@ -181,6 +209,11 @@ export class PendingRecords {
     this.uncommitted.giveBack(record.heldBytes);
     this.heldBytes -= record.heldBytes;
     if (record.key !== "") this.#unsetLast(record);
+    if (record.effects !== undefined) {
+      for (const name of record.effects.keys()) {
+        if (this.#byRow.get(name) === record) this.#byRow.delete(name);
+      }
+    }
     const { byWriteId } = this.uncommitted;
     const writes = byWriteId.get(record.clientId);
     if (writes === undefined) return;
@@ -228,6 +261,17 @@ export class Uncommitted {
   /** Why nothing is appended when it is full. */
   get why(): string {
     return `${this.bytesMax} bytes of writes (pendingBytesMax) wait to be stored by this node and the copies in sync`;
+  }
+
+  /**
+   * Accounts for a write that has to wait, and copies its value, so that its message can be freed. Returns the function that
+   * gives the write back; undefined if there is no memory for it.
+   */
+  park(request: WriteRequest): (() => WriteRequest) | undefined {
+    if (this.#bytes >= this.bytesMax) return undefined;
+    const kept = { ...request, value: new Uint8Array(request.value) };
+    const bytes = this.take(kept.key.length + kept.value.length);
+    return () => (this.giveBack(bytes), kept);
   }
 
   /** Returns what is to be given back. */

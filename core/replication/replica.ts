@@ -172,6 +172,17 @@ export class Replica {
     this.parts.recent.add(slot, engine.commit(slot, throughLsn));
   }
 
+  /** The slot's owner has committed the record at this position, as a message other than its stream has said. */
+  commitThrough(slot: number, epoch: number, lsn: number): void {
+    const { engine, recent } = this.parts;
+    const { durableLsn, committedLsn, damage } = engine.slot(slot);
+    if (!this.#sessions.get(slot)?.begun || this.parts.ownership.owners.has(slot) || damage !== undefined) {
+      return;
+    }
+    if (lsn <= committedLsn || lsn > durableLsn || engine.slot(slot).busy !== undefined) return;
+    if (engine.epochAt(slot, lsn) === epoch) recent.add(slot, engine.commit(slot, lsn));
+  }
+
   /** The digest of the copy; undefined while it cannot be compared. */
   digest(stream: OwnerStream, slot: number, epoch: number): SlotDigest | undefined {
     return this.#session(stream, slot, epoch)?.begun ? digestOf(this.parts.engine, slot) : undefined;

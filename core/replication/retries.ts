@@ -5,7 +5,7 @@ import { KvError } from "../platform/errors.ts";
 import { RESULTS_MAX } from "../platform/limits.ts";
 import { timeOfUuidV7 } from "../platform/system.ts";
 import type { PendingRecords } from "./pending.ts";
-import { requestHash, type Waiter, type WriteRequest } from "./write.ts";
+import type { Waiter, WriteIdentity } from "./write.ts";
 import type { Engine } from "../storage/engine.ts";
 import { type ClientSessions, replyOf } from "../storage/entries/sessions.ts";
 import { bareRecord, type LogRecord, RecordKind } from "../storage/log/record.ts";
@@ -34,11 +34,11 @@ export class Retries {
   ) {}
 
   /** Answers a write that the slot has seen before. Returns false when the write is new and may be executed. */
-  answer(request: WriteRequest, waiter: Waiter): boolean {
+  answer(request: WriteIdentity, requestHash: number, waiter: Waiter): boolean {
     const { clientId, sequence, retry } = request;
     const record = this.pending.ofWrite(clientId, sequence);
     if (record !== undefined) {
-      if (isRetryOf(record, request)) this.pending.join(record, waiter);
+      if (isRetryOf(record, requestHash)) this.pending.join(record, waiter);
       else waiter.failed(this.#idTaken(clientId));
       return true;
     }
@@ -51,7 +51,7 @@ export class Retries {
     }
     const result = client.result(sequence);
     if (result !== undefined) {
-      if (!isRetryOf(result, request)) waiter.failed(this.#idTaken(clientId));
+      if (!isRetryOf(result, requestHash)) waiter.failed(this.#idTaken(clientId));
       else waiter.done(result.outcome, result.lsn, result.epoch, replyOf(result));
       return true;
     }
@@ -90,7 +90,7 @@ export class Retries {
    * The lowest sequence whose result is kept after this write. The client says which writes it has finished. If it does
    * not, the slot keeps at most {@link RESULTS_MAX} of its results.
    */
-  lowestKept({ clientId, lowestUnfinished }: WriteRequest): number {
+  lowestKept({ clientId, lowestUnfinished }: WriteIdentity): number {
     const client = this.engine.sessions(this.slot).get(clientId);
     const isFull = client !== undefined && client.latest(RESULTS_MAX) > 0;
     return isFull ? Math.max(lowestUnfinished, client.latest(RESULTS_MAX / 2)) : lowestUnfinished;
@@ -143,6 +143,6 @@ export function chooseForgotten(
 }
 
 /** Whether the request repeats the stored write. A write that was migrated from an older format has no hash: 0. */
-function isRetryOf(stored: { readonly requestHash: number }, request: WriteRequest): boolean {
-  return stored.requestHash === 0 || stored.requestHash === requestHash(request);
+function isRetryOf(stored: { readonly requestHash: number }, requestHash: number): boolean {
+  return stored.requestHash === 0 || stored.requestHash === requestHash;
 }

@@ -63,6 +63,12 @@ export class SlotClocks {
     return Math.max(nowMs, wallMs + this.#offsetMs[slot]!) + ttlMs;
   }
 
+  /** The slot's clock less Unix time. It is 0 unless a clock has stepped, or the nodes' clocks differ. */
+  offsetMs(slot: number): number {
+    this.now(slot);
+    return this.#offsetMs[slot]!;
+  }
+
   /** Converts a time of the slot's clock to this machine's wall clock. */
   toWallMs(slot: number, slotMs: number): number {
     const wallMs = this.parts.clock.wallMs();

@@ -1,14 +1,10 @@
 /** The owner of one slot in one epoch: decides writes, appends them, commits them, and answers. */
 
-import type { Decision } from "../keyspace/command.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
-import { AppendedView } from "./appended_view.ts";
-import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.ts";
+import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
-import { requestHash, type Waiter, type WriteRequest } from "./write.ts";
-import { Retries } from "./retries.ts";
-import type { SlotClocks } from "./slot_clocks.ts";
+import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
 import {
   type LoneStart,
@@ -19,17 +15,9 @@ import {
   withLoneStart,
 } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
-import { asKvError } from "../rpc/errors.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
-import {
-  bareRecord,
-  type EncodedRecord,
-  type LogRecord,
-  noteValue,
-  Outcome,
-  RecordKind,
-} from "../storage/log/record.ts";
+import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 
 /** The share of a promise that the owner counts on: clocks may run at rates this far apart. */
 const LEASE_SHARE = 0.8;
@@ -58,21 +46,17 @@ export interface GivenPromises {
 }
 
 /** Shared by all owners of a node. */
-export interface OwnerParts {
+export interface OwnerParts extends AppenderParts {
   readonly self: NodeRef;
-  readonly engine: Engine;
   readonly clock: Clock;
   readonly promises: GivenPromises;
-  readonly clocks: SlotClocks;
   readonly recent: RecentRecords;
   /** The same for slots that are being copied: otherwise writes to others would soon drive out what has to follow. */
   readonly recentOfCopied: RecentRecords;
-  readonly uncommitted: Uncommitted;
-  readonly clientsMax: number;
   readonly minInSync: number;
   readonly waitForCopiesMs: number;
   /** Told when an owner has begun to serve. */
-  readonly began: () => void;
+  readonly began: (owner: SlotOwner) => void;
   /** Told of records that were committed. True: somebody may ask for them later. */
   readonly committed: (slot: number, records: readonly EncodedRecord[]) => boolean;
   /** Told when an answer waits for the next heartbeats; undefined: promises are enough. */
@@ -90,6 +74,8 @@ export interface OwnerParts {
  */
 export class SlotOwner implements Owner {
   readonly inSync: InSyncSet;
+  /** To be used only while {@link writeRefusal} has none. */
+  readonly appender: Appender;
   /** See `SlotEntry.alone`. */
   #alone: readonly LoneStart[] = [];
   /** That of this epoch, once it has begun. */
@@ -101,8 +87,6 @@ export class SlotOwner implements Owner {
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
   readonly #engine: Engine;
-  readonly #pending: PendingRecords;
-  readonly #retries: Retries;
   #state: OwnerState = "starting";
   #why = "the slot has just been given to this node";
   /** LSN of the record that starts the epoch; 0: it could not be appended yet. */
@@ -112,7 +96,6 @@ export class SlotOwner implements Owner {
   /** Writes are held off until then, so that the slot can be handed over. */
   #heldUntilMs = 0;
   readonly #waiting: WaitQueue;
-  readonly #view: AppendedView;
   /** The last one is used again: thousands may ask at once, and an error costs more than a write. */
   #refusal: KvError | undefined;
   awaitedMs = -1;
@@ -121,10 +104,8 @@ export class SlotOwner implements Owner {
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
     this.#parts = parts;
     this.#engine = parts.engine;
-    this.#pending = new PendingRecords(parts.uncommitted);
-    this.#retries = new Retries(parts.engine, this.#pending, slot, parts.clientsMax);
+    this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
-    this.#view = new AppendedView(parts.engine, parts.clocks, slot);
     this.inSync = new InSyncSet(this, parts.self);
     this.#waitUntilMs = parts.clock.monotonicMs() + parts.waitForCopiesMs;
   }
@@ -194,7 +175,7 @@ export class SlotOwner implements Owner {
 
   /** Nothing waits for its commit. */
   get idle(): boolean {
-    return this.#pending.isEmpty;
+    return this.appender.pending.isEmpty;
   }
 
   /** Takes over what a newer ring of the same epoch says. */
@@ -243,7 +224,7 @@ export class SlotOwner implements Owner {
     this.#state = "closed";
     this.#why = why;
     const message = `the write was under way in epoch ${this.epoch}: ${why}`;
-    if (!this.idle) this.#fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
+    if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
   }
 
@@ -288,34 +269,35 @@ export class SlotOwner implements Owner {
     again?: (request: WriteRequest, waiter: W) => void,
     nowMs?: number,
   ): void {
-    const refusal = this.#writeRefusal(nowMs);
+    const refusal = this.#servingRefusal(nowMs);
     if (refusal !== undefined) {
       if (again === undefined || !this.#deferWrite(request, waiter, again)) waiter.failed(refusal);
       return;
     }
-    const { uncommitted } = this.#parts;
-    // A write that waited here would hold still more memory.
-    if (!uncommitted.mayTake(this.#pending.heldBytes)) return waiter.failed(this.#notNow(uncommitted.why));
-    if (request.clientId !== "" && this.#retries.answer(request, waiter)) return;
-    const before = this.#lastOf(request.key, request.hash);
-    const view = this.#view.of(request.key, request.hash, before);
-    const { version } = view;
-    let decision: Decision;
-    try {
-      decision = request.command.run(view, request);
-    } catch (error) {
-      return this.#afterwards(before, waiter, () => waiter.failed(asKvError(error)));
-    }
-    // A retry is logged even without an effect: an earlier attempt may still arrive, and must find this result.
-    if (decision.effect !== "none" || (request.retry && request.clientId !== "")) {
-      this.#append(request, decision, version, waiter);
-    } else {
-      this.#afterwards(
-        before,
-        waiter,
-        () => waiter.done(decision.outcome, version, this.epoch, decision.reply),
-      );
-    }
+    // A write that waited for memory would hold still more of it.
+    const shortage = this.#memoryRefusal();
+    if (shortage !== undefined) return waiter.failed(shortage);
+    this.appender.write(request, waiter);
+  }
+
+  /** Why nothing may be appended now; undefined: it may. */
+  writeRefusal(): KvError | undefined {
+    return this.#servingRefusal() ?? this.#memoryRefusal();
+  }
+
+  /** Why nothing may be read now; undefined: it may. */
+  readRefusal(): KvError | undefined {
+    return this.canAnswer ? undefined : this.#unavailable();
+  }
+
+  /** Calls back when what was read in this turn may be returned. It depends on the records through `pendingLsn`. */
+  whenReadable(pendingLsn: number, waiter: CommitWaiter): void {
+    const done = () => {
+      const refusal = this.readRefusal();
+      if (refusal !== undefined) waiter.failed(refusal);
+      else this.confirm(waiter, () => waiter.done());
+    };
+    this.appender.whenCommitted(pendingLsn, { done, failed: (error) => waiter.failed(error) });
   }
 
   /** How long a value stays; 0: its time is over, and {@link expire} is to be called; Infinity: for ever. */
@@ -328,47 +310,22 @@ export class SlotOwner implements Owner {
     return dueMs === 0 ? 0 : Math.max(1, Math.round(this.ttlMs(dueMs)));
   }
 
-  /**
-   * Deletes the key's value if its time is over. The waiter is told when that has committed. Until then nobody may hear
-   * that the key has no value: another owner could still answer it. To be called under the write lock of the key's file.
-   */
-  expire(key: string, hash: number, waiter: Waiter): void {
-    const refusal = this.#writeRefusal();
-    if (refusal !== undefined) return waiter.failed(refusal);
-    const last = this.#lastOf(key, hash);
-    if (last === undefined) waiter.done(Outcome.NotFound, 0, this.epoch);
-    else this.#pending.join(last, waiter);
-  }
-
-  /** The last record of the key that is not committed. If the time of its value is over, that is the delete. */
-  #lastOf(key: string, hash: number): PendingRecord | undefined {
-    const last = this.#pending.last(key, hash);
-    const dueMs = last === undefined ? this.#engine.dueMsOf(this.slot, key, hash) : last.dueMs;
-    if (this.ttlMs(dueMs) > 0) return last;
-    const lsn = this.#nextWriteLsn;
-    const record = {
-      ...bareRecord(RecordKind.Delete, this.slot, this.epoch, lsn),
-      key,
-      hash,
-      outcome: Outcome.Expired,
-    };
-    this.#engine.append(record);
-    this.#pending.add(record, lsn, undefined, undefined);
-    return this.#pending.last(key, hash);
-  }
-
-  /** Answers when the record that the answer was decided on has committed. */
-  #afterwards(before: PendingRecord | undefined, waiter: Waiter, answer: () => void): void {
-    const done = () => this.confirm(waiter, answer);
-    if (before === undefined) done();
-    else this.#pending.join(before, { done, failed: (error) => waiter.failed(error) });
+  /** See {@link Appender.expire}. To be called under the write lock of the key's file. */
+  expire(space: number, key: string, hash: number, waiter: CommitWaiter): void {
+    const refusal = this.#servingRefusal();
+    if (refusal !== undefined) waiter.failed(refusal);
+    else this.appender.expire(space, key, hash, waiter);
   }
 
   /** Answers the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
   answer(): void {
     if (this.#state !== "serving") return;
     const throughLsn = this.#mayCommitLsn();
-    for (let record = this.#pending.oldest; record && record.lsn <= throughLsn; record = record.next) {
+    for (
+      let record = this.appender.pending.oldest;
+      record && record.lsn <= throughLsn;
+      record = record.next
+    ) {
       record.waiter?.done(record.outcome, record.version, this.epoch, record.reply);
       record.waiter = undefined;
     }
@@ -381,7 +338,7 @@ export class SlotOwner implements Owner {
     if (throughLsn <= this.committedLsn) return;
     this.#commit(throughLsn);
     for (;;) {
-      const record = this.#pending.takeThrough(throughLsn);
+      const record = this.appender.pending.takeThrough(throughLsn);
       if (record === undefined) return;
       const { outcome, version, reply, waiter, others } = record;
       waiter?.done(outcome, version, this.epoch, reply);
@@ -394,8 +351,7 @@ export class SlotOwner implements Owner {
   rejected(fromLsn: number, error: KvError): void {
     if (fromLsn <= this.#startLsn) this.#startLsn = 0;
     for (const follower of this.inSync.followers) follower.rejected(fromLsn);
-    this.#retries.rejected(fromLsn);
-    this.#fail(fromLsn, error);
+    this.appender.fail(fromLsn, error);
   }
 
   // The log, for those who copy it.
@@ -406,6 +362,11 @@ export class SlotOwner implements Owner {
 
   get lastLsn(): number {
     return this.#log.lastLsn;
+  }
+
+  /** After a restore it skips ahead. */
+  get nextWriteLsn(): number {
+    return lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#level);
   }
 
   get committedLsn(): number {
@@ -443,7 +404,7 @@ export class SlotOwner implements Owner {
     this.#why = "";
     // Even below minInSync: it may have been acknowledged in an earlier epoch.
     this.#commit(this.#startLsn);
-    this.#parts.began();
+    this.#parts.began(this);
     this.#tryDeferred();
     return true;
   }
@@ -514,13 +475,18 @@ export class SlotOwner implements Owner {
     return nowMs < leaseUntilMs && wallMs < leaseUntilWallMs && Math.abs(apartMs) <= CLOCKS_APART_MS;
   }
 
-  #writeRefusal(nowMs?: number): KvError | undefined {
+  #servingRefusal(nowMs?: number): KvError | undefined {
     if (this.#state !== "serving" || !this.#leaseHolds(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
     const { ringMembers } = this.inSync;
     const { minInSync } = this.#parts;
     if (ringMembers >= minInSync) return undefined;
     return this.#notNow(`${ringMembers} of its copies are in sync, and minInSync asks for ${minInSync}`);
+  }
+
+  #memoryRefusal(): KvError | undefined {
+    const { uncommitted } = this.#parts;
+    return uncommitted.mayTake(this.appender.pending.heldBytes) ? undefined : this.#notNow(uncommitted.why);
   }
 
   #unavailable(): KvError {
@@ -555,74 +521,18 @@ export class SlotOwner implements Owner {
     return this.#state !== "closed" && this.#waiting.length < DEFERRED_MAX;
   }
 
-  /** A waiting write counts against the node's memory for writes. Its value is copied, so that its message can be freed. */
   #deferWrite<W>(
     request: WriteRequest,
     waiter: W,
     again: (request: WriteRequest, waiter: W) => void,
   ): boolean {
-    const { uncommitted } = this.#parts;
-    if (!this.#mayDefer || !uncommitted.mayTake(Infinity)) return false;
-    const kept = { ...request, value: new Uint8Array(request.value) };
-    const bytes = uncommitted.take(kept.key.length + kept.value.length);
-    return this.defer(() => {
-      uncommitted.giveBack(bytes);
-      again(kept, waiter);
-    });
+    const release = this.#mayDefer ? this.#parts.uncommitted.park(request) : undefined;
+    return release !== undefined && this.defer(() => again(release(), waiter));
   }
 
   #tryDeferred(): void {
     if (this.#waiting.length === 0 || !this.canAnswer) return;
     const { held, inSync: { leaseUntilMs } } = this;
     this.#waiting.release(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
-  }
-
-  // Records of writes.
-
-  get #nextWriteLsn(): number {
-    return lsnOfWrite(this.lastLsn, this.#versionsAbove, this.#level);
-  }
-
-  /** @param version that of the key before the write */
-  #append(request: WriteRequest, decision: Decision, version: number, waiter: Waiter): void {
-    try {
-      if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.epoch);
-      const record = this.#recordOf(request, decision, version);
-      this.#engine.append(record);
-      this.#pending.add(record, decision.effect === "none" ? version : record.lsn, decision.reply, waiter);
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-      waiter.failed(error);
-    }
-  }
-
-  #recordOf(
-    request: WriteRequest,
-    { effect, value, expiresAtMs, outcome }: Decision,
-    version: number,
-  ): LogRecord {
-    const hasEffect = effect !== "none";
-    return {
-      kind: !hasEffect ? RecordKind.Note : effect === "store" ? RecordKind.Put : RecordKind.Delete,
-      slot: this.slot,
-      epoch: this.epoch,
-      lsn: this.#nextWriteLsn,
-      key: hasEffect ? request.key : "",
-      hash: hasEffect ? request.hash : 0,
-      value: hasEffect ? value : noteValue(version),
-      clientId: request.clientId,
-      sequence: request.sequence,
-      lowestUnfinished: this.#retries.lowestKept(request),
-      outcome,
-      requestHash: requestHash(request),
-      dueMs: expiresAtMs,
-    };
-  }
-
-  #fail(fromLsn: number, error: KvError): void {
-    for (const { waiter, others } of this.#pending.takeFrom(fromLsn)) {
-      waiter?.failed(error);
-      others?.forEach((other) => other.failed(error));
-    }
   }
 }

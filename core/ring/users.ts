@@ -60,11 +60,13 @@ interface RuleRange extends Rule {
 
 /** The rights of a user. The rule with the longest matching prefix applies. */
 export class UserRights implements Caller {
+  readonly name: string;
   readonly isAdmin: boolean;
   /** Sorted by descending prefix length. */
   readonly #rules: readonly RuleRange[];
 
   constructor(readonly user: User) {
+    this.name = user.name;
     this.isAdmin = user.admin;
     const rules = user.rules.map((rule) => ({ ...rule, ...binary(rangeOf(rule.prefix)) }));
     this.#rules = rules.sort((a, b) => b.prefix.length - a.prefix.length);

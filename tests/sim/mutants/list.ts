@@ -178,7 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "no deduplication",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/appender.ts",
     find: 'if (request.clientId !== "" && this.#retries.answer(',
     replace: 'if (request.clientId === "never" && this.#retries.answer(',
     why: "a retried write takes effect twice",
@@ -192,14 +192,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "conditions are evaluated on the committed state",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/appender.ts",
     find: "const before = this.#lastOf(request.key, request.hash);",
-    replace: "const before = undefined as ReturnType<PendingRecords['last']>;",
+    replace: "const before = (this.#view.of(request.key, request.hash, undefined), undefined);",
     why: "two concurrent conditional writes both succeed",
   },
   {
     name: "a reply depends on state that is not durable",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/appender.ts",
     find: "if (before === undefined) done();",
     replace: "if (before !== null) done();",
     why: "a failed condition reveals a write that a power loss undoes",
@@ -515,9 +515,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a forced owner ignores pending writes in conditions",
-    file: "core/replication/slot_owner.ts",
+    file: "core/replication/appender.ts",
     find: "const before = this.#lastOf(request.key, request.hash);",
-    replace: "const before = this.lineage > 0 ? undefined : this.#lastOf(request.key, request.hash);",
+    replace:
+      "const before = (this.owner as { lineage?: number }).lineage\n      ? (this.#view.of(request.key, request.hash, undefined), undefined)\n      : this.#lastOf(request.key, request.hash);",
     why: "two conditional writes succeed, although the first invalidates the second",
     profile: "operators",
   },
@@ -539,16 +540,17 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "expiry ignores a pending TTL renewal",
-    file: "core/replication/slot_owner.ts",
-    find: "const dueMs = last === undefined ? this.#engine.dueMsOf(this.slot, key, hash) : last.dueMs;",
-    replace: "const dueMs = this.#engine.dueMsOf(this.slot, key, hash);",
+    file: "core/replication/appender.ts",
+    find: "if (!this.#hasExpired(view.expiresAtMs)) return last;",
+    replace: "if (!this.#hasExpired(this.#engine.dueMsOf(this.owner.slot, key, hash))) return last;",
     why: "a key that was just renewed is deleted",
   },
   {
     name: "an expiry evicts the client that writes",
-    file: "core/replication/slot_owner.ts",
-    find: "    if (this.ttlMs(dueMs) > 0) return last;\n",
-    replace: '    if (this.ttlMs(dueMs) > 0) return last;\n    this.#retries.forgetIdle("", this.epoch);\n',
+    file: "core/replication/appender.ts",
+    find: "    if (view.type !== RowType.String) this.#expireRow(0, key);",
+    replace:
+      '    this.#retries.forgetIdle("", this.owner.epoch);\n    if (view.type !== RowType.String) this.#expireRow(0, key);',
     why: "the client returns without its other results",
   },
   {

@@ -14,6 +14,7 @@ const NOW_MS = 1000;
 function viewOf(value?: string, expiresAtMs = 0): WriteView {
   return {
     version: value === undefined ? 0 : 7,
+    type: 0,
     expiresAtMs,
     value: () => value === undefined ? undefined : bytesOf(value),
     expiryAfter: (ttlMs) => ttlMs && NOW_MS + ttlMs,

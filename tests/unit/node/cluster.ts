@@ -13,8 +13,8 @@ export async function cluster(config: Partial<Config> = {}) {
   stage.start(...stage.cluster.names);
   const { rings, network, scheduler, clients } = stage.cluster;
   await stage.until(
-    "each slot has three replicas",
-    () => rings.ring?.slots.every(({ isr }) => isr.length === 3)!,
+    "each slot has its replicas",
+    () => rings.ring?.slots.every(({ isr }) => isr.length === (config.copies ?? 3))!,
   );
   /** Advances the simulation until the promise settles. */
   const run = async <T>(work: Promise<T>) => {

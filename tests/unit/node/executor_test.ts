@@ -6,6 +6,7 @@ import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, uuidV7 } from "../../../core/platform/system.ts";
 import type { Ownership } from "../../../core/replication/ownership.ts";
+import { Uncommitted } from "../../../core/replication/pending.ts";
 import type { Waiter } from "../../../core/replication/write.ts";
 import type { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import { fnv1a32 } from "../../../core/ring/keys.ts";
@@ -280,6 +281,8 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   const operations = new Executor(
     engine,
     { ownerOf: () => owner } as unknown as Ownership,
+    { of: () => undefined },
+    new Uncommitted(1 << 20),
     { keyBytesMax: 10, valueBytesMax: 10 },
     clock,
   );
@@ -304,7 +307,7 @@ for (const why of ["to be confirmed", "for the slot to be served"]) {
     const { engine, operations, owner, waiting } = await operationsOf(clock, () => {
       if (!isServed) throw new KvError("unavailable", "not now");
       read++;
-      return { value: new Uint8Array(MIB), version: 1, dueMs: 0 };
+      return { value: new Uint8Array(MIB), version: 1, dueMs: 0, type: 0 };
     });
     owner.mustConfirm = isServed;
     const sent = new Sent();
@@ -327,7 +330,7 @@ Deno.test("executor: a get reads its value after the prefetch, and only while th
   let read = 0;
   const { engine, operations } = await operationsOf(
     clock,
-    () => ({ value: new Uint8Array(MIB), version: ++read, dueMs: 0 }),
+    () => ({ value: new Uint8Array(MIB), version: ++read, dueMs: 0, type: 0 }),
   );
   const fetched = Promise.withResolvers<void>();
   engine.prefetch = () => fetched.promise;

@@ -261,9 +261,9 @@ Deno.test("slot owner: what is refused because the copy is damaged was not appen
       condition: { absent: true },
     }] as const
   ) {
-    assertThrows(() => owner.write(put(1, fields), collect(answers)), KvError, "damaged");
+    assertThrows(() => owner.write(put(1, fields), collect(answers)), KvError, "corrupt");
   }
-  assertThrows(() => owner.read("k", fnv1a32Binary("k")), KvError, "damaged");
+  assertThrows(() => owner.read("k", fnv1a32Binary("k")), KvError, "corrupt");
   assertEquals([answers, engine.slot(SLOT).lastLsn], [[], before]);
   await engine.close();
 });

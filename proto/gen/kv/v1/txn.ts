@@ -26,6 +26,7 @@ export interface SlotMessage {
     | { $case: "recall"; recall: Ask }
     | { $case: "fetch"; fetch: Fetch }
     | { $case: "fetchReply"; fetchReply: FetchReply }
+    | { $case: "offer"; offer: Offer }
     | undefined;
 }
 
@@ -62,6 +63,10 @@ export interface Ask {
   priority: number;
 }
 
+/** Grantor to holder: a name that it was refused is free now. */
+export interface Offer {
+}
+
 /** Holder to grantor: writes rows back, returns names and asks for others, all in one record. */
 export interface Exchange {
   id:
@@ -89,6 +94,8 @@ export interface Grant {
   names: Uint8Array[];
   /** That exchange did not fit the grantor's state, and was not applied. */
   lost: boolean;
+  /** Of the record that stored this row, and so the version of the rows that came with it. */
+  lsn: number;
 }
 
 export interface ExchangeReply {
@@ -103,6 +110,8 @@ export interface ExchangeReply {
   nowMs: number;
   dueMs: number;
   offsetMs: number;
+  /** Refused names whose present holder has not returned them for a while. */
+  overdue: Uint8Array[];
 }
 
 /** Holder to grantor: reads committed rows. */
@@ -238,6 +247,9 @@ export const SlotMessage = {
       case "fetchReply":
         FetchReply.encode(message.body.fetchReply, writer.uint32(58).fork()).ldelim();
         break;
+      case "offer":
+        Offer.encode(message.body.offer, writer.uint32(66).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -297,6 +309,13 @@ export const SlotMessage = {
           }
 
           message.body = { $case: "fetchReply", fetchReply: FetchReply.decode(reader, reader.uint32(), message.body?.$case === "fetchReply" ? message.body.fetchReply : undefined) };
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.body = { $case: "offer", offer: Offer.decode(reader, reader.uint32(), message.body?.$case === "offer" ? message.body.offer : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -532,6 +551,30 @@ export const Ask = {
   },
 };
 
+function createBaseOffer(): Offer {
+  return {};
+}
+
+export const Offer = {
+  encode(_: Offer, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Offer): Offer {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseOffer();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseExchange(): Exchange {
   return { id: undefined, base: undefined, records: [], more: false, keep: [], asks: [], sentMs: 0 };
 }
@@ -627,7 +670,7 @@ export const Exchange = {
 };
 
 function createBaseGrant(): Grant {
-  return { id: undefined, through: undefined, names: [], lost: false };
+  return { id: undefined, through: undefined, names: [], lost: false, lsn: 0 };
 }
 
 export const Grant = {
@@ -643,6 +686,9 @@ export const Grant = {
     }
     if (message.lost !== false) {
       writer.uint32(32).bool(message.lost);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(40).uint64(message.lsn);
     }
     return writer;
   },
@@ -682,6 +728,13 @@ export const Grant = {
 
           message.lost = reader.bool();
           continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
       }
       reader.skip(tag);
     }
@@ -691,7 +744,16 @@ export const Grant = {
 };
 
 function createBaseExchangeReply(): ExchangeReply {
-  return { id: undefined, grant: undefined, position: undefined, sentMs: 0, nowMs: 0, dueMs: 0, offsetMs: 0 };
+  return {
+    id: undefined,
+    grant: undefined,
+    position: undefined,
+    sentMs: 0,
+    nowMs: 0,
+    dueMs: 0,
+    offsetMs: 0,
+    overdue: [],
+  };
 }
 
 export const ExchangeReply = {
@@ -716,6 +778,9 @@ export const ExchangeReply = {
     }
     if (message.offsetMs !== 0) {
       writer.uint32(57).double(message.offsetMs);
+    }
+    for (const v of message.overdue) {
+      writer.uint32(66).bytes(v!);
     }
     return writer;
   },
@@ -775,6 +840,13 @@ export const ExchangeReply = {
           }
 
           message.offsetMs = reader.double();
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.overdue.push(reader.bytes());
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,278 @@
+/** The appended state of a slot at its owner: decides writes on it, turns them into records, and tracks them until they commit. */
+
+import type { Decision } from "../keyspace/command.ts";
+import { garbageOf } from "../keyspace/garbage.ts";
+import { type Effect, type Row, rowName, RowType, Space } from "../keyspace/rows.ts";
+import { known } from "../platform/assert.ts";
+import { KvError } from "../platform/errors.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
+import { asKvError } from "../rpc/errors.ts";
+import type { Engine } from "../storage/engine.ts";
+import { effectsOf, encodeEffects } from "../storage/log/effects.ts";
+import { bareRecord, type LogRecord, noteValue, Outcome, RecordKind } from "../storage/log/record.ts";
+import { AppendedView } from "./appended_view.ts";
+import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.ts";
+import { Retries } from "./retries.ts";
+import type { SlotClocks } from "./slot_clocks.ts";
+import { requestHash, type Waiter, type WriteIdentity, type WriteRequest } from "./write.ts";
+
+/** A row in the appended state. Its expiry time goes by the slot's clock, and may have passed. */
+export interface AppendedRow {
+  readonly row: Row | undefined;
+  /** The row's version; for an absent row, an LSN at or after its last delete. */
+  readonly changedLsn: number;
+  /** The record that must commit before the row may be shown; 0: none. */
+  readonly pendingLsn: number;
+}
+
+/** What a record stores for deduplication. */
+export interface Stamp {
+  readonly identity: WriteIdentity;
+  readonly requestHash: number;
+  readonly outcome: number;
+}
+
+/** Exactly one of the two is called, once. Neither may start an operation before the next microtask. */
+export interface CommitWaiter {
+  done(): void;
+  failed(error: KvError): void;
+}
+
+export interface AppenderParts {
+  readonly engine: Engine;
+  readonly clocks: SlotClocks;
+  readonly uncommitted: Uncommitted;
+  readonly clientsMax: number;
+}
+
+/** The slot's owner, as far as appending needs it. */
+interface Owner {
+  readonly slot: number;
+  readonly epoch: number;
+  readonly nextWriteLsn: number;
+  /** Runs `reply` when a result that was not logged may be returned. */
+  confirm(waiter: Pick<Waiter, "failed">, reply: () => void): void;
+}
+
+/** The caller has checked that the slot takes writes. Methods that append throw KvError if nothing was appended. */
+export class Appender {
+  readonly pending: PendingRecords;
+  readonly #engine: Engine;
+  readonly #retries: Retries;
+  readonly #view: AppendedView;
+
+  constructor(private readonly parts: AppenderParts, private readonly owner: Owner) {
+    this.#engine = parts.engine;
+    this.pending = new PendingRecords(parts.uncommitted);
+    this.#retries = new Retries(parts.engine, this.pending, owner.slot, parts.clientsMax);
+    this.#view = new AppendedView(parts.engine, parts.clocks, owner.slot);
+  }
+
+  /** The state that writes are decided on is committed once this LSN is. */
+  get pendingLsn(): number {
+    return this.pending.newest?.lsn ?? this.#engine.slot(this.owner.slot).committedLsn;
+  }
+
+  /** Decides and appends a command on a single key. */
+  write(request: WriteRequest, waiter: Waiter): void {
+    const hash = requestHash(request);
+    if (request.clientId !== "" && this.#retries.answer(request, hash, waiter)) return;
+    const before = this.#lastOf(request.key, request.hash);
+    const view = this.#view;
+    const { version } = view;
+    let decision: Decision;
+    try {
+      decision = request.command.run(view, request);
+    } catch (error) {
+      return this.#afterwards(before, waiter, () => waiter.failed(asKvError(error)));
+    }
+    // A retry is logged even without an effect: an earlier attempt may still arrive, and must find this result.
+    if (decision.effect !== "none" || (request.retry && request.clientId !== "")) {
+      this.#append(request, hash, decision, version, waiter);
+    } else {
+      const { outcome, reply } = decision;
+      this.#afterwards(before, waiter, () => waiter.done(outcome, version, this.owner.epoch, reply));
+    }
+  }
+
+  /** Returns the logged result of an earlier attempt to the waiter, or an error. False: the write is new. */
+  answerRetry(identity: WriteIdentity, hash: number, waiter: Waiter): boolean {
+    return this.#retries.answer(identity, hash, waiter);
+  }
+
+  /** Appends the effects as one record, and returns its LSN. They may depend on that LSN. */
+  appendEffects(
+    effectsAt: (lsn: number) => readonly Effect[],
+    mayUseReserve: boolean,
+    stamp?: Stamp,
+  ): number {
+    const head = this.#head(RecordKind.Many, stamp);
+    const effects = effectsAt(head.lsn);
+    const record = { ...head, value: encodeEffects(effects, mayUseReserve) };
+    this.#engine.append(record);
+    this.pending.add(record, record.lsn, undefined, undefined, effects);
+    return record.lsn;
+  }
+
+  /** Appends a result without effects, and returns its LSN. */
+  appendNote(stamp: Stamp): number {
+    const record = { ...this.#head(RecordKind.Note, stamp), value: noteValue(0) };
+    this.#engine.append(record);
+    this.pending.add(record, 0, undefined, undefined);
+    return record.lsn;
+  }
+
+  /** Calls back when the record has committed and is applied. Unless it is the newest one, a later one may be waited for. */
+  whenCommitted(lsn: number, waiter: CommitWaiter): void {
+    if (lsn <= this.#engine.slot(this.owner.slot).committedLsn) waiter.done();
+    else this.pending.join(known(this.pending.newest, "an uncommitted record"), waiter);
+  }
+
+  row(space: number, key: string): AppendedRow {
+    const { slot } = this.owner;
+    const hash = fnv1a32Binary(key);
+    const last = this.pending.lastOfRow(space, key, hash);
+    if (last !== undefined) {
+      const { lsn } = last;
+      const effect = last.effects?.get(rowName(space, key)) ??
+        effectsOf(known(this.#engine.slot(slot).recordFrom(lsn), "an uncommitted record"))[0]!;
+      return { row: effect.row, changedLsn: lsn, pendingLsn: lsn };
+    }
+    const entry = this.#engine.readRow(slot, space, key, hash);
+    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.dueMs };
+    return {
+      row,
+      changedLsn: entry?.version ?? this.#engine.changedLsn(slot, space, key, hash),
+      pendingLsn: 0,
+    };
+  }
+
+  /**
+   * Deletes the row if it has expired, and notifies the waiter when its state has committed. Until then no client may learn
+   * that it is gone: the next owner could still return it.
+   */
+  expire(space: number, key: string, hash: number, waiter: CommitWaiter): void {
+    if (space === 0) this.#lastOf(key, hash);
+    else if (this.#hasExpired(this.row(space, key).row?.expiresAtMs ?? 0)) this.#expireRow(space, key);
+    const last = this.pending.lastOfRow(space, key, hash);
+    if (last === undefined) waiter.done();
+    else this.pending.join(last, waiter);
+  }
+
+  /** The log has lost its records from `fromLsn` on, or their outcome can no longer be known here. */
+  fail(fromLsn: number, error: KvError): void {
+    this.#retries.rejected(fromLsn);
+    for (const { waiter, others } of this.pending.takeFrom(fromLsn)) {
+      waiter?.failed(error);
+      others?.forEach((other) => other.failed(error));
+    }
+  }
+
+  /** Points the view at the key, and returns its last uncommitted record. An expired value is deleted first. */
+  #lastOf(key: string, hash: number): PendingRecord | undefined {
+    const last = this.pending.lastOfRow(0, key, hash);
+    const view = this.#view.of(key, hash, last);
+    if (!this.#hasExpired(view.expiresAtMs)) return last;
+    if (view.type !== RowType.String) this.#expireRow(0, key);
+    else {
+      const record = { ...this.#head(RecordKind.Delete), key, hash, outcome: Outcome.Expired };
+      this.#engine.append(record);
+      this.pending.add(record, record.lsn, undefined, undefined);
+    }
+    const expiry = this.pending.lastOfRow(0, key, hash);
+    view.of(key, hash, expiry);
+    return expiry;
+  }
+
+  #hasExpired(expiresAtMs: number): boolean {
+    return expiresAtMs !== 0 && expiresAtMs <= this.parts.clocks.now(this.owner.slot);
+  }
+
+  #expireRow(space: number, key: string): void {
+    this.appendEffects(() => this.#replacing({ space, key, row: undefined, expired: true }), true);
+  }
+
+  /** The effect, and a garbage row for the pages of the collection that it replaces. */
+  #replacing(effect: Effect): Effect[] {
+    const { row } = this.row(effect.space, effect.key);
+    const garbage = row && garbageOf(row);
+    if (garbage === undefined) return [effect];
+    const garbageRow = { type: RowType.String, value: garbage.value, expiresAtMs: 0 };
+    return [effect, { space: Space.Garbage, key: garbage.name, row: garbageRow, expired: false }];
+  }
+
+  /** Replies when the record that the reply was decided on has committed. */
+  #afterwards(before: PendingRecord | undefined, waiter: Waiter, reply: () => void): void {
+    const done = () => this.owner.confirm(waiter, reply);
+    if (before === undefined) done();
+    else this.pending.join(before, { done, failed: (error) => waiter.failed(error) });
+  }
+
+  /** @param version that of the key before the write */
+  #append(request: WriteRequest, hash: number, decision: Decision, version: number, waiter: Waiter): void {
+    const { effect, value, expiresAtMs, outcome, reply } = decision;
+    try {
+      if (effect !== "none" && this.#view.type !== RowType.String) {
+        const row = effect === "store" ? { type: RowType.String, value, expiresAtMs } : undefined;
+        const effects = this.#replacing({ space: 0, key: request.key, row, expired: false });
+        const lsn = this.appendEffects(() => effects, row === undefined, {
+          identity: request,
+          requestHash: hash,
+          outcome,
+        });
+        return this.whenCommitted(lsn, {
+          done: () => waiter.done(outcome, lsn, this.owner.epoch, reply),
+          failed: (error) => waiter.failed(error),
+        });
+      }
+      if (request.clientId !== "") this.#retries.forgetIdle(request.clientId, this.owner.epoch);
+      const record = this.#recordOf(request, hash, decision, version);
+      this.#engine.append(record);
+      this.pending.add(record, effect === "none" ? version : record.lsn, reply, waiter);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      waiter.failed(error);
+    }
+  }
+
+  /** The record of a plain write. It is built in one step, because spreads would be a good part of a put's cost. */
+  #recordOf(request: WriteRequest, hash: number, decision: Decision, version: number): LogRecord {
+    const { effect, value, expiresAtMs, outcome } = decision;
+    const hasEffect = effect !== "none";
+    return {
+      kind: !hasEffect ? RecordKind.Note : effect === "store" ? RecordKind.Put : RecordKind.Delete,
+      slot: this.owner.slot,
+      epoch: this.owner.epoch,
+      lsn: this.owner.nextWriteLsn,
+      key: hasEffect ? request.key : "",
+      hash: hasEffect ? request.hash : 0,
+      value: hasEffect ? value : noteValue(version),
+      clientId: request.clientId,
+      sequence: request.sequence,
+      lowestUnfinished: this.#retries.lowestKept(request),
+      outcome,
+      requestHash: hash,
+      dueMs: expiresAtMs,
+    };
+  }
+
+  /** The next record, without content. Making space for its client may append a record before it. */
+  #head(kind: number, stamp?: Stamp): LogRecord {
+    const { slot, epoch } = this.owner;
+    if (stamp !== undefined && stamp.identity.clientId !== "") {
+      this.#retries.forgetIdle(stamp.identity.clientId, epoch);
+    }
+    const record = bareRecord(kind, slot, epoch, this.owner.nextWriteLsn);
+    if (stamp === undefined) return record;
+    const { identity, requestHash, outcome } = stamp;
+    const { clientId, sequence } = identity;
+    return {
+      ...record,
+      clientId,
+      sequence,
+      lowestUnfinished: this.#retries.lowestKept(identity),
+      outcome,
+      requestHash,
+    };
+  }
+}

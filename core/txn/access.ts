@@ -1,0 +1,48 @@
+/** Decides whether a slot may use a key now, and sets in motion what it takes if not: a recall, or an ask. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import { type Grantor, isOverdue } from "./grantor.ts";
+import type { Holder } from "./holder.ts";
+import type { Name } from "./names.ts";
+import type { SlotParts } from "./slot.ts";
+
+/** A command's claim on a key. */
+export interface Claim {
+  readonly key: RowName;
+  /** The key's own slot. */
+  readonly slot: number;
+  /** What to ask for if that is another slot: the key, or its group. */
+  readonly name: Name;
+  readonly writes: boolean;
+}
+
+/** Shared by the commands and the native operations of one slot. */
+export class KeyAccess {
+  constructor(private readonly parts: SlotParts, readonly grantor: Grantor, readonly holder: Holder) {}
+
+  /** Whether the claim holds now. Call it again while it does not: that repeats the recall or the ask. */
+  acquire(claim: Claim, priority: number): boolean {
+    const { key, slot, writes } = claim;
+    if (!this.#isHere(claim, priority)) return false;
+    return !writes || !this.parts.pins.defends(key, slot, priority) && !this.holder.find(slot)?.isBacklogged;
+  }
+
+  /** Whether the key is missing because a slot does not reply, not merely because others want it too. */
+  isStuck({ key, slot }: Claim, nowMs: number): boolean {
+    if (slot !== this.parts.owner.slot) return this.holder.find(slot)?.isStuck(key, nowMs) ?? false;
+    const delegation = this.grantor.delegationOf(key);
+    return delegation !== undefined && isOverdue(delegation);
+  }
+
+  #isHere({ key, slot, name }: Claim, priority: number): boolean {
+    if (slot === this.parts.owner.slot) {
+      const delegation = this.grantor.delegationOf(key);
+      if (delegation !== undefined) this.grantor.recall(delegation, priority);
+      return delegation === undefined;
+    }
+    const holding = this.holder.of(slot);
+    if (holding.has(key)) return true;
+    holding.ask(name, priority);
+    return false;
+  }
+}

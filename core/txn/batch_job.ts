@@ -1,0 +1,242 @@
+/** A batch at its slot, from its arrival through its trial runs to its record and its reply. */
+
+import { type Effect, type RowName, RowType, Space } from "../keyspace/rows.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Stamp } from "../replication/appender.ts";
+import type { Waiter } from "../replication/write.ts";
+import { asKvError, errorFromDetail } from "../rpc/errors.ts";
+import { mix } from "../storage/entries/sessions.ts";
+import { Outcome } from "../storage/log/record.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
+import type { Claim, KeyAccess } from "./access.ts";
+import type { Batch, BatchWaiter } from "./batch.ts";
+import { ageOf, priorityOf } from "./pins.ts";
+import { Run } from "./run.ts";
+import type { Miss } from "./run_rows.ts";
+import { isFileFree, type SlotParts } from "./slot.ts";
+import type { Waiters, Waiting } from "./waiters.ts";
+import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
+
+/** After this time a front end's batch runs without the commands that still miss something. */
+const WAIT_MS = 20;
+/** Their pins and asks last this long, for their next attempt. */
+const RESERVED_MS = 100;
+/** The keys that a transaction reads after a conflict stay pinned this long, for its commit. */
+const READ_RESERVED_MS = 50;
+/** A batch waits this long for a slot that takes no writes: longer than a hand-over. */
+const UNSERVED_MS = 250;
+/** A transaction waits at its slot this long at most. Then its client sends it again. */
+const TRANSACTION_WAIT_MS = 5000;
+/** A front end can inquire about its last batch for this long. */
+const REPLY_TTL_MS = 3_600_000;
+
+/** What a job needs of its slot. */
+export interface JobParts extends SlotParts {
+  readonly access: KeyAccess;
+  readonly waiters: Waiters;
+}
+
+/** The batch has the age of its oldest command: commands of one batch must not wait for each other through other slots. */
+export class BatchJob implements Waiting {
+  readonly pinned = new Set<RowName>();
+  readonly priority: number;
+  readonly #ages: readonly number[];
+  readonly #arrivedMs: number;
+  /** The request hash includes the user, so that nobody else can fetch the reply. */
+  readonly #hash: number;
+  /** What the last run has missed. */
+  #misses: readonly Miss[] = [];
+  #missed: readonly Claim[] = [];
+
+  constructor(
+    private readonly parts: JobParts,
+    private readonly batch: Batch,
+    private readonly waiter: BatchWaiter,
+  ) {
+    this.#ages = batch.commands.map(({ age }) => parts.ages.of(age));
+    this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
+    this.#arrivedMs = parts.clock.monotonicMs();
+    this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
+  }
+
+  fail(error: Error): void {
+    this.waiter.failed(asKvError(error));
+  }
+
+  poll(nowMs: number): boolean {
+    const { batch, parts: { owner } } = this;
+    const waitedMs = nowMs - this.#arrivedMs;
+    const isTransaction = batch.kind === "transaction" || batch.kind === "reserve";
+    if (batch.isAbandoned() || nowMs >= batch.untilMs || waitedMs >= TRANSACTION_WAIT_MS) {
+      throw this.#timedOut();
+    }
+    const isLast = !isTransaction && waitedMs >= WAIT_MS;
+    // All are called, because each repeats its request.
+    if (this.#misses.map((isResolved) => isResolved()).includes(false) && !isLast) {
+      if (this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs))) {
+        this.parts.pins.release(this);
+      }
+      return false;
+    }
+    const hasId = batch.identity.clientId !== "";
+    const refusal = batch.kind === "read" || batch.kind === "reserve"
+      ? owner.readRefusal()
+      : owner.writeRefusal();
+    if (refusal !== undefined) return this.#waitUnless(waitedMs >= UNSERVED_MS, refusal);
+    // Before each run: an inquiry, or another attempt, may have settled the ID meanwhile.
+    if (hasId && owner.appender.answerRetry(batch.identity, this.#hash, this.#replayer())) return true;
+    if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
+    const run = new Run(this.parts, this.parts.access, batch, this.#ages, this.priority).execute();
+    const isStuck = run.missedClaims.some((claim) => this.parts.access.isStuck(claim, nowMs));
+    if (run.misses.length === 0 || isLast || isStuck && !isTransaction) {
+      return this.#finish(run, isStuck, nowMs);
+    }
+    [this.#misses, this.#missed] = [run.misses, run.missedClaims];
+    // A command that waits for an unavailable slot must not keep other keys from their users.
+    if (isStuck) this.parts.pins.release(this);
+    else {for (const { key, slot } of [...run.claims, ...run.missedClaims]) {
+        this.parts.pins.add(this, key, slot);
+      }}
+    return false;
+  }
+
+  /** Logs the run, if it has effects, and replies. Returns false if it must be run again. */
+  #finish(run: Run, isStuck: boolean, nowMs: number): boolean {
+    const { batch, parts: { owner, access, waiters, engine } } = this;
+    const effects = run.rows.overlay.bySlot();
+    if (run.hasEffects) {
+      const refusal = owner.writeRefusal();
+      if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_MS, refusal);
+      if (effects.get(batch.slot)?.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
+    }
+    const outcome = this.#outcomeOf(run.results);
+    if (run.hasEffects) this.#log(run, effects, outcome);
+    // An earlier attempt may still arrive, and must find this result.
+    else if (batch.kind === "transaction" && batch.identity.retry && this.#isRepeatable(run.results)) {
+      this.#note(outcome, run.results);
+    } else {
+      const reply = () => this.#reply(outcome, run.results);
+      owner.whenReadable(run.rows.pendingLsn, { done: reply, failed: (error) => this.fail(notDone(error)) });
+    }
+    for (const { key, slot } of run.claims) access.holder.find(slot)?.used(key, nowMs);
+    if (batch.kind === "reserve") {
+      waiters.reserve(this.priority, run.claims, nowMs + READ_RESERVED_MS, () => {});
+    }
+    if (run.misses.length === 0 || isStuck) return true;
+    const oldest = Math.min(
+      ...run.results.map(({ result }) => result?.$case === "notDone" ? result.notDone.age : Infinity),
+    );
+    const renew = () => run.misses.forEach((isResolved) => isResolved());
+    waiters.reserve(priorityOf(oldest, batch.slot), run.missedClaims, nowMs + RESERVED_MS, renew);
+    return true;
+  }
+
+  /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
+  #log(run: Run, effects: Map<number, Effect[]>, outcome: number): void {
+    const { batch, parts: { owner, access: { holder }, subscribers } } = this;
+    const own = effects.get(batch.slot) ?? [];
+    effects.delete(batch.slot);
+    if (batch.kind === "write") own.push(this.#replyRow(run.results));
+    const all = (
+      number: number,
+    ) => [...own, ...holder.outboxEffects({ epoch: owner.epoch, number }, effects)];
+    const isRefused = batch.kind === "transaction" && !this.#isRepeatable(run.results);
+    const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
+    const lsn = owner.appender.appendEffects(all, run.rows.growth <= 1, stamp);
+    holder.logged({ epoch: owner.epoch, number: lsn }, effects);
+    const done = () => {
+      for (const send of run.messages) send(subscribers());
+      this.#reply(outcome, run.results);
+    };
+    owner.appender.whenCommitted(lsn, {
+      done,
+      failed: (error) => this.fail(run.isReadOnly ? notDone(error) : error),
+    });
+  }
+
+  /** Logs an outcome without effects. */
+  #note(outcome: number, results: readonly CommandResult[]): true {
+    const { appender } = this.parts.owner;
+    const done = () => this.#reply(outcome, results);
+    appender.whenCommitted(appender.appendNote(this.#stamp(outcome)), {
+      done,
+      failed: (error) => this.fail(error),
+    });
+    return true;
+  }
+
+  #stamp(outcome: number): Stamp {
+    const { identity, kind } = this.batch;
+    // One reply row per client is enough only because a front end finishes each batch before it sends the next.
+    const lowestUnfinished = kind === "transaction" ? identity.lowestUnfinished : identity.sequence;
+    return { identity: { ...identity, lowestUnfinished }, requestHash: this.#hash, outcome };
+  }
+
+  #replyRow(results: readonly CommandResult[]): Effect {
+    const expiresAtMs = this.parts.ownership.clocks.dueMs(this.batch.slot, REPLY_TTL_MS);
+    const row = {
+      type: RowType.String,
+      value: BatchResults.encode({ results: [...results] }).finish(),
+      expiresAtMs,
+    };
+    return { space: Space.Replies, key: this.batch.identity.clientId, row, expired: false };
+  }
+
+  #outcomeOf([first]: readonly CommandResult[]): number {
+    if (this.batch.kind !== "transaction") return Outcome.Replied;
+    return first?.result?.$case === "done" && first.result.done.length === 0
+      ? Outcome.Done
+      : Outcome.ConditionFailed;
+  }
+
+  /** Whether a logged outcome says all about a transaction's result. A refusal is an error, and is not logged. */
+  #isRepeatable([first]: readonly CommandResult[]): boolean {
+    return first?.result?.$case === "done";
+  }
+
+  #reply(outcome: number, results: readonly CommandResult[]): void {
+    const result = results[0]?.result;
+    const isTransaction = this.batch.kind === "transaction" || this.batch.kind === "reserve";
+    if (isTransaction && result?.$case === "refused") this.waiter.failed(errorFromDetail(result.refused));
+    else this.waiter.done({ outcome, results, age: ageOf(this.priority) });
+  }
+
+  /** Replies with the logged result of an earlier attempt. */
+  #replayer(): Waiter {
+    const done = (outcome: number) => {
+      if (outcome !== Outcome.Replied) return this.#reply(outcome, []);
+      const { slot, identity: { clientId } } = this.batch;
+      let row: Uint8Array | undefined;
+      try {
+        row = this.parts.engine.readRow(slot, Space.Replies, clientId)?.value;
+      } catch (error) {
+        return this.fail(error as Error);
+      }
+      if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
+      this.fail(
+        new KvError("outcome-unknown", "the batch has run, but its reply is no longer kept", { slot }),
+      );
+    };
+    return { done, failed: (error) => this.fail(error) };
+  }
+
+  #waitUnless(isOver: boolean, refusal: KvError): false {
+    if (isOver || this.parts.owner.state === "closed") throw refusal;
+    return false;
+  }
+
+  #timedOut(): KvError {
+    const { slot } = this.batch;
+    const why = this.#misses.length > 0 ? "a key is at a slot that does not reply" : "the node was too busy";
+    return new KvError(
+      "unavailable",
+      `slot ${slot} could not run the command in time: ${why}; nothing was done`,
+      { slot },
+    );
+  }
+}
+
+/** The record that a read depended on has an unknown outcome. The read itself has certainly done nothing. */
+function notDone(error: KvError): KvError {
+  return error.code === "outcome-unknown" ? new KvError("unavailable", error.message, error.fields) : error;
+}

@@ -1,0 +1,127 @@
+/** A slot as the holder: its holdings by grantor, and its outbox, which keeps effects on their rows until they are home. */
+
+import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import { known } from "../platform/assert.ts";
+import { KvError } from "../platform/errors.ts";
+import { Holding } from "./holding.ts";
+import type { Name } from "./names.ts";
+import { compareMarks, fromForeignRow, NO_MARK, type SlotParts, toForeignRow } from "./slot.ts";
+import { type Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
+
+/** Delivered outbox rows go with the slot's next record, or after this time by one of their own. */
+const TRIM_MS = 100;
+/** So many of them at most go with one record. */
+const TRIMMED_MAX = 1024;
+/** A group stays hot for this long after a script has touched one of its undeclared keys. */
+const HOT_MS = 10_000;
+
+/** Effects by the slot of their rows. */
+export type EffectsBySlot = ReadonlyMap<number, readonly Effect[]>;
+
+/** The outbox is rows of the slot, so a new owner delivers what its predecessor has committed. */
+export class Holder {
+  /** An idle holding is dropped: it has nothing that must be remembered. */
+  readonly #holdings = new Map<number, Holding>();
+  /** The LSNs of outbox rows that all their grantors have, and since when there are any. */
+  #delivered: number[] = [];
+  #deliveredSinceMs = 0;
+  /** Groups that this slot is the home of, and asks for as a whole; until when. */
+  readonly #hotGroups = new Map<Name, number>();
+
+  constructor(private readonly parts: SlotParts) {
+    const { engine, owner: { slot } } = parts;
+    const records = [...engine.rowKeys(slot, Space.Outbox)].map((key) =>
+      Outbox.decode(known(engine.readRow(slot, Space.Outbox, key), "a listed outbox row").value)
+    );
+    for (const { position = NO_MARK, rows } of records.sort((a, b) => compareMarks(a.position, b.position))) {
+      const bySlot = Map.groupBy(rows, (row) => row.slot);
+      this.#queue(
+        position,
+        new Map([...bySlot].map(([grantor, rows]) => [grantor, rows.map(fromForeignRow)])),
+      );
+    }
+  }
+
+  get isIdle(): boolean {
+    return this.#holdings.size + this.#delivered.length + this.#hotGroups.size === 0;
+  }
+
+  get holdings(): Iterable<Holding> {
+    return this.#holdings.values();
+  }
+
+  find(grantor: number): Holding | undefined {
+    return this.#holdings.get(grantor);
+  }
+
+  of(grantor: number): Holding {
+    let holding = this.#holdings.get(grantor);
+    if (holding === undefined) this.#holdings.set(grantor, holding = new Holding(this.parts, grantor));
+    return holding;
+  }
+
+  heat(group: Name, nowMs: number): void {
+    this.#hotGroups.set(group, nowMs + HOT_MS);
+  }
+
+  isHot(group: Name): boolean {
+    return this.#hotGroups.has(group);
+  }
+
+  /** The effects on the outbox for the record at `position`: a row for its foreign effects, and deletes of delivered rows. */
+  outboxEffects(position: Mark, foreign: EffectsBySlot): Effect[] {
+    const trimmed = this.#delivered.slice(0, TRIMMED_MAX).map((lsn) => outboxEffect(lsn, undefined));
+    if (foreign.size === 0) return trimmed;
+    const rows = [...foreign].flatMap(([slot, effects]) =>
+      effects.map((effect) => toForeignRow(effect, slot))
+    );
+    return [...trimmed, outboxEffect(position.number, Outbox.encode({ position, rows }).finish())];
+  }
+
+  /** The record with these {@link outboxEffects} has been appended. */
+  logged(position: Mark, foreign: EffectsBySlot): void {
+    const trimmed = this.#delivered.splice(0, TRIMMED_MAX);
+    if (trimmed.length > 0) {
+      const failed = () => void this.#delivered.push(...trimmed);
+      this.parts.owner.appender.whenCommitted(position.number, { done: () => {}, failed });
+    }
+    this.#queue(position, foreign);
+  }
+
+  #queue(position: Mark, foreign: EffectsBySlot): void {
+    let grantors = foreign.size;
+    const delivered = () => {
+      if (--grantors > 0) return;
+      if (this.#delivered.push(position.number) === 1) {
+        this.#deliveredSinceMs = this.parts.clock.monotonicMs();
+      }
+    };
+    for (const [grantor, effects] of foreign) this.of(grantor).wrote({ position, effects, delivered });
+  }
+
+  tick(nowMs: number): void {
+    for (const [grantor, holding] of this.#holdings) {
+      if (holding.isIdle) this.#holdings.delete(grantor);
+      else holding.tick(nowMs);
+    }
+    for (const [group, untilMs] of this.#hotGroups) if (untilMs <= nowMs) this.#hotGroups.delete(group);
+    if (this.#delivered.length > 0 && nowMs - this.#deliveredSinceMs >= TRIM_MS) this.#trim();
+  }
+
+  #trim(): void {
+    const { owner } = this.parts;
+    if (owner.writeRefusal() !== undefined) return;
+    const none: EffectsBySlot = new Map();
+    try {
+      const lsn = owner.appender.appendEffects(() => this.outboxEffects(NO_MARK, none), true);
+      this.logged({ epoch: owner.epoch, number: lsn }, none);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+}
+
+function outboxEffect(lsn: number, value: Uint8Array | undefined): Effect {
+  const row = value && { type: RowType.String, value, expiresAtMs: 0 };
+  return { space: Space.Outbox, key: String(lsn), row, expired: false };
+}

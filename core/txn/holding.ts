@@ -1,0 +1,344 @@
+/** What a holder has from one grantor: names, rows that it has yet to write back, and the exchanges that carry both. */
+
+import type { ClockReading } from "../keyspace/context.ts";
+import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { ForeignRows } from "./foreign_rows.ts";
+import { isGroup, type Name, overlapping } from "./names.ts";
+import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "./slot.ts";
+import type { Exchange, ExchangeReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
+
+/** An exchange without a reply is sent again after the first time, then twice as late each time. */
+const [RESEND_MS_MIN, RESEND_MS_MAX] = [40, 320];
+/** Likewise a refused ask. */
+const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [1, 16];
+/** A name that no command has used for this long goes home. A key that has been used only once goes with its rows. */
+const IDLE_MS = { unused: 250, key: 1000, group: 10_000 };
+/** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
+const EXCHANGE_BYTES = 2 << 20;
+/** With more than this to write back, commands wait. */
+const BACKLOG_BYTES_MAX = 1 << 20;
+/** The names held of one grantor, and asked of it. */
+export const NAME_BYTES_MAX = 256 << 10;
+/** A reading of the grantor's clock is used for this long. Its error grows by 20 % of its age. */
+const CLOCK_AGE_MS_MAX = 250;
+/** Clocks run at rates that differ by no more than this. */
+const DRIFT = 0.1;
+
+/** The effects of one record of the holder on one grantor's rows. */
+export interface Unsent {
+  readonly position: Mark;
+  readonly effects: readonly Effect[];
+  /** The grantor has applied them, or never will. */
+  readonly delivered: () => void;
+}
+
+interface Use {
+  count: number;
+  atMs: number;
+  /** The oldest recall that a pin has held off. */
+  recall?: number;
+}
+
+interface InFlight {
+  readonly exchange: Exchange;
+  /** How many of the unsent records it carries. */
+  readonly records: number;
+  resendMs: number;
+  sentMs: number;
+}
+
+/** In memory only. A new owner starts with no names, and its first complete exchange ends those of its predecessor. */
+export class Holding {
+  readonly rows: ForeignRows;
+  /** Each is in the grantor's committed row for this holder, under this epoch. Disjoint from #leaving. */
+  readonly #inUse = new Map<Name, Use>();
+  /** No longer used. A name is returned once the holder's log has committed through its LSN. */
+  readonly #leaving = new Map<Name, number>();
+  /** With their priorities. Commands that still wait renew them after each exchange. */
+  readonly #asks = new Map<Name, number>();
+  /** In the order of their positions. */
+  #unsent: Unsent[] = [];
+  #unsentBytes = 0;
+  #inFlight: InFlight | undefined;
+  /** See `Exchange.base`. */
+  #base = NO_MARK;
+  /** An exchange is due at once, even without rows or changes of names. */
+  #isWanted = false;
+  /** Some name in use may have a recall. */
+  #hasRecalls = false;
+  #backoffMs = 0;
+  #askAtMs = 0;
+  /** The last reply, and when it came. */
+  #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
+
+  constructor(private readonly parts: SlotParts, readonly grantor: number) {
+    this.rows = new ForeignRows(parts, grantor);
+  }
+
+  /** Nothing is held or due. */
+  get isIdle(): boolean {
+    return this.#inUse.size + this.#leaving.size + this.#asks.size + this.#unsent.length === 0 &&
+      this.#inFlight === undefined && !this.#isWanted;
+  }
+
+  get isBacklogged(): boolean {
+    return this.#unsentBytes > BACKLOG_BYTES_MAX;
+  }
+
+  /** Whether the key may be read and written here. */
+  has(key: RowName): boolean {
+    return overlapping(this.#inUse, key).length > 0;
+  }
+
+  /** A command has run with this key. */
+  used(key: RowName, nowMs: number): void {
+    for (const name of overlapping(this.#inUse, key)) {
+      const use = this.#inUse.get(name)!;
+      use.count++;
+      use.atMs = nowMs;
+    }
+  }
+
+  ask(name: Name, priority: number): void {
+    this.#asks.set(name, Math.min(priority, this.#asks.get(name) ?? Infinity));
+  }
+
+  /** Has the next flush send an exchange, with all committed rows. */
+  hurry(): void {
+    this.#isWanted ||= this.#inFlight === undefined;
+  }
+
+  /** The grantor's clock as Unix time, and its offset; undefined if the last reading is too old, so that one is fetched. */
+  clock(nowMs: number): ClockReading | undefined {
+    if (this.#reply === undefined || nowMs - this.#reply.atMs > CLOCK_AGE_MS_MAX) return void this.hurry();
+    const { message, atMs } = this.#reply;
+    return {
+      earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - DRIFT) * (nowMs - atMs)),
+      latestMs: Math.ceil(message.dueMs - message.offsetMs + (1 + DRIFT) * (nowMs - message.sentMs)),
+    };
+  }
+
+  /** The grantor's slot clock less Unix time. */
+  get offsetMs(): number {
+    return this.#reply?.message.offsetMs ?? 0;
+  }
+
+  /** A record with these effects has been appended. */
+  wrote(record: Unsent): void {
+    this.#unsent.push(record);
+    for (const effect of record.effects) this.#unsentBytes += bytesOf(effect);
+    this.rows.wrote(record.effects, record.position.number);
+  }
+
+  /** The holder's log has lost its records from `fromLsn` on. None of them has been sent. */
+  rejected(fromLsn: number): void {
+    const kept = this.#unsent.filter(({ position }) => position.number < fromLsn);
+    [this.#unsent, this.#unsentBytes] = [[], 0];
+    this.rows.forgetWrites();
+    for (const record of kept) this.wrote(record);
+  }
+
+  recalled(wanted: Name, priority: number): void {
+    const names = overlapping(this.#inUse, wanted);
+    // A former owner of this slot held it. Any complete exchange ends it.
+    if (names.length === 0 && overlapping(this.#leaving, wanted).length === 0) this.hurry();
+    for (const use of names.map((name) => this.#inUse.get(name)!)) {
+      use.recall = Math.min(priority, use.recall ?? Infinity);
+    }
+    this.#hasRecalls ||= names.length > 0;
+  }
+
+  /** A refused name is free. If nobody wants it any more, the exchange tells the grantor so. */
+  offered(): void {
+    this.#askAtMs = 0;
+    this.#isWanted = true;
+  }
+
+  /** Whether the grantor, or the key's present holder, does not reply. */
+  isStuck(key: RowName, nowMs: number): boolean {
+    if (this.has(key)) return false;
+    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= STUCK_MS) return true;
+    return overlapping(new Map(this.#reply?.message.overdue.map((name) => [readBinary(name), true])), key)
+      .length > 0;
+  }
+
+  /** Returns idle names, and writes committed rows back. Called periodically, so that hot rows share an exchange. */
+  tick(nowMs: number): void {
+    const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
+    for (const [name, { count, atMs }] of this.#inUse) {
+      const idleMs = isGroup(name)
+        ? IDLE_MS.group
+        : count > 1
+        ? IDLE_MS.key
+        : count === 1
+        ? 0
+        : IDLE_MS.unused;
+      if (isCrowded || nowMs - atMs >= idleMs) this.#leaveUnlessPinned(name, Infinity);
+    }
+    if (this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) this.hurry();
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined || nowMs - inFlight.sentMs < inFlight.resendMs) return;
+    inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
+    this.#send(inFlight, nowMs);
+  }
+
+  /** Starts an exchange if one is due and none is in flight. */
+  flush(nowMs: number): void {
+    if (this.#hasRecalls) this.#obeyRecalls();
+    if (this.#inFlight !== undefined) return;
+    const staying = [...this.#leaving].filter(([, lsn]) => !this.#isCommitted(lsn)).map(([name]) => name);
+    const isDue = this.#isWanted || staying.length < this.#leaving.size;
+    const asks = isDue || nowMs >= this.#askAtMs ? this.#takeAsks() : [];
+    if (!isDue && asks.length === 0) return;
+    this.#isWanted = false;
+    const { records, more } = this.#committedRecords();
+    const exchange: Exchange = {
+      id: { epoch: this.parts.owner.epoch, number: this.parts.nextExchange() },
+      base: this.#base,
+      records,
+      more,
+      keep: [...this.#inUse.keys(), ...staying].map(bytesFromBinary),
+      asks,
+      sentMs: nowMs,
+    };
+    this.#send(
+      this.#inFlight = { exchange, records: records.length, resendMs: RESEND_MS_MIN, sentMs: nowMs },
+      nowMs,
+    );
+  }
+
+  replied(message: ExchangeReply, nowMs: number): void {
+    const { id, grant, position } = message;
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined || grant === undefined || position === undefined) return;
+    if (compareMarks(id, inFlight.exchange.id) !== 0) return;
+    this.#inFlight = undefined;
+    this.#reply = { message, atMs: nowMs };
+    this.#base = grant.id ?? NO_MARK;
+    this.rows.grantorReached(position);
+    if (grant.lost) return this.#lose();
+    for (const record of this.#deliver(inFlight.records)) {
+      // Rows of a former owner belong to names that this one never had.
+      const version = record.position.epoch === this.parts.owner.epoch ? grant.lsn : undefined;
+      this.rows.writtenBack(record.effects, record.position.number, version);
+    }
+    if (inFlight.exchange.more) this.#isWanted = true;
+    else this.#adopt(inFlight.exchange, new Set(grant.names.map((name) => readBinary(name))), nowMs);
+  }
+
+  /** Ends the names that the exchange has returned, and starts to use those that it was granted. */
+  #adopt({ keep, asks }: Exchange, granted: ReadonlySet<Name>, nowMs: number): void {
+    const kept = new Set(keep.map((name) => readBinary(name)));
+    for (const name of this.#leaving.keys()) {
+      if (kept.has(name)) continue;
+      this.#leaving.delete(name);
+      // All of it, because RENAME moves pages from one name to another.
+      this.rows.clearCache();
+    }
+    const asked = asks.map(({ name }) => readBinary(name));
+    for (const name of asked) {
+      this.#asks.delete(name);
+      if (granted.has(name) && !kept.has(name)) this.#inUse.set(name, { count: 0, atMs: nowMs });
+    }
+    if (asked.every((name) => granted.has(name))) return void (this.#backoffMs = 0);
+    this.#backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, 2 * this.#backoffMs));
+    this.#askAtMs = nowMs + this.#backoffMs;
+    this.parts.clock.after(this.#backoffMs, this.parts.wake);
+  }
+
+  /** The grantor has lost data, by a forced owner or an unclean election. What was written under its grants is void. */
+  #lose(): void {
+    const dropped = this.#deliver(this.#unsent.length).flatMap(({ effects }) => effects);
+    this.#inUse.clear();
+    this.#leaving.clear();
+    this.rows.forgetWrites();
+    this.rows.clearCache();
+    if (dropped.length === 0) return;
+    const keys = JSON.stringify([...new Set(dropped.map(({ key }) => key))].slice(0, 20));
+    const fields = { slot: this.grantor, holder: this.parts.owner.slot, rows: dropped.length, keys };
+    this.parts.log(
+      "error",
+      "a slot has lost data, so writes of transactions to its keys are dropped",
+      fields,
+    );
+  }
+
+  #deliver(count: number): Unsent[] {
+    const records = this.#unsent.splice(0, count);
+    for (const { effects, delivered } of records) {
+      for (const effect of effects) this.#unsentBytes -= bytesOf(effect);
+      delivered();
+    }
+    return records;
+  }
+
+  #obeyRecalls(): void {
+    for (const [name, { recall }] of this.#inUse) {
+      if (recall !== undefined) this.#leaveUnlessPinned(name, recall);
+    }
+    this.#hasRecalls = this.#inUse.values().some(({ recall }) => recall !== undefined);
+  }
+
+  #leaveUnlessPinned(name: Name, priority: number): void {
+    const { pins, owner: { appender }, wake } = this.parts;
+    if (pins.defends(name, this.grantor, priority)) return;
+    this.#inUse.delete(name);
+    // Records that only read it count too: they must not commit after another slot has changed it.
+    this.#leaving.set(name, appender.pendingLsn);
+    appender.whenCommitted(appender.pendingLsn, { done: wake, failed: wake });
+  }
+
+  /** After a rejection an LSN may lie beyond the log. */
+  #isCommitted(lsn: number): boolean {
+    const { owner } = this.parts;
+    return lsn <= owner.committedLsn || lsn < Infinity && owner.idle;
+  }
+
+  /** The oldest asks that fit, and that overlap no name on its way home. */
+  #takeAsks(): Exchange["asks"] {
+    if (this.#asks.size === 0) return [];
+    const asks: Exchange["asks"] = [];
+    let bytes = this.#nameBytes() - [...this.#asks.keys()].reduce((sum, { length }) => sum + length, 0);
+    for (const [name, priority] of [...this.#asks].sort(([, a], [, b]) => a - b)) {
+      if (this.#inUse.has(name)) this.#asks.delete(name);
+      else if (
+        overlapping(this.#leaving, name).length === 0 && (bytes += name.length) <= 2 * NAME_BYTES_MAX
+      ) {
+        asks.push({ name: bytesFromBinary(name), priority });
+      }
+    }
+    return asks;
+  }
+
+  #nameBytes(): number {
+    let bytes = 0;
+    for (const names of [this.#inUse, this.#leaving, this.#asks]) {
+      for (const { length } of names.keys()) bytes += length;
+    }
+    return bytes;
+  }
+
+  /** Whole committed records. A row that several of them wrote goes with the last one only. */
+  #committedRecords(): { readonly records: Outbox[]; readonly more: boolean } {
+    const committed = this.#unsent.filter(({ position }) => position.number <= this.parts.owner.committedLsn);
+    let bytes = 0;
+    const taken = committed.filter(({ effects }, i) =>
+      (bytes += effects.reduce((sum, effect) => sum + bytesOf(effect), 0)) <= EXCHANGE_BYTES || i === 0
+    );
+    const last = new Map(
+      taken.flatMap(({ effects }) => effects.map((each) => [rowName(each.space, each.key), each])),
+    );
+    const records = taken.map(({ position, effects }) => {
+      const net = effects.filter((effect) => last.get(rowName(effect.space, effect.key)) === effect);
+      return { position, rows: net.map((effect) => toForeignRow(effect, this.grantor)) };
+    });
+    return { records, more: taken.length < committed.length };
+  }
+
+  #send(inFlight: InFlight, nowMs: number): void {
+    inFlight.sentMs = nowMs;
+    const exchange = { ...inFlight.exchange, sentMs: nowMs };
+    this.parts.send(this.parts.owner.slot, this.grantor, { $case: "exchange", exchange });
+  }
+}

@@ -1,0 +1,62 @@
+/** The names that a slot can delegate: a key, or its keys of a group. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
+
+/** A key's {@link RowName}, or a group: the same with {@link GROUP_BIT} in the space, and the group's prefix for the key. */
+export type Name = string;
+
+const GROUP_BIT = 0x80;
+
+/** Whether the name stands for a group, not for one key. */
+export function isGroup(name: Name): boolean {
+  return name.charCodeAt(0) >= GROUP_BIT;
+}
+
+/** The group of a key: its prefix through the second `:`, or the first `}` after a `{`, whichever comes first. */
+export function groupOf(key: RowName): Name | undefined {
+  const [colon, brace] = [key.indexOf(":", 1), key.indexOf("{", 1)];
+  const afterColon = colon < 0 ? 0 : key.indexOf(":", colon + 1) + 1;
+  const afterBrace = brace < 0 ? 0 : key.indexOf("}", brace + 1) + 1;
+  const end = Math.min(afterColon || Infinity, afterBrace || Infinity);
+  return end === Infinity
+    ? undefined
+    : String.fromCharCode(key.charCodeAt(0) | GROUP_BIT) + key.slice(1, end);
+}
+
+/** The database of a key or group. */
+export function spaceOf(name: Name): number {
+  return name.charCodeAt(0) & ~GROUP_BIT;
+}
+
+/** The slot of a key, or the home of a group. */
+export function slotOfName(name: Name, msn: number): number {
+  return slotOf(fnv1a32Binary(name.slice(1)), msn);
+}
+
+/** The names in the collection that share a key with this one. */
+export function overlapping(names: ReadonlyMap<Name, unknown>, name: Name): Name[] {
+  if (names.size === 0) return [];
+  if (isGroup(name)) {
+    return [...names.keys().filter((other) => other === name || !isGroup(other) && groupOf(other) === name)];
+  }
+  const group = groupOf(name);
+  const found = names.has(name) ? [name] : [];
+  if (group !== undefined && names.has(group)) found.push(group);
+  return found;
+}
+
+/** Keys of one database. Absent or empty bounds are open. */
+export interface KeyRange {
+  /** Undefined: all databases. */
+  readonly space?: number | undefined;
+  readonly from?: string | undefined;
+  readonly until?: string | undefined;
+}
+
+/** Whether the name may cover a key of the range. */
+export function intersects(name: Name, { space, from = "", until = "" }: KeyRange): boolean {
+  const key = name.slice(1);
+  if (space !== undefined && space !== spaceOf(name) || until !== "" && key >= until) return false;
+  return key >= from || isGroup(name) && from.startsWith(key);
+}

@@ -1,0 +1,95 @@
+/** Carries messages between slots: within this node directly, and to each other node over one stream. */
+
+import type { Address, Outgoing, Transport } from "../platform/ports.ts";
+import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import { methodsOf } from "../rpc/messages.ts";
+import type { Ages } from "./pins.ts";
+import { DelegationDefinition, type SlotMessage, type SlotMessages } from "../../proto/gen/kv/v1/txn.ts";
+
+export const delegation = methodsOf(DelegationDefinition);
+
+/** Small messages of one turn share a frame up to this size. A larger one goes alone. */
+const FRAME_BYTES = 256 << 10;
+
+interface Peer {
+  readonly stream: Outgoing<SlotMessages>;
+  /** While the stream takes no more, messages are dropped: their senders repeat them. */
+  isBlocked: boolean;
+}
+
+/** Delivery is best effort, and a message may reach a former owner. */
+export class Peers {
+  readonly #peers = new Map<Address, Peer>();
+  #queue: SlotMessage[] = [];
+  #isClosed = false;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly self: NodeRef,
+    private readonly ring: () => Ring | undefined,
+    private readonly ages: Ages,
+    private readonly receive: (message: SlotMessage) => void,
+  ) {}
+
+  send(message: SlotMessage): void {
+    if (this.#queue.push(message) === 1) queueMicrotask(() => this.#flush());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { stream } of this.#peers.values()) stream.cancel();
+  }
+
+  #flush(): void {
+    const [queue, ring] = [this.#queue, this.ring()];
+    this.#queue = [];
+    if (ring === undefined || this.#isClosed) return;
+    const remote = new Map<Address, SlotMessage[]>();
+    for (const message of queue) {
+      const owner = ring.slots[message.to]?.owner;
+      const address = owner && addressOf(ring, owner);
+      if (sameRef(owner, this.self)) this.receive(message);
+      else if (address !== undefined) {
+        (remote.get(address) ?? remote.set(address, []).get(address)!).push(message);
+      }
+    }
+    for (const [address, messages] of remote) {
+      const peer = this.#peers.get(address) ?? this.#open(address);
+      for (const frame of framesOf(messages)) {
+        if (!peer.isBlocked) peer.isBlocked = !peer.stream.send({ messages: frame, clock: this.ages.now });
+      }
+    }
+  }
+
+  #open(address: Address): Peer {
+    const stream = this.transport.stream(address, delegation.deliver, {
+      message: () => {},
+      drained: () => void (peer.isBlocked = false),
+      closed: () => void this.#peers.delete(address),
+    });
+    const peer: Peer = { stream, isBlocked: false };
+    this.#peers.set(address, peer);
+    return peer;
+  }
+}
+
+function* framesOf(messages: readonly SlotMessage[]): Generator<SlotMessage[]> {
+  let [frame, bytes]: [SlotMessage[], number] = [[], 0];
+  for (const message of messages) {
+    const size = sizeOf(message);
+    if (frame.length > 0 && bytes + size > FRAME_BYTES) {
+      yield frame;
+      [frame, bytes] = [[], 0];
+    }
+    frame.push(message);
+    bytes += size;
+  }
+  yield frame;
+}
+
+/** An estimate of the encoded size. */
+function sizeOf(value: unknown): number {
+  if (value instanceof Uint8Array) return value.length + 6;
+  if (typeof value !== "object" || value === null) return 4;
+  return Object.values(value).reduce((sum: number, each) => sum + sizeOf(each), 8);
+}

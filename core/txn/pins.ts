@@ -1,0 +1,75 @@
+/** Ages, which decide every conflict, and the pins by which a waiting command defends the keys that it has touched. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import { MSN_MAX } from "../platform/limits.ts";
+import { type Name, overlapping } from "./names.ts";
+
+/** Above this an age would lose its last digits in a priority. */
+const AGE_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX) - 1;
+
+/** A node's Lamport clock. A command that has to wait gets an age from it, and keeps that through all its attempts. */
+export class Ages {
+  now = 0;
+
+  stamp(): number {
+    return ++this.now;
+  }
+
+  /** The age that a client has sent back, or a new one. Clients cannot move the clock. */
+  of(claimed: number): number {
+    return claimed > 0 && claimed <= AGE_MAX ? claimed : this.stamp();
+  }
+
+  /** Another node's clock. */
+  heard(other: number): void {
+    this.now = Math.max(this.now, other);
+  }
+}
+
+/** The lower priority wins. One command may wait at two slots, so the slot breaks ties. */
+export function priorityOf(age: number, slot: number): number {
+  return age * MSN_MAX + slot;
+}
+
+/** The age that a priority was made from. */
+export function ageOf(priority: number): number {
+  return Math.floor(priority / MSN_MAX);
+}
+
+export interface Pinner {
+  readonly priority: number;
+  /** Kept by {@link Pins}. */
+  readonly pinned: Set<RowName>;
+}
+
+/** The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. */
+export class Pins {
+  readonly #byKey = new Map<RowName, { readonly slot: number; readonly pinners: Set<Pinner> }>();
+
+  /** @param slot that of the key */
+  add(pinner: Pinner, key: RowName, slot: number): void {
+    let pins = this.#byKey.get(key);
+    if (pins === undefined) this.#byKey.set(key, pins = { slot, pinners: new Set() });
+    pins.pinners.add(pinner);
+    pinner.pinned.add(key);
+  }
+
+  release(pinner: Pinner): void {
+    for (const key of pinner.pinned) {
+      const { pinners } = this.#byKey.get(key)!;
+      pinners.delete(pinner);
+      if (pinners.size === 0) this.#byKey.delete(key);
+    }
+    pinner.pinned.clear();
+  }
+
+  /** Whether a pin that wins against `priority` lies on a key of this name in this slot. */
+  defends(name: Name, slot: number, priority: number): boolean {
+    for (const key of overlapping(this.#byKey, name)) {
+      const pins = this.#byKey.get(key)!;
+      if (pins.slot !== slot) continue;
+      for (const pinner of pins.pinners) if (pinner.priority < priority) return true;
+    }
+    return false;
+  }
+}

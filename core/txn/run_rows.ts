@@ -1,0 +1,301 @@
+/** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
+
+import { Abort, type ClockReading, Refusal, type Rows } from "../keyspace/context.ts";
+import { type Garbage, garbageOf } from "../keyspace/garbage.ts";
+import {
+  type Effect,
+  isKeySpace,
+  type Row,
+  type RowName,
+  rowName,
+  RowType,
+  Space,
+} from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
+import type { Caller } from "../platform/ports.ts";
+import type { AppendedRow } from "../replication/appender.ts";
+import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
+import type { Claim, KeyAccess } from "./access.ts";
+import type { Name } from "./names.ts";
+import { Overlay } from "./overlay.ts";
+import { isFileFree, type SlotParts } from "./slot.ts";
+
+/** What one command may fetch from another node. */
+const FETCHED_BYTES_MAX = 32 << 20;
+
+/** Something that a run needed and could not have in its turn. Returns whether it can be had now, and repeats the request if not. */
+export type Miss = () => boolean;
+
+/** Ends a trial run that cannot go on without what it has missed. One instance: it is thrown often, and never shown. */
+export const MISSED = new Abort("a row is missing");
+
+const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
+
+/** What the rows need of their run. */
+export interface RunHooks {
+  readonly caller: Caller;
+  readonly priority: number;
+  /** The run has no effects but expiries. */
+  readonly isReadOnly: boolean;
+  /** The name to ask for. It may throw, to send the command to another slot. */
+  nameFor(key: RowName): Name;
+  spend(units: number): void;
+}
+
+/** Rows are stored with expiry times by their slot's clock, and shown to commands in Unix time. */
+export class RunRows implements Rows {
+  readonly overlay = new Overlay();
+  /** Of the current command. While there are any, it is a trial. */
+  misses: Miss[] = [];
+  /** The keys that the current command has touched. */
+  claims = new Map<RowName, Claim & { readonly holds: boolean }>();
+  /** The newest uncommitted record that the run has read. */
+  pendingLsn = 0;
+  /** By how much the run's writes exceed what it has read. A run that does not grow may use the disk's reserve. */
+  growth = 0;
+  readonly #clocks = new Map<number, ClockReading>();
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly access: KeyAccess,
+    private readonly run: RunHooks,
+  ) {}
+
+  /** Starts the next command. */
+  next(): void {
+    this.misses = [];
+    this.claims = new Map();
+    this.overlay.savepoint();
+  }
+
+  read(space: number, key: string): Row | undefined {
+    const { row } = this.#keyRow(space, key);
+    if (row === undefined || row.expiresAtMs === 0) return row;
+    return { ...row, expiresAtMs: Math.ceil(row.expiresAtMs - this.#offsetMs(this.#slotOf(key))) };
+  }
+
+  write(space: number, key: string, row: Row | undefined): void {
+    if (row === undefined && !isValid(key)) return;
+    if (row !== undefined) this.#checkLimits(space, key, row);
+    const { slot } = this.#claim(space, key, true);
+    if (row !== undefined && row.expiresAtMs !== 0) {
+      if (row.expiresAtMs - this.clock(space, key).latestMs > TTL_MS_MAX) {
+        throw new Refusal("invalid", "the TTL is over the limit of 100 years");
+      }
+      // 0 would mean no expiry.
+      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.#offsetMs(slot)) };
+    }
+    this.#set(slot, { space, key, row, expired: false });
+  }
+
+  readPage(
+    space: number,
+    key: string,
+    page: string,
+    upcoming?: () => Iterable<string>,
+  ): Uint8Array | undefined {
+    const claim = this.#claim(space, key, false);
+    const written = this.overlay.get(claim.slot, Space.Pages, page);
+    if (written !== undefined) return written.row?.value;
+    const found = claim.holds ? this.#stored(claim, Space.Pages, page, upcoming) : undefined;
+    if (found === undefined) throw MISSED;
+    return found.row?.value;
+  }
+
+  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
+    this.#setInner(this.#claim(space, key, true).slot, Space.Pages, page, value);
+  }
+
+  writeGarbage(space: number, key: string, { name, value }: Garbage): void {
+    this.#setInner(this.#claim(space, key, true).slot, Space.Garbage, name, value);
+  }
+
+  shareSlot(a: string, b: string): boolean {
+    return this.#slotOf(a) === this.#slotOf(b);
+  }
+
+  clock(space: number, key: string): ClockReading {
+    const slot = this.#slotOf(key);
+    const known = this.#clocks.get(slot);
+    if (known !== undefined) return known;
+    const { clock, owner, ownership: { clocks } } = this.parts;
+    if (slot === owner.slot || !isValid(key)) {
+      const offsetMs = clocks.offsetMs(owner.slot);
+      const latestMs = Math.ceil(clocks.dueMs(owner.slot, 0) - offsetMs);
+      const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs };
+      if (slot === owner.slot) this.#clocks.set(slot, reading);
+      return reading;
+    }
+    const readClock = () => this.access.holder.of(slot).clock(clock.monotonicMs());
+    const holds = this.#claim(space, key, false).holds;
+    const reading = holds ? readClock() : undefined;
+    if (reading !== undefined) return this.#clocks.set(slot, reading).get(slot)!;
+    if (holds) this.misses.push(() => readClock() !== undefined);
+    // Any time will do for a trial.
+    return { earliestMs: clock.wallMs(), latestMs: clock.wallMs() };
+  }
+
+  version(space: number, key: string): number {
+    const { row, changedLsn } = this.#keyRow(space, key);
+    if (row === undefined) return 0;
+    const slot = this.#slotOf(key);
+    if (changedLsn < Infinity || this.overlay.get(slot, space, key) !== undefined) return changedLsn;
+    // The grantor gives the version when it applies the row, which it may have done already.
+    const isResolved = () => {
+      const holding = this.access.holder.of(slot);
+      holding.hurry();
+      return !holding.rows.isUnacknowledged(rowName(space, key));
+    };
+    this.misses.push(isResolved);
+    return changedLsn;
+  }
+
+  position(space: number, key: string): number {
+    const { changedLsn } = this.#keyRow(space, key);
+    const { owner } = this.parts;
+    const slot = this.#slotOf(key);
+    if (!isValid(key)) return 0;
+    if (slot !== owner.slot) return this.access.holder.of(slot).rows.grantorLsn;
+    if (changedLsn < Infinity) return Math.max(changedLsn, owner.committedLsn);
+    // This run has expired it. Only in a run that cannot write it again may the position include the run's own record.
+    return this.run.isReadOnly ? owner.nextWriteLsn : owner.committedLsn;
+  }
+
+  isUnchangedSince(space: number, key: string, position: number): boolean {
+    return this.#keyRow(space, key).changedLsn <= position;
+  }
+
+  /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
+  #keyRow(space: number, key: string): AppendedRow {
+    if (!isValid(key)) return ABSENT;
+    const claim = this.#claim(space, key, false);
+    const written = this.overlay.get(claim.slot, space, key);
+    const found = written !== undefined
+      ? { row: written.row, changedLsn: Infinity, pendingLsn: 0 }
+      : (claim.holds ? this.#stored(claim, space, key) : undefined) ?? ABSENT;
+    const { row } = found;
+    if (row === undefined || row.expiresAtMs === 0) return found;
+    if (row.expiresAtMs - this.#offsetMs(claim.slot) > this.clock(space, key).earliestMs) return found;
+    // Nobody may see the key gone before that is logged: the clock of the next owner may be behind.
+    this.#set(claim.slot, { space, key, row: undefined, expired: true });
+    const garbage = garbageOf(row);
+    if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);
+    return { row: undefined, changedLsn: Infinity, pendingLsn: 0 };
+  }
+
+  /** A row below the overlay; undefined if it is a miss. */
+  #stored(
+    claim: Claim,
+    space: number,
+    key: string,
+    upcoming?: () => Iterable<string>,
+  ): AppendedRow | undefined {
+    const found = this.#tryRead(claim, space, key, upcoming);
+    if (found === undefined) {
+      if ((this.access.holder.find(claim.slot)?.rows.cachedBytes ?? 0) > 2 * FETCHED_BYTES_MAX) {
+        throw new Refusal(
+          "too-large",
+          `the command reads more than ${FETCHED_BYTES_MAX} bytes from other nodes`,
+        );
+      }
+      this.misses.push(() => this.#isReadable(claim, space, key));
+      return undefined;
+    }
+    const bytes = found.row?.value.length ?? 0;
+    this.run.spend(2 + (bytes >> 11));
+    this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
+    this.growth -= bytes;
+    return found;
+  }
+
+  #isReadable(claim: Claim, space: number, key: string): boolean {
+    return this.access.acquire(claim, this.run.priority) && this.#tryRead(claim, space, key) !== undefined;
+  }
+
+  #tryRead(
+    claim: Claim,
+    space: number,
+    key: string,
+    upcoming?: () => Iterable<string>,
+  ): AppendedRow | undefined {
+    const { engine, owner } = this.parts;
+    if (claim.slot !== owner.slot) {
+      return this.access.holder.of(claim.slot).rows.read(space, key, claim.key, upcoming);
+    }
+    return isFileFree(engine, key, "read") ? owner.appender.row(space, key) : undefined;
+  }
+
+  /** Checks the user's right, and whether this slot may use the key. */
+  #claim(space: number, key: string, writes: boolean): Claim & { readonly holds: boolean } {
+    const name = rowName(space, key);
+    const known = this.claims.get(name);
+    if (known !== undefined && (known.writes || !writes)) return known;
+    this.#checkRight(space, key, writes);
+    const slot = this.#slotOf(key);
+    const claim = { key: name, slot, name: this.run.nameFor(name), writes, holds: false };
+    claim.holds = this.access.acquire(claim, this.run.priority);
+    this.claims.set(name, claim);
+    if (claim.holds) return claim;
+    const isResolved = writes
+      ? () => this.access.acquire(claim, this.run.priority)
+      : () => this.#isReadable(claim, space, key);
+    this.misses.push(isResolved);
+    return claim;
+  }
+
+  #checkRight(space: number, key: string, writes: boolean): void {
+    const { caller, isReadOnly } = this.run;
+    if (!isKeySpace(space)) throw new Refusal("invalid", `there is no database ${space}`);
+    if (writes && isReadOnly) throw new Refusal("invalid", "the command writes, but was sent as a read");
+    if (caller.isAdmin || space === Space.System && !writes) return;
+    if (space === Space.System) {
+      throw new Refusal("forbidden", "only an admin may change what all users share");
+    }
+    const refusal = caller.refusal(writes ? "write" : "read", bytesFromBinary(key));
+    if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
+  }
+
+  #checkLimits(space: number, key: string, { type, value }: Row): void {
+    const { keyBytesMax, valueBytesMax } = this.parts.config;
+    if (key === "") throw new Refusal("invalid", "the key is empty; it must have at least 1 byte");
+    if (key.length > keyBytesMax) {
+      throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
+    }
+    if (type === RowType.String && space !== Space.System && value.length > valueBytesMax) {
+      throw new Refusal(
+        "too-large",
+        `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
+      );
+    }
+  }
+
+  #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
+    this.#set(slot, {
+      space,
+      key,
+      row: value && { type: RowType.String, value, expiresAtMs: 0 },
+      expired: false,
+    });
+  }
+
+  #set(slot: number, effect: Effect): void {
+    const bytes = effect.row?.value.length ?? 0;
+    this.run.spend(2 + (bytes >> 11));
+    this.growth += effect.space === Space.Garbage ? 0 : bytes + (effect.row === undefined ? 0 : 1);
+    this.overlay.set(slot, effect);
+  }
+
+  #offsetMs(slot: number): number {
+    const { owner, ownership } = this.parts;
+    return slot === owner.slot ? ownership.clocks.offsetMs(slot) : this.access.holder.of(slot).offsetMs;
+  }
+
+  #slotOf(key: string): number {
+    return slotOf(fnv1a32Binary(key), this.parts.config.msn);
+  }
+}
+
+function isValid(key: string): boolean {
+  return key.length > 0 && key.length <= KEY_BYTES_MAX;
+}

@@ -1,0 +1,82 @@
+/** What the parts of one slot's transaction layer share. */
+
+import type { Effect, RowType } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import type { Config } from "../platform/config.ts";
+import type { World } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { Subscribers } from "./batch.ts";
+import type { Ages, Pins } from "./pins.ts";
+import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+
+export type MessageBody = NonNullable<SlotMessage["body"]>;
+
+/** The same for all slots of a node. */
+export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
+  readonly engine: Engine;
+  readonly ownership: Pick<Ownership, "ring" | "clocks">;
+  readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax">;
+  readonly ages: Ages;
+  readonly subscribers: () => Subscribers;
+  /** The number of the next exchange. It counts per process, which is the only one to own a slot in its epoch. */
+  readonly nextExchange: () => number;
+  /** Sends a message to the owner of a slot. It may be lost. */
+  readonly send: (from: number, to: number, body: MessageBody) => void;
+  /** Lets this node's replica of a slot commit through a position that its owner has committed. */
+  readonly commitThrough: (slot: number, position: Mark) => void;
+}
+
+/** One slot, for as long as this owner has it. */
+export interface SlotParts extends NodeParts {
+  readonly owner: SlotOwner;
+  readonly pins: Pins;
+  /** Something has changed that a waiting command or an exchange may depend on. Takes effect in a microtask. */
+  readonly wake: () => void;
+}
+
+/** A slot that leaves a request unanswered for this long is taken to be unavailable. */
+export const STUCK_MS = 1000;
+
+export const NO_MARK: Mark = { epoch: 0, number: 0 };
+
+/** Negative if `a` comes before `b`. An absent mark comes first. */
+export function compareMarks(a: Mark = NO_MARK, b: Mark = NO_MARK): number {
+  return a.epoch - b.epoch || a.number - b.number;
+}
+
+/** Whether the lock of the file that holds this key can be had now. No lock of a run outlasts its turn. */
+export function isFileFree(engine: Engine, key: string, access: "read" | "write"): boolean {
+  const lock = engine.lockOf(fnv1a32Binary(key));
+  if (access === "read" ? !lock.tryRead() : !lock.tryWrite()) return false;
+  if (access === "read") lock.releaseRead();
+  else lock.releaseWrite();
+  return true;
+}
+
+/** An effect as it is stored in the outbox, and sent. */
+export function toForeignRow({ space, key, row, expired }: Effect, slot: number, changedLsn = 0): ForeignRow {
+  const name = bytesFromBinary(String.fromCharCode(space) + key);
+  return {
+    name,
+    value: row?.value,
+    type: row?.type ?? 0,
+    expiresAtMs: row?.expiresAtMs ?? 0,
+    expired,
+    slot,
+    changedLsn,
+  };
+}
+
+/** The value is copied, so that the message can be freed. */
+export function fromForeignRow({ name, value, type, expiresAtMs, expired }: ForeignRow): Effect {
+  const row = value && { type: type as RowType, value: new Uint8Array(value), expiresAtMs };
+  return { space: name[0]!, key: readBinary(name, 1), row, expired };
+}
+
+/** About what an effect takes in a record or a message. */
+export function bytesOf({ key, row }: Effect): number {
+  return 32 + key.length + (row?.value.length ?? 0);
+}

@@ -1,0 +1,232 @@
+/** The transaction layer of one slot, for as long as one owner serves it. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { KeyAccess } from "./access.ts";
+import type { Batch, BatchWaiter } from "./batch.ts";
+import { BatchJob, type JobParts } from "./batch_job.ts";
+import { type Delegation, Grantor, isOverdue } from "./grantor.ts";
+import { Holder } from "./holder.ts";
+import type { KeyRange } from "./names.ts";
+import { ageOf, Pins, priorityOf } from "./pins.ts";
+import { type NodeParts, STUCK_MS } from "./slot.ts";
+import { Waiters, type Waiting } from "./waiters.ts";
+import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+
+/** The expiry sweep recalls a name at most this often: its holder expires the keys that it uses. */
+const EXPIRY_RECALL_MS = 10_000;
+/** Delegations that nobody waits for are checked this often. */
+const AUDIT_MS = 250;
+/** A list waits this long for keys to come home. */
+const SETTLE_MS_MAX = 5000;
+
+/** A native operation that waits for its key. Exactly one of the two is called, once. */
+export interface NativeWaiter {
+  readonly untilMs: number;
+  /** Runs the operation again, in this turn, with its place in the order. */
+  resume(priority: number): void;
+  failed(error: KvError): void;
+}
+
+/** Reads the slot's grants and outbox when it is made, which may throw KvError. */
+export class SlotTransactions {
+  readonly #parts: JobParts;
+  #isAwake = false;
+  #auditedMs = -Infinity;
+
+  /** @param activate has {@link tick} called until it returns false */
+  constructor(
+    node: NodeParts,
+    readonly owner: SlotOwner,
+    private readonly activate: (slot: SlotTransactions) => void,
+  ) {
+    const parts = { ...node, owner, pins: new Pins(), wake: () => this.#wake() };
+    const access = new KeyAccess(parts, new Grantor(parts), new Holder(parts));
+    this.#parts = { ...parts, access, waiters: new Waiters(parts.pins) };
+    if (!this.#isIdle) this.#wake();
+  }
+
+  /** No key is delegated or pinned, so native operations need not ask. */
+  get isOpen(): boolean {
+    return this.#parts.access.grantor.isEmpty && this.#parts.waiters.size === 0;
+  }
+
+  /** The memory that rows from other nodes take. */
+  get cachedBytes(): number {
+    return Iterator.from(this.#parts.access.holder.holdings).reduce(
+      (sum, { rows }) => sum + rows.cachedBytes,
+      0,
+    );
+  }
+
+  run(batch: Batch, waiter: BatchWaiter): void {
+    const { waiters, clock } = this.#parts;
+    if (batch.kind !== "reserve") {
+      for (const { age } of batch.commands) if (age > 0 && waiters.size > 0) waiters.endReservations(age);
+    }
+    const job = new BatchJob(this.#parts, batch, waiter);
+    try {
+      if (!job.poll(clock.monotonicMs())) waiters.add(job);
+    } catch (error) {
+      job.fail(error as Error);
+    }
+    if (!this.#isIdle) this.#wake();
+  }
+
+  /** Whether a native operation may use the key now. `priority` is Infinity unless it has waited. */
+  admits(key: RowName, writes: boolean, priority: number): boolean {
+    const { access, pins, owner } = this.#parts;
+    return access.grantor.delegationOf(key) === undefined &&
+      !(writes && pins.defends(key, owner.slot, priority));
+  }
+
+  /** Recalls and pins the key for a native operation that was not admitted. */
+  wait(key: RowName, writes: boolean, waiter: NativeWaiter): void {
+    const { access, ages, clock, owner: { slot }, pins, waiters } = this.#parts;
+    const priority = priorityOf(ages.stamp(), slot);
+    const untilMs = Math.min(waiter.untilMs, clock.monotonicMs() + STUCK_MS);
+    const poll = (nowMs: number) => {
+      if (access.acquire({ key, slot, name: key, writes }, priority)) return waiter.resume(priority), true;
+      if (nowMs < untilMs) return false;
+      const holder = access.grantor.delegationOf(key)?.holder;
+      const why = holder === undefined
+        ? "older transactions need it"
+        : `a transaction at slot ${holder} has it`;
+      throw new KvError("unavailable", `the key cannot be used now: ${why}; nothing was done`, { slot });
+    };
+    const waiting: Waiting = {
+      priority,
+      pinned: new Set(),
+      poll,
+      fail: (error) => waiter.failed(error as KvError),
+    };
+    pins.add(waiting, key, slot);
+    waiters.add(waiting);
+    this.#wake();
+  }
+
+  /** Whether the key's TTL may be acted on here. Its holder may have renewed it. */
+  mayExpire(key: RowName): boolean {
+    const { grantor } = this.#parts.access;
+    const delegation = grantor.delegationOf(key);
+    if (delegation !== undefined) grantor.recall(delegation, Infinity, EXPIRY_RECALL_MS);
+    return delegation === undefined;
+  }
+
+  /** See `Transactions.settle`. */
+  settle(range: KeyRange, isWanted: () => boolean): Promise<void> | undefined {
+    const { access: { grantor }, ages, clock, owner: { slot }, waiters } = this.#parts;
+    let away = grantor.delegationsIn(range).filter((each) => !grantor.hasEnded(each));
+    if (away.length === 0) return undefined;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const [priority, untilMs] = [priorityOf(ages.stamp(), slot), clock.monotonicMs() + SETTLE_MS_MAX];
+    const poll = (nowMs: number) => {
+      away = away.filter((each) => !grantor.hasEnded(each));
+      if (away[0] === undefined) return resolve(), true;
+      if (nowMs >= untilMs || !isWanted()) {
+        const message = `keys of slot ${slot} are in a transaction at slot ${
+          away[0].holder
+        }, which has not returned them`;
+        throw new KvError("unavailable", message, { slot });
+      }
+      for (const delegation of away) grantor.recall(delegation, priority);
+      return false;
+    };
+    waiters.add({ priority, pinned: new Set(), poll, fail: reject });
+    this.#wake();
+    return promise;
+  }
+
+  /** The delegations that have been recalled in vain for a while. */
+  overdue(nowMs: number): Delegation[] {
+    return this.#parts.access.grantor.delegationsIn({}).filter((each) =>
+      isOverdue(each) && nowMs - each.recalledMs < 5 * STUCK_MS
+    );
+  }
+
+  receive({ from, body }: SlotMessage): void {
+    const { access: { grantor, holder }, clock, waiters } = this.#parts;
+    switch (body?.$case) {
+      case "exchange":
+        if (waiters.size > 0) {
+          for (const { priority } of body.exchange.asks) waiters.endReservations(ageOf(priority));
+        }
+        grantor.exchange(from, body.exchange);
+        break;
+      case "fetch":
+        return grantor.fetch(from, body.fetch);
+      case "exchangeReply":
+        holder.find(from)?.replied(body.exchangeReply, clock.monotonicMs());
+        break;
+      case "offer":
+        holder.of(from).offered();
+        break;
+      case "recall":
+        holder.of(from).recalled(readBinary(body.recall.name), body.recall.priority);
+        break;
+      case "fetchReply":
+        if (holder.find(from)?.has(readBinary(body.fetchReply.key))) {
+          holder.of(from).rows.fetched(body.fetchReply);
+        }
+    }
+    this.#wake();
+  }
+
+  /** The log has lost its records from `fromLsn` on. */
+  rejected(fromLsn: number): void {
+    const { grantor, holder } = this.#parts.access;
+    grantor.rejected(fromLsn);
+    for (const holding of holder.holdings) holding.rejected(fromLsn);
+    this.#wake();
+  }
+
+  /** Drops fetched rows, unless a waiting command may need them. */
+  shedCache(): void {
+    if (this.#parts.waiters.size === 0) {
+      for (const { rows } of this.#parts.access.holder.holdings) rows.clearCache();
+    }
+  }
+
+  close(error: KvError): void {
+    this.#parts.waiters.failAll(error);
+  }
+
+  /** Repeats requests, writes rows back and returns idle names. Returns whether further ticks are needed. */
+  tick(nowMs: number): boolean {
+    if (this.owner.state === "closed") return false;
+    const { access } = this.#parts;
+    if (nowMs - this.#auditedMs >= AUDIT_MS) {
+      this.#auditedMs = nowMs;
+      access.grantor.audit(nowMs);
+    }
+    access.holder.tick(nowMs);
+    this.#advance(nowMs);
+    return !this.#isIdle;
+  }
+
+  get #isIdle(): boolean {
+    const { access } = this.#parts;
+    return this.isOpen && access.holder.isIdle;
+  }
+
+  /** Commits call back in the middle of the owner's bookkeeping, so nothing runs before the next microtask. */
+  #wake(): void {
+    if (this.#isAwake) return;
+    this.#isAwake = true;
+    queueMicrotask(() => {
+      this.#isAwake = false;
+      if (this.owner.state === "closed") return;
+      this.#advance(this.#parts.clock.monotonicMs());
+      if (!this.#isIdle) this.activate(this);
+    });
+  }
+
+  #advance(nowMs: number): void {
+    const { access, waiters } = this.#parts;
+    waiters.poll(nowMs);
+    access.grantor.offerFreeNames(nowMs);
+    for (const holding of access.holder.holdings) holding.flush(nowMs);
+  }
+}

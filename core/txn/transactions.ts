@@ -1,0 +1,204 @@
+/** The transaction layer of a node: one {@link SlotTransactions} for each slot that it serves, and their one timer. */
+
+import { Space } from "../keyspace/rows.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Cancel, Services, World } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { type NodeRef, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { asKvError } from "../rpc/errors.ts";
+import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
+import type { Delegation } from "./grantor.ts";
+import type { KeyRange } from "./names.ts";
+import { delegation, Peers } from "./peers.ts";
+import { Ages } from "./pins.ts";
+import type { NodeParts } from "./slot.ts";
+import { SlotTransactions } from "./slot_transactions.ts";
+import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+
+/** While any slot has work in progress. It is also how long hot rows gather before they are written back. */
+const TICK_MS = 10;
+/** A slot whose grants could not be read is tried again after this time. */
+const REOPEN_MS = 100;
+/** Rows fetched from other nodes, for the whole node. */
+const CACHE_BYTES_MAX = 64 << 20;
+/** The cache is measured once in so many ticks. */
+const TICKS_PER_MEASURE = 25;
+
+const NO_SUBSCRIBERS: Subscribers = {
+  count: () => 0,
+  publish: () => {},
+  wants: () => false,
+  notify: () => {},
+};
+
+interface TransactionsParts
+  extends
+    Pick<NodeParts, "engine" | "config" | "commitThrough">,
+    Pick<World, "clock" | "random" | "log" | "transport"> {
+  readonly self: NodeRef;
+  readonly ownership: Ownership;
+}
+
+/** See README.md. A node without transactions pays one array lookup per operation, and runs no timer. */
+export class Transactions {
+  subscribers = NO_SUBSCRIBERS;
+  readonly #node: NodeParts;
+  readonly #peers: Peers;
+  /** By slot; made at the first use after its owner has begun to serve. */
+  readonly #slots: (SlotTransactions | undefined)[] = [];
+  readonly #active = new Set<SlotTransactions>();
+  #cancelTick: Cancel | undefined;
+  #ticks = 0;
+  #exchanges = 0;
+  #isStopped = false;
+
+  constructor(private readonly parts: TransactionsParts) {
+    const { engine, ownership, self, transport } = parts;
+    const ages = new Ages();
+    this.#peers = new Peers(transport, self, () => ownership.ring, ages, (message) => this.#receive(message));
+    this.#node = {
+      ...parts,
+      ages,
+      subscribers: () => this.subscribers,
+      nextExchange: () => ++this.#exchanges,
+      send: (from, to, body) => this.#peers.send({ from, to, body }),
+    };
+    engine.onRejected((slot, fromLsn) => this.#slots[slot]?.rejected(fromLsn));
+    ownership.onEnd((slot) => this.#close(slot));
+  }
+
+  bind(services: Services): void {
+    services.stream(delegation.deliver, (replies) => ({
+      message: ({ messages, clock }) => {
+        this.#node.ages.heard(clock);
+        for (const message of messages) this.#receive(message);
+      },
+      ended: () => replies.end(),
+      closed: () => {},
+    }));
+  }
+
+  /** Runs the batch at its slot, which this node must own. */
+  run(batch: Batch, waiter: BatchWaiter): void {
+    const { ownership } = this.parts;
+    try {
+      const owner = ownership.owners.get(batch.slot) ?? ownership.refuse(batch.slot);
+      if (ownership.ring!.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
+      const slot = this.of(owner);
+      if (slot !== undefined) return slot.run(batch, waiter);
+      if (!owner.defer(() => this.#runOnce(batch, waiter))) throw owner.readRefusal();
+    } catch (error) {
+      waiter.failed(asKvError(error));
+    }
+  }
+
+  /**
+   * Resolves when each key of the range that is delegated now has come home once, so that the slot's committed state has all
+   * writes that were acknowledged before this call. Undefined: it has them already. Rejects with KvError if the slot is not
+   * served here, or a holder does not reply.
+   */
+  settle(slot: number, range: KeyRange, isWanted: () => boolean = () => true): Promise<void> | undefined {
+    const { ownership } = this.parts;
+    try {
+      const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
+      // Once it serves, it could have delegations that this call has not waited for.
+      if (owner.state !== "serving") throw owner.readRefusal();
+      return this.of(owner)?.settle(range, isWanted);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Undefined while the owner does not serve: its committed state may lack grants. Throws KvError if they cannot be read. */
+  of(owner: SlotOwner): SlotTransactions | undefined {
+    if (owner.state !== "serving") return undefined;
+    return this.#slots[owner.slot] ??= new SlotTransactions(
+      this.#node,
+      owner,
+      (slot) => this.#activate(slot),
+    );
+  }
+
+  /** An owner has begun to serve. It must deliver its outbox, and check its grants, even if no command comes. */
+  began(owner: SlotOwner): void {
+    const { engine, clock } = this.parts;
+    try {
+      if (engine.rowCount(owner.slot, Space.Outbox) + engine.rowCount(owner.slot, Space.Grants) > 0) {
+        this.of(owner);
+      }
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      clock.after(REOPEN_MS, () => owner.state === "serving" && this.began(owner));
+    }
+  }
+
+  /** Delegations whose holders do not return them, by the slot of their keys. */
+  overdue(): (Delegation & { readonly slot: number })[] {
+    const nowMs = this.parts.clock.monotonicMs();
+    return [...this.#active].flatMap((each) =>
+      each.overdue(nowMs).map((found) => ({ ...found, slot: each.owner.slot }))
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTick?.();
+    this.#peers.close();
+    for (const slot of this.#slots.keys()) this.#close(slot);
+  }
+
+  /** For a batch that has waited for its slot to be served. */
+  #runOnce(batch: Batch, waiter: BatchWaiter): void {
+    const owner = this.parts.ownership.owners.get(batch.slot);
+    if (owner?.state === "starting") waiter.failed(owner.readRefusal()!);
+    else this.run(batch, waiter);
+  }
+
+  #receive(message: SlotMessage): void {
+    const { ownership, config, log } = this.parts;
+    const owner = ownership.owners.get(message.to);
+    if (owner === undefined || message.from >= config.msn || message.from === message.to || this.#isStopped) {
+      return;
+    }
+    try {
+      this.of(owner)?.receive(message);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      log("debug", "a message of another slot was dropped", { slot: message.to, error: error.message });
+    }
+  }
+
+  #close(slot: number): void {
+    const closed = this.#slots[slot];
+    if (closed === undefined) return;
+    this.#slots[slot] = undefined;
+    this.#active.delete(closed);
+    closed.close(
+      new KvError("unavailable", `slot ${slot} is no longer served here; nothing was done`, { slot }),
+    );
+  }
+
+  #activate(slot: SlotTransactions): void {
+    if (this.#isStopped) return;
+    this.#active.add(slot);
+    this.#cancelTick ??= this.parts.clock.after(TICK_MS, () => this.#tick());
+  }
+
+  #tick(): void {
+    const { clock } = this.parts;
+    this.#cancelTick = undefined;
+    for (const slot of this.#active) if (!slot.tick(clock.monotonicMs())) this.#active.delete(slot);
+    if (++this.#ticks % TICKS_PER_MEASURE === 0) {
+      const bytes = this.#active.values().reduce((sum, { cachedBytes }) => sum + cachedBytes, 0);
+      if (bytes > CACHE_BYTES_MAX) { for (const slot of this.#active) slot.shedCache(); }
+    }
+    if (this.#active.size > 0) this.#cancelTick ??= clock.after(TICK_MS, () => this.#tick());
+  }
+}
+
+function upgradeFirst(): KvError {
+  const message =
+    "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
+  return new KvError("refused", message);
+}

@@ -1,0 +1,72 @@
+/** Everything that waits at one slot: batches, native operations, lists, and the pins that outlast a batch. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import { ageOf, type Pinner, type Pins } from "./pins.ts";
+
+export interface Waiting extends Pinner {
+  /** Set if it only keeps keys for the next attempt of a command. It ends when that arrives. */
+  readonly isReservation?: true;
+  /** Checks what it waits for, repeats its requests, and goes on if it can. Returns whether it has ended. */
+  poll(nowMs: number): boolean;
+  /** The slot is no longer served here. */
+  fail(error: Error): void;
+}
+
+/** Polled oldest first, so that what one releases goes to the next oldest. */
+export class Waiters {
+  /** In the order of their priorities. */
+  #all: Waiting[] = [];
+
+  constructor(private readonly pins: Pins) {}
+
+  get size(): number {
+    return this.#all.length;
+  }
+
+  add(waiting: Waiting): void {
+    this.#all.splice(this.#all.findLastIndex(({ priority }) => priority <= waiting.priority) + 1, 0, waiting);
+  }
+
+  /** Keeps keys pinned until `untilMs`, and calls `renew` meanwhile. */
+  reserve(
+    priority: number,
+    keys: Iterable<{ key: RowName; slot: number }>,
+    untilMs: number,
+    renew: () => void,
+  ): void {
+    const poll = (nowMs: number) => nowMs >= untilMs || (renew(), false);
+    const reservation: Waiting = { priority, pinned: new Set(), isReservation: true, poll, fail: () => {} };
+    for (const { key, slot } of keys) this.pins.add(reservation, key, slot);
+    this.add(reservation);
+  }
+
+  /** The command of this age has come back, here or at a holder, and defends its keys itself now. */
+  endReservations(age: number): void {
+    this.#remove((waiting) => waiting.isReservation === true && ageOf(waiting.priority) === age);
+  }
+
+  poll(nowMs: number): void {
+    const ended = new Set<Waiting>();
+    // A poll may add further ones.
+    for (const waiting of [...this.#all]) {
+      let hasEnded = true;
+      try {
+        hasEnded = waiting.poll(nowMs);
+      } catch (error) {
+        waiting.fail(error as Error);
+      }
+      if (!hasEnded) continue;
+      this.pins.release(waiting);
+      ended.add(waiting);
+    }
+    if (ended.size > 0) this.#remove((waiting) => ended.has(waiting));
+  }
+
+  failAll(error: Error): void {
+    for (const waiting of this.#all.splice(0)) waiting.fail(error);
+  }
+
+  #remove(isMeant: (waiting: Waiting) => boolean): void {
+    this.#all = this.#all.filter((waiting) => !isMeant(waiting) || (this.pins.release(waiting), false));
+  }
+}
