@@ -1,8 +1,17 @@
 /** The table of the Redis commands that run at the owner of a slot. Each family's file ends in its rows. */
 
 import type { RedisCommand } from "./command.ts";
+import { EXPIRY_COMMANDS } from "./expiry.ts";
+import { KEY_COMMANDS } from "./keys.ts";
+import { COUNTER_COMMANDS } from "./strings/counters.ts";
+import { STRING_COMMANDS } from "./strings/strings.ts";
 
-const FAMILIES: readonly (readonly RedisCommand[])[] = [];
+const FAMILIES: readonly (readonly RedisCommand[])[] = [
+  KEY_COMMANDS,
+  EXPIRY_COMMANDS,
+  STRING_COMMANDS,
+  COUNTER_COMMANDS,
+];
 
 /** By name, in lower case. */
 export const REDIS_COMMANDS: ReadonlyMap<string, RedisCommand> = new Map(

@@ -1,0 +1,53 @@
+/** How commands read, replace and delete whole keys of the session's database, whatever their type. */
+
+import { garbageOf } from "../garbage.ts";
+import type { Row, RowType } from "../rows.ts";
+import type { Session } from "./command.ts";
+import { wrongType } from "./errors.ts";
+
+/** The key's row, or undefined if it does not exist. Throws WRONGTYPE for another type. */
+export function readTyped(session: Session, key: string, type: RowType): Row | undefined {
+  return ofType(session.rows.read(session.db, key), type);
+}
+
+/** Reads all keys before it checks any type, so that one trial run finds all that are missing. */
+export function readAllTyped(session: Session, keys: readonly string[], type: RowType): (Row | undefined)[] {
+  return readAll(session, keys).map((row) => ofType(row, type));
+}
+
+/** The rows of keys of any type. A command of several keys calls this before it gives up on one of them. */
+export function readAll(session: Session, keys: readonly string[]): (Row | undefined)[] {
+  return keys.map((key) => session.rows.read(session.db, key));
+}
+
+/** Passes the row on, or throws WRONGTYPE. */
+export function ofType(row: Row | undefined, type: RowType): Row | undefined {
+  if (row !== undefined && row.type !== type) throw wrongType();
+  return row;
+}
+
+/**
+ * Stores a row in place of whatever the key holds, whose pages become garbage. So it is not for the new root of the same
+ * collection. The only notification that it sends is `new`.
+ */
+export function replaceKey(session: Session, key: string, row: Row, db: number = session.db): void {
+  const existed = discardPages(session, key, db);
+  session.rows.write(db, key, row);
+  if (!existed) session.notify("n", "new", db, key);
+}
+
+/** Deletes a key with its pages, and sends the notification `del`. Returns whether it existed. */
+export function deleteKey(session: Session, key: string, db: number = session.db): boolean {
+  if (!discardPages(session, key, db)) return false;
+  session.rows.write(db, key, undefined);
+  session.notify("g", "del", db, key);
+  return true;
+}
+
+/** Returns whether the key exists. */
+function discardPages({ rows }: Session, key: string, db: number): boolean {
+  const row = rows.read(db, key);
+  const garbage = row && garbageOf(row);
+  if (garbage !== undefined) rows.writeGarbage(db, key, garbage);
+  return row !== undefined;
+}

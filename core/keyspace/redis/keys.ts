@@ -1,0 +1,30 @@
+/** Commands on keys of any type. */
+
+import { TYPE_NAMES } from "../rows.ts";
+import { deleteKey, readAll } from "./access.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import type { Reply } from "./reply.ts";
+
+function del(session: Session, args: Args): Reply {
+  return args.slice(1).filter((key) => deleteKey(session, key)).length;
+}
+
+function exists(session: Session, args: Args): Reply {
+  return readAll(session, args.slice(1)).filter((row) => row !== undefined).length;
+}
+
+function type({ rows, db }: Session, args: Args): Reply {
+  const row = rows.read(db, args[1]!);
+  return { type: "status", text: row === undefined ? "none" : TYPE_NAMES[row.type] };
+}
+
+const ONE_KEY = { keys: [1, 1, 1], group: "generic" } as const;
+const ALL_KEYS = { keys: [1, -1, 1], group: "generic" } as const;
+
+export const KEY_COMMANDS: readonly RedisCommand[] = [
+  { name: "del", arity: -2, flags: ["write"], ...ALL_KEYS, run: del },
+  { name: "unlink", arity: -2, flags: ["write", "fast"], ...ALL_KEYS, run: del },
+  { name: "exists", arity: -2, flags: ["readonly", "fast"], ...ALL_KEYS, run: exists },
+  { name: "touch", arity: -2, flags: ["readonly", "fast"], ...ALL_KEYS, run: exists },
+  { name: "type", arity: 2, flags: ["readonly", "fast"], ...ONE_KEY, run: type },
+];

@@ -1,0 +1,136 @@
+/**
+ * Numbers in arguments, values and replies, as Redis reads and prints them. A function `xOf` returns undefined for a bad
+ * text. A function `parseX` throws the error reply; its `message` replaces the usual one, and includes the code (`ERR`).
+ */
+
+import type { Context } from "../context.ts";
+import {
+  addLongDoubles,
+  formatLongDouble,
+  hexadecimalDoubleOf,
+  INFINITY_TEXT,
+  type LongDouble,
+  longDoubleOf,
+} from "./long_double.ts";
+import { CommandError, type Reply } from "./reply.ts";
+
+export const INT64_MAX = 2n ** 63n - 1n;
+export const INT64_MIN = -(2n ** 63n);
+
+const NOT_AN_INTEGER = "ERR value is not an integer or out of range";
+const NOT_A_FLOAT = "ERR value is not a valid float";
+
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
+const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+/** In exponential notation: 17 digits, of which the last is even, and then exactly one half. */
+const TIE = /^(\d\.\d{15}[02468])50*(e.*)$/;
+/** An integer of this many characters is exact as a double. */
+const SAFE_LENGTH = 15;
+
+/** A signed 64-bit integer in its one canonical spelling: no plus sign, blank or leading zero. */
+export function int64Of(text: string): bigint | undefined {
+  if (!INTEGER.test(text)) return undefined;
+  const value = BigInt(text);
+  return value >= INT64_MIN && value <= INT64_MAX ? value : undefined;
+}
+
+/** An exact 64-bit integer. */
+export function parseInt64(text: string, message = NOT_AN_INTEGER): bigint {
+  return int64Of(text) ?? fail(message);
+}
+
+/** A 64-bit integer, rounded beyond 2^53: for indexes, counts and offsets. */
+export function parseInteger(text: string, message = NOT_AN_INTEGER): number {
+  return Number(text.length <= SAFE_LENGTH && INTEGER.test(text) ? text : parseInt64(text, message));
+}
+
+/** An integer from `min` to `max`, both included. */
+export function parseIntegerIn(
+  text: string,
+  min: number | bigint,
+  max: number | bigint,
+  message?: string,
+): number {
+  const value = parseInt64(text, message);
+  if (value >= min && value <= max) return Number(value);
+  return fail(message ?? `ERR value is out of range, value must between ${min} and ${max}`);
+}
+
+/** An integer of 0 or more. */
+export function parseCount(text: string, message = "ERR value is out of range, must be positive"): number {
+  return parseIntegerIn(text, 0, INT64_MAX, message);
+}
+
+/** The sum, for INCRBY and HINCRBY. */
+export function addInt64(a: bigint, b: bigint): bigint {
+  const sum = a + b;
+  return sum >= INT64_MIN && sum <= INT64_MAX ? sum : fail("ERR increment or decrement would overflow");
+}
+
+/** A double as C's `strtod` reads it, infinities included. NaN, blanks, an overflow and an underflow to zero are bad. */
+export function doubleOf(text: string): number | undefined {
+  if (!DECIMAL.test(text)) {
+    if (INFINITY_TEXT.test(text)) return text[0] === "-" ? -Infinity : Infinity;
+    return hexadecimalDoubleOf(text);
+  }
+  const value = Number(text);
+  const isOutOfRange = value === 0 ? /^[^e1-9]*[1-9]/i.test(text) : !Number.isFinite(value);
+  return isOutOfRange ? undefined : value;
+}
+
+/** A double, which may be infinite. */
+export function parseDouble(text: string, message = NOT_A_FLOAT): number {
+  return doubleOf(text) ?? fail(message);
+}
+
+/** As C's `%.17g`: 0.1 is `0.10000000000000001`. */
+export function formatDouble(value: number): string {
+  if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
+  if (Number.isNaN(value)) return "nan";
+  if (value < 0) return `-${formatDouble(-value)}`;
+  if (value === Infinity) return "inf";
+  // JavaScript rounds a tie up, and C to the even digit.
+  const tie = TIE.test(value.toExponential(17)) && TIE.exec(value.toExponential(100));
+  const [mantissa = "", power = ""] = (tie ? tie[1]! + tie[2]! : value.toExponential(16)).split("e");
+  const digits = mantissa.replace(".", "").replace(/0+$/, "");
+  const exponent = Number(power);
+  if (exponent < -4 || exponent >= 17) {
+    return `${withPoint(digits, 1)}e${power[0]}${power.slice(1).padStart(2, "0")}`;
+  }
+  return exponent < 0 ? `0.${"0".repeat(-exponent - 1)}${digits}` : withPoint(digits, exponent + 1);
+}
+
+function withPoint(digits: string, at: number): string {
+  return digits.length > at ? `${digits.slice(0, at)}.${digits.slice(at)}` : digits.padEnd(at, "0");
+}
+
+/** A double in RESP3, and a bulk string in RESP2. */
+export function doubleReply(value: number): Reply {
+  return { type: "double", text: formatDouble(value) };
+}
+
+/** An operand of {@link addFloats}. */
+export function parseLongDouble(text: string, message = NOT_A_FLOAT): LongDouble {
+  return longDoubleOf(text) ?? fail(message);
+}
+
+/** The sum as INCRBYFLOAT and HINCRBYFLOAT store and return it. */
+export function addFloats(context: Context, a: LongDouble, b: LongDouble): string {
+  for (const operand of [a, b]) {
+    context.spend(operand === "infinite" ? 0 : 5 + (Math.abs(operand.exponent) >> 5));
+  }
+  return formatLongDouble(addLongDoubles(a, b) ?? fail("ERR increment would produce NaN or Infinity"));
+}
+
+/** The timeout of a blocking command, given in seconds with a fraction, as milliseconds. 0 means no limit. */
+export function parseTimeoutSeconds(text: string): number {
+  const ms = Math.ceil(parseDouble(text, "ERR timeout is not a float or out of range") * 1000);
+  // Redis' conversion to a 64-bit integer turns what is too large negative.
+  return ms < 0 || ms >= 2 ** 63
+    ? fail("ERR timeout is negative")
+    : Math.min(Math.abs(ms), Number.MAX_SAFE_INTEGER);
+}
+
+function fail(message: string): never {
+  throw new CommandError(message);
+}

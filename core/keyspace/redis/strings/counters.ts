@@ -1,0 +1,51 @@
+/** Strings as numbers: INCR and its relatives. */
+
+import { bytesFromBinary, readBinary } from "../../../platform/bytes.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { addFloats, addInt64, INT64_MIN, parseInt64, parseLongDouble } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { readString, updateString } from "./value.ts";
+
+/** No number is this long, so a large value need not be decoded in full. */
+const READ_BYTES_MAX = 8192;
+
+function readNumberText(session: Session, key: string): string {
+  const value = readString(session, key);
+  return value === undefined ? "0" : readBinary(value, 0, Math.min(value.length, READ_BYTES_MAX));
+}
+
+function add(session: Session, key: string, increment: bigint): Reply {
+  const sum = addInt64(parseInt64(readNumberText(session, key)), increment);
+  updateString(session, key, bytesFromBinary(String(sum)));
+  session.notify("$", "incrby", session.db, key);
+  return sum;
+}
+
+function decrby(session: Session, args: Args): Reply {
+  const decrement = parseInt64(args[2]!);
+  if (decrement === INT64_MIN) throw new CommandError("ERR decrement would overflow");
+  return add(session, args[1]!, -decrement);
+}
+
+function incrbyfloat(session: Session, args: Args): Reply {
+  const key = args[1]!;
+  const sum = addFloats(session, parseLongDouble(readNumberText(session, key)), parseLongDouble(args[2]!));
+  updateString(session, key, bytesFromBinary(sum));
+  session.notify("$", "incrbyfloat", session.db, key);
+  return sum;
+}
+
+const WRITE = { flags: ["write", "denyoom", "fast"], keys: [1, 1, 1], group: "string" } as const;
+
+export const COUNTER_COMMANDS: readonly RedisCommand[] = [
+  { name: "incr", arity: 2, ...WRITE, run: (session, args) => add(session, args[1]!, 1n) },
+  { name: "decr", arity: 2, ...WRITE, run: (session, args) => add(session, args[1]!, -1n) },
+  {
+    name: "incrby",
+    arity: 3,
+    ...WRITE,
+    run: (session, args) => add(session, args[1]!, parseInt64(args[2]!)),
+  },
+  { name: "decrby", arity: 3, ...WRITE, run: decrby },
+  { name: "incrbyfloat", arity: 3, ...WRITE, run: incrbyfloat },
+];

@@ -1,0 +1,183 @@
+/** Commands that get and set strings, whole or in ranges. */
+
+import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
+import { RowType } from "../../rows.ts";
+import { deleteKey, readAll, readTyped, replaceKey } from "../access.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError, wrongArity } from "../errors.ts";
+import { parseExpiry, persist, setExpiry, TIME_FORMS, type TimeForm } from "../expiry.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError, OK, type Reply } from "../reply.ts";
+import { clampRange, EMPTY, grownCopy, readString, updateString } from "./value.ts";
+
+/** The options of SET and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
+interface Options {
+  condition?: string;
+  ttl?: string;
+  get?: string;
+  /** The argument of EX, PX, EXAT or PXAT. */
+  time?: { readonly text: string; readonly form: TimeForm };
+}
+
+type OptionFields = ReadonlyMap<string, "condition" | "ttl" | "get">;
+
+const TIMES: ReadonlyMap<string, TimeForm> = new Map(Object.entries(TIME_FORMS));
+const TIME_OPTIONS = [...TIMES.keys()].map((name) => [name, "ttl"] as const);
+const GETEX_OPTIONS: OptionFields = new Map([...TIME_OPTIONS, ["persist", "ttl"]]);
+const SET_OPTIONS: OptionFields = new Map([
+  ...TIME_OPTIONS,
+  ["keepttl", "ttl"],
+  ["nx", "condition"],
+  ["xx", "condition"],
+  ["get", "get"],
+]);
+
+function parseOptions(args: Args, from: number, fields: OptionFields): Options {
+  const options: Options = {};
+  for (let i = from; i < args.length; i++) {
+    const name = args[i]!.toLowerCase();
+    const field = fields.get(name);
+    if (field === undefined || (options[field] ??= name) !== name) throw syntaxError();
+    const form = TIMES.get(name);
+    if (form === undefined) continue;
+    if (++i === args.length) throw syntaxError();
+    options.time = { text: args[i]!, form };
+  }
+  return options;
+}
+
+function store(session: Session, key: string, text: string, expiresAtMs = 0): void {
+  replaceKey(session, key, { type: RowType.String, value: bytesFromBinary(text), expiresAtMs });
+  session.notify("$", "set", session.db, key);
+}
+
+/** SET, and the older commands that are special cases of it. */
+function set(session: Session, args: Args, text: string, { condition, ttl, get, time }: Options): Reply {
+  const key = args[1]!;
+  const expiry = time && parseExpiry(session, args, time.text, time.form, true);
+  const old = get ? readTyped(session, key, RowType.String) : session.rows.read(session.db, key);
+  const applies = condition !== (old === undefined ? "xx" : "nx");
+  if (applies) {
+    store(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
+    if (expiry !== undefined) session.notify("g", "expire", session.db, key);
+  }
+  if (get) return old?.value ?? null;
+  return applies ? OK : null;
+}
+
+function setWithTtl(form: TimeForm): RedisCommand["run"] {
+  return (session, args) => set(session, args, args[3]!, { time: { text: args[2]!, form } });
+}
+
+function getex(session: Session, args: Args): Reply {
+  const key = args[1]!;
+  const { ttl, time } = parseOptions(args, 2, GETEX_OPTIONS);
+  const row = readTyped(session, key, RowType.String);
+  if (row === undefined) return null;
+  if (time !== undefined) {
+    setExpiry(session, key, row, parseExpiry(session, args, time.text, time.form, true));
+  } else if (ttl === "persist") persist(session, key, row);
+  return row.value;
+}
+
+function getdel(session: Session, args: Args): Reply {
+  const value = readString(session, args[1]!);
+  deleteKey(session, args[1]!);
+  return value ?? null;
+}
+
+function mget(session: Session, args: Args): Reply {
+  return readAll(session, args.slice(1)).map((row) => row?.type === RowType.String ? row.value : null);
+}
+
+function mset(session: Session, args: Args): Reply {
+  if (args.length % 2 === 0) throw wrongArity("mset");
+  for (let i = 1; i < args.length; i += 2) store(session, args[i]!, args[i + 1]!);
+  return OK;
+}
+
+function msetnx(session: Session, args: Args): Reply {
+  if (args.length % 2 === 0) throw wrongArity("msetnx");
+  if (readAll(session, args.filter((_, i) => i % 2 === 1)).some((row) => row !== undefined)) return 0;
+  mset(session, args);
+  return 1;
+}
+
+/** Writes the text at this offset of the old value. Returns the new length. */
+function overwrite(session: Session, key: string, old: Uint8Array, offset: number, text: string): number {
+  const value = grownCopy(session, old, offset + text.length);
+  session.spend(text.length >> 9);
+  writeBinary(text, value, offset);
+  updateString(session, key, value);
+  return value.length;
+}
+
+function append(session: Session, args: Args): Reply {
+  const key = args[1]!;
+  const old = readString(session, key) ?? EMPTY;
+  const length = overwrite(session, key, old, old.length, args[2]!);
+  session.notify("$", "append", session.db, key);
+  return length;
+}
+
+function setrange(session: Session, args: Args): Reply {
+  const key = args[1]!;
+  const offset = parseInteger(args[2]!);
+  if (offset < 0) throw new CommandError("ERR offset is out of range");
+  const old = readString(session, key) ?? EMPTY;
+  if (args[3] === "") return old.length;
+  const length = overwrite(session, key, old, offset, args[3]!);
+  session.notify("$", "setrange", session.db, key);
+  return length;
+}
+
+function getrange(session: Session, args: Args): Reply {
+  const [start, end] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const value = readString(session, args[1]!) ?? EMPTY;
+  return start < 0 && start > end ? EMPTY : value.subarray(...clampRange(start, end, value.length));
+}
+
+const KEY = { keys: [1, 1, 1], group: "string" } as const;
+const READ = { ...KEY, flags: ["readonly"] } as const;
+const FAST_READ = { ...KEY, flags: ["readonly", "fast"] } as const;
+const WRITE = { ...KEY, flags: ["write", "denyoom"] } as const;
+const FAST_WRITE = { ...KEY, flags: ["write", "denyoom", "fast"] } as const;
+
+export const STRING_COMMANDS: readonly RedisCommand[] = [
+  { name: "get", arity: 2, ...FAST_READ, run: (session, args) => readString(session, args[1]!) ?? null },
+  {
+    name: "strlen",
+    arity: 2,
+    ...FAST_READ,
+    run: (session, args) => readString(session, args[1]!)?.length ?? 0,
+  },
+  { name: "mget", arity: -2, ...FAST_READ, keys: [1, -1, 1], run: mget },
+  { name: "getrange", arity: 4, ...READ, run: getrange },
+  { name: "substr", arity: 4, ...READ, run: getrange },
+  { name: "getex", arity: -2, ...KEY, flags: ["write", "fast"], run: getex },
+  { name: "getdel", arity: 2, ...KEY, flags: ["write", "fast"], run: getdel },
+  {
+    name: "set",
+    arity: -3,
+    ...WRITE,
+    run: (session, args) => set(session, args, args[2]!, parseOptions(args, 3, SET_OPTIONS)),
+  },
+  {
+    name: "setnx",
+    arity: 3,
+    ...FAST_WRITE,
+    run: (session, args) => Number(set(session, args, args[2]!, { condition: "nx" }) !== null),
+  },
+  {
+    name: "getset",
+    arity: 3,
+    ...FAST_WRITE,
+    run: (session, args) => set(session, args, args[2]!, { get: "get" }),
+  },
+  { name: "setex", arity: 4, ...WRITE, run: setWithTtl(TIME_FORMS.ex) },
+  { name: "psetex", arity: 4, ...WRITE, run: setWithTtl(TIME_FORMS.px) },
+  { name: "mset", arity: -3, ...WRITE, keys: [1, -1, 2], run: mset },
+  { name: "msetnx", arity: -3, ...WRITE, keys: [1, -1, 2], run: msetnx },
+  { name: "append", arity: 3, ...FAST_WRITE, run: append },
+  { name: "setrange", arity: 4, ...WRITE, run: setrange },
+];

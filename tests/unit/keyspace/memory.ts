@@ -1,0 +1,176 @@
+/** A keyspace in memory with a settable clock, on which unit tests run Redis commands without a cluster. */
+
+import { Abort, type Context, Refusal, type Rows } from "../../../core/keyspace/context.ts";
+import { garbageOf } from "../../../core/keyspace/garbage.ts";
+import { type Args, Blocked, type Session } from "../../../core/keyspace/redis/command.ts";
+import { encodeReply, type Protocol, type Reply } from "../../../core/keyspace/redis/reply.ts";
+import { dispatch, openSession } from "../../../core/keyspace/redis/session.ts";
+import { type Row, type RowName, rowName, RowType } from "../../../core/keyspace/rows.ts";
+import { readBinary } from "../../../core/platform/bytes.ts";
+import { TTL_MS_MAX } from "../../../core/platform/limits.ts";
+import { fnv1a32Binary, slotOf } from "../../../core/ring/keys.ts";
+
+/** A reply as plain data: statuses, errors and doubles are `+OK`, `-ERR ...` and `1.5`, and all aggregates are arrays. */
+export type Plain = string | number | bigint | boolean | null | Plain[];
+
+const SLOTS = 13;
+
+/** Pages and garbage rows are kept by slot, so a page that is sought under a key of another slot is missing. */
+export class MemoryKeyspace {
+  nowMs = 1_800_000_000_000;
+  /** By how much the clock's latest reading is ahead of its earliest, as for a key of another slot. */
+  clockSpreadMs = 0;
+  readonly limits = { keyBytesMax: 4096, valueBytesMax: 1 << 20 };
+  /** What one command may spend. */
+  budget = 300_000;
+  /** What the last command has spent. */
+  spent = 0;
+  readonly keys = new Map<RowName, Row>();
+  /** By `rowName(slot, page)`. */
+  readonly pages = new Map<string, Uint8Array>();
+  /** By `rowName(slot, name)`. */
+  readonly garbage = new Map<string, Uint8Array>();
+  /** Each as `kind event db key`. */
+  readonly notifications: string[] = [];
+  readonly messages: [channel: string, message: string][] = [];
+  readonly context: Context;
+  /** The session that {@link call} uses. Its `db` and `protocol` may be set. */
+  readonly session: Session;
+  readonly #writtenAt = new Map<RowName, number>();
+  #position = 0;
+  #undo: (() => void)[] = [];
+  #seed = 1;
+
+  constructor(protocol: Protocol = 2) {
+    this.context = {
+      rows: this.#rows(),
+      limits: this.limits,
+      nowMs: this.nowMs,
+      random: () => (this.#seed = this.#seed * 48271 % 0x7fffffff) / 0x7fffffff,
+      spend: (units) => {
+        if ((this.spent += units) > this.budget) throw new Refusal("too-large", "the command takes too long");
+      },
+      publish: (channel, message) => (this.#push(this.messages, [channel, message]), 0),
+      notify: (kind, event, db, key) => this.#push(this.notifications, `${kind} ${event} ${db} ${key}`),
+      retryAfter: (ready) => {
+        throw new RetryAfter(ready);
+      },
+    };
+    this.session = openSession(this.context, 0, protocol);
+  }
+
+  /** Runs `work` as one command: with a fresh budget and the current time, and rolled back if it throws. */
+  atomically<T>(work: (session: Session) => T): T {
+    this.spent = 0;
+    this.#undo = [];
+    for (const holder of [this.context, this.session]) Object.assign(holder, { nowMs: this.nowMs });
+    try {
+      return work(this.session);
+    } catch (error) {
+      for (const undo of this.#undo.reverse()) undo();
+      throw error;
+    }
+  }
+
+  /** Runs one command. A `Refusal` is thrown. */
+  dispatch(args: Args): Reply | Blocked {
+    return this.atomically((session) => dispatch(session, args));
+  }
+
+  /** Runs one command; one that would block times out. A single argument is split at blanks. */
+  call(...words: (string | number)[]): Plain {
+    return plain(this.#reply(words));
+  }
+
+  /** Like {@link call}, but returns the bytes of the session's protocol. */
+  wire(...words: (string | number)[]): string {
+    return readBinary(encodeReply(this.#reply(words), this.session.protocol));
+  }
+
+  /** The slot of a key. */
+  slotOf(key: string): number {
+    return slotOf(fnv1a32Binary(key), SLOTS);
+  }
+
+  #reply(words: (string | number)[]): Reply {
+    const reply = this.dispatch(words.length === 1 ? String(words[0]).split(" ") : words.map(String));
+    return reply instanceof Blocked ? reply.timeoutReply : reply;
+  }
+
+  #rows(): Rows {
+    const inSlot = (key: string, name: string) => rowName(this.slotOf(key), name);
+    const writtenAt = (space: number, key: string) => {
+      rows.read(space, key);
+      return this.#writtenAt.get(rowName(space, key)) ?? 0;
+    };
+    const rows: Rows = {
+      read: (space, key) => {
+        const row = this.keys.get(rowName(space, key));
+        if (row === undefined || row.expiresAtMs === 0 || row.expiresAtMs > this.nowMs) return row;
+        const garbage = garbageOf(row);
+        if (garbage !== undefined) rows.writeGarbage(space, key, garbage);
+        rows.write(space, key, undefined);
+        this.context.notify("x", "expired", space, key);
+        return undefined;
+      },
+      write: (space, key, row) => {
+        if (row !== undefined) this.#checkLimits(key, row);
+        this.#set(this.keys, rowName(space, key), row);
+        this.#set(this.#writtenAt, rowName(space, key), ++this.#position);
+      },
+      readPage: (_, key, page) => (this.context.spend(2), this.pages.get(inSlot(key, page))),
+      writePage: (
+        _,
+        key,
+        page,
+        value,
+      ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value)),
+      writeGarbage: (_, key, { name, value }) => this.#set(this.garbage, inSlot(key, name), value),
+      shareSlot: (a, b) => this.slotOf(a) === this.slotOf(b),
+      clock: () => ({ earliestMs: this.nowMs, latestMs: this.nowMs + this.clockSpreadMs }),
+      version: (space, key) => rows.read(space, key) === undefined ? 0 : writtenAt(space, key),
+      position: (space, key) => Math.max(writtenAt(space, key), this.#position),
+      isUnchangedSince: (space, key, position) => writtenAt(space, key) <= position,
+    };
+    return rows;
+  }
+
+  #checkLimits(key: string, { type, value, expiresAtMs }: Row): void {
+    if (key === "") throw new Refusal("invalid", "the key is empty");
+    if (key.length > this.limits.keyBytesMax) throw new Refusal("too-large", "the key is too long");
+    if (type === RowType.String && value.length > this.limits.valueBytesMax) {
+      throw new Refusal("too-large", "the value is too long");
+    }
+    if (expiresAtMs - this.nowMs > TTL_MS_MAX) throw new Refusal("invalid", "the TTL is too long");
+  }
+
+  #set<T>(map: Map<string, T>, name: string, value: T | undefined): void {
+    const assign = (to: T | undefined) => void (to === undefined ? map.delete(name) : map.set(name, to));
+    const old = map.get(name);
+    this.#undo.push(() => assign(old));
+    assign(value);
+  }
+
+  #push<T>(list: T[], item: T): void {
+    this.#undo.push(() => list.pop());
+    list.push(item);
+  }
+}
+
+/** Thrown for `Context.retryAfter`. The test awaits `ready`, and runs the command again. */
+export class RetryAfter extends Abort {
+  constructor(readonly ready: Promise<unknown>) {
+    super("the command must run again");
+  }
+}
+
+/** The reply as plain data. A bigint becomes a number if that is exact. */
+export function plain(reply: Reply): Plain {
+  if (typeof reply === "bigint" && Number.isSafeInteger(Number(reply))) return Number(reply);
+  if (reply === null || typeof reply !== "object") return reply;
+  if (reply instanceof Uint8Array) return readBinary(reply);
+  if (!("type" in reply)) return reply.map(plain);
+  if ("items" in reply) return reply.items.map(plain);
+  if (reply.type === "null-array") return null;
+  return (reply.type === "status" ? "+" : reply.type === "error" ? "-" : "") + reply.text;
+}
