@@ -8,6 +8,7 @@ import { readWhole, replaceFile } from "../platform/replace_file.ts";
 import { contradiction, ringFromJson, ringToJson, ringToMessage } from "../ring/document.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { isBlank, membersOf, type Ring, sameRef } from "../ring/ring.ts";
+import { UserRights } from "../ring/users.ts";
 import { routing } from "../rpc/messages.ts";
 import type { PingReply, StatusReply, WatchRingRequest } from "../../proto/gen/kv/v1/kv.ts";
 import { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -140,6 +141,9 @@ export function bindRouting(
     const owner = found && { ...found, label: Math.max(0, found.label), standIn, zone };
     return { hash, slot, epoch: entry.epoch, ringVersion: ring.version, owner };
   });
+  services.unary(routing.identify, (_, caller) => (
+    { user: caller instanceof UserRights ? caller.user.name : "", admin: caller.isAdmin }
+  ));
   services.unary(routing.ping, () => self.ping());
   services.unary(routing.status, () => self.status());
 }

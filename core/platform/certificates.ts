@@ -62,6 +62,9 @@ export const CERTIFICATE_FILES = { ca: "ca.crt", cert: "tls.crt", key: "tls.key"
 /** In strict PEM. `cert` and `key` are empty for a client that authenticates with a token. */
 type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
 
+/** What the calling side of a transport needs of {@link Certificates}. */
+export type ClientCertificates = Pick<Certificates, "pems" | "onChange" | "close">;
+
 /** The content of a certificate directory. */
 interface Files {
   readonly pems: Pems;
@@ -146,6 +149,18 @@ export class Certificates {
 
   onChange(listener: () => void): Cancel {
     return this.#changed.add(listener);
+  }
+
+  /** Only the trusted CAs, for a client that must be known by its token alone. Closing it leaves this object open. */
+  withoutIdentity(): ClientCertificates {
+    const cancels: Cancel[] = [], ca = () => this.pems.ca;
+    return {
+      get pems() {
+        return { ca: ca(), cert: "", key: "" };
+      },
+      onChange: (listener) => cancels[cancels.push(this.onChange(listener)) - 1]!,
+      close: () => cancels.forEach((cancel) => cancel()),
+    };
   }
 
   close(): void {

@@ -12,7 +12,7 @@ import net, { isIP, type Socket } from "node:net";
 import tls from "node:tls";
 import { splitAddress } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
-import { type Certificates, checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
+import { checkServerIdentity, type ClientCertificates, SERVER_NAME } from "../platform/certificates.ts";
 import { type KvError, UnreachableError } from "../platform/errors.ts";
 import type { Address, Clock } from "../platform/ports.ts";
 import { guarded } from "./credentials.ts";
@@ -20,7 +20,7 @@ import { DirectOrGrpc } from "./direct_client.ts";
 import { DETAILS_KEY, errorFromStatus, Status, transportClosed } from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
 import { asBytes, OPEN_TIMEOUT_MS, routing } from "./messages.ts";
-import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
+import { type CallerOptions, channelOptions, SLOW_KEEPALIVE } from "./options.ts";
 import { type ClientListener, grpcSender, type Wire } from "./wire.ts";
 
 /** A client reconnects within half a second of the server's return, shares no connection, and retries no call. */
@@ -45,7 +45,7 @@ export class Channel {
   readonly #client: Client;
   readonly #calls = new Set<Pick<Wire, "cancel">>();
   readonly #metadata = new Metadata();
-  readonly #options: TransportOptions;
+  readonly #options: CallerOptions;
   readonly clock: Clock;
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs: number | undefined;
@@ -53,7 +53,7 @@ export class Channel {
   /** The channel closes when its last call ends. */
   #closing = false;
 
-  constructor(readonly address: Address, options: TransportOptions) {
+  constructor(readonly address: Address, options: CallerOptions) {
     const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
     this.#options = options;
     this.clock = clock;
@@ -173,7 +173,7 @@ function errorOf({ code, details, metadata }: StatusObject, address: Address): K
   return errorFromStatus({ code, details, packed: Buffer.isBuffer(packed) ? packed : undefined }, address);
 }
 
-function connectTo(address: Address, certificates: Certificates | undefined): Socket {
+function connectTo(address: Address, certificates: ClientCertificates | undefined): Socket {
   // A name may have an IPv4 and an IPv6 address, and the server may listen on either.
   const to = { ...splitAddress(address), autoSelectFamily: true };
   if (certificates === undefined) return net.connect(to).setNoDelay();
@@ -190,7 +190,7 @@ function connectTo(address: Address, certificates: Certificates | undefined): So
   }).setNoDelay();
 }
 
-function credentialsOf(certificates: Certificates | undefined): ChannelCredentials {
+function credentialsOf(certificates: ClientCertificates | undefined): ChannelCredentials {
   if (certificates === undefined) return credentials.createInsecure();
   const { ca, cert, key } = certificates.pems;
   return cert === ""

@@ -5,7 +5,7 @@ import type { Address, Cancel, Incoming, Method, Outgoing, Transport } from "../
 import { Channel } from "./channel.ts";
 import { asKvError, cannotHandle, transportClosed } from "./errors.ts";
 import { asBuffer, asBytes, encodeMessage, kv, OPEN_TIMEOUT_MS } from "./messages.ts";
-import type { TransportOptions } from "./options.ts";
+import type { CallerOptions } from "./options.ts";
 import type { Wire } from "./wire.ts";
 
 /**
@@ -17,7 +17,7 @@ const FORWARDED_PATHS: ReadonlySet<string> = new Set(
 );
 
 /** A transport that only makes calls. */
-export function clientTransport(options: TransportOptions): Transport {
+export function clientTransport(options: CallerOptions): Transport {
   const client = new RpcClient(options);
   return {
     call: (to, method, request, timeoutMs) => client.call(to, method, request, timeoutMs),
@@ -36,7 +36,7 @@ class RpcClient {
   readonly #channels = new Map<string, Channel>();
   #closed = false;
 
-  constructor(private readonly options: TransportOptions) {
+  constructor(private readonly options: CallerOptions) {
     // Calls in flight finish with the previous certificate.
     options.certificates?.onChange(() => {
       for (const channel of this.#channels.values()) channel.closeWhenIdle();

@@ -1,7 +1,7 @@
 /** The options of a transport, and the settings of grpc-js that clients and servers share. */
 
 import type { ChannelOptions } from "@grpc/grpc-js";
-import type { Certificates } from "../platform/certificates.ts";
+import type { Certificates, ClientCertificates } from "../platform/certificates.ts";
 import type { World } from "../platform/ports.ts";
 import { MESSAGE_BYTES_MAX, WINDOW_BYTES } from "./messages.ts";
 
@@ -29,6 +29,11 @@ export interface TransportOptions extends Pick<World, "clock" | "log"> {
   readonly directStreams?: boolean;
   /** A server closes a gRPC connection that has had no call for this long. */
   readonly idleConnectionMs?: number;
+}
+
+/** Options of a transport that only makes calls. */
+export interface CallerOptions extends Omit<TransportOptions, "certificates"> {
+  readonly certificates?: ClientCertificates | undefined;
 }
 
 /** The settings of grpc-js for either end of a connection. */

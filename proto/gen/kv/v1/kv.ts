@@ -375,6 +375,15 @@ export interface PingReply {
   node: NodeRef | undefined;
 }
 
+export interface IdentifyRequest {
+}
+
+export interface Identity {
+  /** Empty for a server of the cluster, and for everybody if the cluster has no TLS. */
+  user: string;
+  admin: boolean;
+}
+
 export interface StatusRequest {
 }
 
@@ -2563,6 +2572,74 @@ export const PingReply = {
   },
 };
 
+function createBaseIdentifyRequest(): IdentifyRequest {
+  return {};
+}
+
+export const IdentifyRequest = {
+  encode(_: IdentifyRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: IdentifyRequest): IdentifyRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIdentifyRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseIdentity(): Identity {
+  return { user: "", admin: false };
+}
+
+export const Identity = {
+  encode(message: Identity, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.user !== "") {
+      writer.uint32(10).string(message.user);
+    }
+    if (message.admin !== false) {
+      writer.uint32(16).bool(message.admin);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Identity): Identity {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIdentity();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.user = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.admin = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseStatusRequest(): StatusRequest {
   return {};
 }
@@ -3454,6 +3531,15 @@ export const RoutingDefinition = {
       requestType: StatusRequest,
       requestStream: false,
       responseType: StatusReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Whose certificate or token the caller has. */
+    identify: {
+      name: "Identify",
+      requestType: IdentifyRequest,
+      requestStream: false,
+      responseType: Identity,
       responseStream: false,
       options: {},
     },
