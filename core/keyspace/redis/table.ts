@@ -1,12 +1,14 @@
 /** The table of the Redis commands that run at the owner of a slot. Each family's file ends in its rows. */
 
 import type { RedisCommand } from "./command.ts";
+import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
+  CONNECTION_COMMANDS,
   KEY_COMMANDS,
   EXPIRY_COMMANDS,
   STRING_COMMANDS,

@@ -1,0 +1,40 @@
+/** SELECT, PING, ECHO and TIME, for scripts and for SELECT in a MULTI. Otherwise the front end answers them. */
+
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { wrongArity } from "./errors.ts";
+import { parseIntegerIn } from "./numbers.ts";
+import { CommandError, OK, type Reply } from "./reply.ts";
+import { DATABASES } from "../rows.ts";
+
+/** The argument of SELECT. */
+export function parseDatabase(text: string): number {
+  const db = parseIntegerIn(text, -(2 ** 31), 2 ** 31 - 1);
+  if (db >= 0 && db < DATABASES) return db;
+  throw new CommandError("ERR DB index is out of range");
+}
+
+/** The reply to PING. */
+export function pong(args: Args): Reply {
+  if (args.length > 2) throw wrongArity("ping");
+  return args[1] ?? { type: "status", text: "PONG" };
+}
+
+/** The reply to TIME: seconds and microseconds. */
+export function timeReply(unixMs: number): Reply {
+  return [String(Math.floor(unixMs / 1000)), String(Math.floor(unixMs % 1000 * 1000))];
+}
+
+function select(session: Session, args: Args): Reply {
+  session.db = parseDatabase(args[1]!);
+  return OK;
+}
+
+const flags = ["fast"] as const;
+
+/** The rows of this family. */
+export const CONNECTION_COMMANDS: readonly RedisCommand[] = [
+  { name: "select", arity: 2, flags, group: "connection", run: select },
+  { name: "ping", arity: -1, flags, group: "connection", run: (_, args) => pong(args) },
+  { name: "echo", arity: 2, flags, group: "connection", run: (_, args) => args[1]! },
+  { name: "time", arity: 1, flags, group: "server", run: ({ nowMs }) => timeReply(nowMs) },
+];

@@ -1,0 +1,54 @@
+/** Decides whether a connection may run a request. The checks come in Redis' order, so the same error wins. */
+
+import { unknownCommand } from "./errors.ts";
+import { sizeText } from "./limits.ts";
+import type { Request } from "./parser.ts";
+import type { ClientSession, Row } from "./session.ts";
+import { type Args, hasArity } from "../keyspace/redis/command.ts";
+import { wrongArity } from "../keyspace/redis/errors.ts";
+
+/** These run at once, also between MULTI and EXEC. */
+const NEVER_QUEUED = new Set(["multi", "exec", "discard", "watch", "quit", "reset"]);
+/** All that a subscriber may send in RESP2, where replies cannot be told from messages. */
+const WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
+const HTTP_METHOD = /^(GET|HEAD|PUT|DELETE|OPTIONS|PATCH|CONNECT|TRACE|PRI)$/;
+
+/** A web page can make a browser send an HTTP request, whose body would otherwise run as commands. */
+export function isHttp(args: Args): boolean {
+  const first = args[0]!;
+  if (args.length === 3 && args[2]!.startsWith("HTTP/") && HTTP_METHOD.test(first)) return true;
+  return (first.length === 4 || first.length === 5) && /^(post|host:)$/i.test(first);
+}
+
+/** Whether the command is queued for EXEC, and not run. */
+export function isQueued(session: ClientSession, { command }: Row): boolean {
+  return session.transaction !== undefined && !NEVER_QUEUED.has(command.name);
+}
+
+/** The error for a request that must not run; undefined if it may, and then it has a row. */
+export function refusalOf(
+  session: ClientSession,
+  request: Request,
+  row: Row | undefined,
+): string | undefined {
+  const { args, bytes } = request, { requestBytes } = session.server.limits;
+  if (args === undefined) {
+    return `ERR the request has ${bytes} bytes (limit: ${sizeText(requestBytes)}); nothing was done`;
+  }
+  if (row === undefined) return unknownCommand(args);
+  const { name, flags } = row.command;
+  if (!hasArity(row.command, args)) return wrongArity(name).message;
+  const own = row.where === "here" ? row.command.refusal?.(args) : undefined;
+  if (own !== undefined) return own;
+  if (!session.isAuthenticated && !flags.includes("no_auth")) return "NOAUTH Authentication required.";
+  if (session.protocol === 2 && session.isSubscribed && !WHILE_SUBSCRIBED.test(name)) {
+    return `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
+      "are allowed in this context";
+  }
+  if (!isQueued(session, row)) return undefined;
+  if (flags.includes("no_multi")) {
+    return `ERR Command not allowed inside a transaction: '${name}' cannot be made atomic with other commands`;
+  }
+  if (session.transaction!.bytes + (session.watches?.bytes ?? 0) + bytes <= requestBytes) return undefined;
+  return `ERR the transaction is too large (limit: ${sizeText(requestBytes)})`;
+}

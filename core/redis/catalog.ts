@@ -1,0 +1,35 @@
+/** Every command that a client can send, and where it runs. COMMAND and the manual's table derive from this. */
+
+import { CLIENT_COMMAND } from "./commands/client.ts";
+import { CONFIG_COMMAND } from "./commands/config.ts";
+import { SESSION_COMMANDS } from "./commands/connection.ts";
+import { INFO_COMMAND } from "./commands/info.ts";
+import { COMMAND_COMMAND } from "./commands/introspection.ts";
+import { SERVER_COMMANDS } from "./commands/server.ts";
+import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
+import { LOCAL_COMMANDS } from "./commands/table.ts";
+import { TRANSACTION_COMMANDS } from "./commands/transactions.ts";
+import type { Row } from "./session.ts";
+import { REDIS_COMMANDS } from "../keyspace/redis/table.ts";
+
+/** The commands that see the whole session, and not only a `CommandContext`. */
+const OF_SESSION = [
+  ...SESSION_COMMANDS,
+  ...TRANSACTION_COMMANDS,
+  ...SUBSCRIPTION_COMMANDS,
+  ...SERVER_COMMANDS,
+  CLIENT_COMMAND,
+  COMMAND_COMMAND,
+  CONFIG_COMMAND,
+  INFO_COMMAND,
+];
+
+const ROWS: readonly Row[] = [
+  ...REDIS_COMMANDS.values().map((command): Row => ({ where: "owner", command })),
+  ...[...OF_SESSION, ...LOCAL_COMMANDS.values()].map((command): Row =>
+    "prepare" in command ? { where: "prepared", command } : { where: "here", command }
+  ),
+];
+
+/** By name, in lower case. A command of the front end hides an owner's command of the same name. */
+export const ALL_COMMANDS: ReadonlyMap<string, Row> = new Map(ROWS.map((row) => [row.command.name, row]));

@@ -1,0 +1,174 @@
+/** CLIENT. It concerns the connections of this front end. Only an admin sees those of other users. */
+
+import { checkedName } from "./connection.ts";
+import { map, requireAdmin, verbatim, withSubcommands } from "./subcommands.ts";
+import { quotable } from "../errors.ts";
+import { NO_BYTES } from "../output.ts";
+import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+
+type Filter = (other: ClientSession) => boolean;
+
+function visibleTo({ server, account }: ClientSession): ClientSession[] {
+  return [...server.sessions.values()].filter((other) => account.isAdmin || other.uses(account));
+}
+
+function userOf(session: ClientSession): string {
+  return session.isAuthenticated ? session.account.name : "";
+}
+
+/** One line of CLIENT LIST, with Redis' fields in their order. Those of Redis' internals are constant. */
+function lineOf(session: ClientSession): string {
+  const { link, subscriptions, transaction } = session;
+  const secondsSince = (ms: number) => Math.floor((session.world.clock.monotonicMs() - ms) / 1000);
+  const flags = (session.isSubscribed ? "P" : "") + (transaction === undefined ? "" : "x") +
+    (session.isBlocked ? "b" : "");
+  return `id=${session.id} addr=${link.remote} laddr=${link.local} fd=${session.id} name=${session.name} ` +
+    `age=${secondsSince(session.openedMs)} idle=${secondsSince(session.activeMs)} flags=${flags || "N"} ` +
+    `db=${session.db} sub=${subscriptions.channel.size} psub=${subscriptions.pattern.size} ` +
+    `ssub=${subscriptions.shard.size} multi=${transaction?.queued.length ?? -1} qbuf=${link.requestBytes} ` +
+    `qbuf-free=0 argv-mem=0 multi-mem=${transaction?.bytes ?? 0} rbs=0 rbp=0 obl=0 oll=0 ` +
+    `omem=${link.unreadBytes} tot-mem=${link.requestBytes + link.unreadBytes} events=r ` +
+    `cmd=${session.lastCommand} user=${userOf(session)} redir=-1 resp=${session.protocol}\n`;
+}
+
+function ofType(word: string): Filter {
+  const type = word.toLowerCase();
+  if (!["normal", "pubsub", "master", "replica", "slave"].includes(type)) {
+    throw new CommandError(`ERR Unknown client type '${quotable(word)}'`);
+  }
+  return (other) => type === (other.isSubscribed ? "pubsub" : "normal");
+}
+
+function list(session: ClientSession, args: Args): Reply {
+  const option = args[2]?.toLowerCase();
+  let filter: Filter = () => true;
+  if (option === "type" && args.length === 4) {
+    filter = ofType(args[3]!);
+  } else if (option === "id" && args.length > 3) {
+    const ids = new Set(args.slice(3).map((word) => parseInteger(word, "ERR Invalid client ID")));
+    filter = ({ id }) => ids.has(id);
+  } else if (option !== undefined) {
+    throw syntaxError();
+  }
+  return verbatim(visibleTo(session).filter(filter).map(lineOf).join(""));
+}
+
+function killFilter(option: string, value: string): Filter {
+  if (option === "type") return ofType(value);
+  if (option === "addr") return ({ link }) => link.remote === value;
+  if (option === "laddr") return ({ link }) => link.local === value;
+  if (option === "user") return (other) => userOf(other) === value;
+  if (option !== "id") throw syntaxError();
+  const problem = "ERR client-id should be greater than 0", id = parseInteger(value, problem);
+  if (id < 1) throw new CommandError(problem);
+  return (other) => other.id === id;
+}
+
+function kill(session: ClientSession, args: Args): Reply {
+  const isOldForm = args.length === 3;
+  const words = isOldForm ? ["addr", args[2]!, "skipme", "no"] : args.slice(2);
+  if (words.length % 2 !== 0) throw syntaxError();
+  let victims = visibleTo(session), skipsItself = true;
+  for (let i = 0; i < words.length; i += 2) {
+    const option = words[i]!.toLowerCase();
+    if (option === "skipme") skipsItself = choice(words[i + 1]!, ["yes", "no"]) === "yes";
+    else victims = victims.filter(killFilter(option, words[i + 1]!));
+  }
+  victims = victims.filter((other) => other !== session || !skipsItself);
+  if (isOldForm && victims.length === 0) throw new CommandError("ERR No such client");
+  for (const other of victims) {
+    if (other === session) other.link.quit();
+    else other.link.kill();
+  }
+  return isOldForm ? OK : victims.length;
+}
+
+function unblock(session: ClientSession, args: Args): Reply {
+  if (args.length > 4) throw syntaxError();
+  const problem = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
+  const isError = choice(args[3] ?? "timeout", ["timeout", "error"], problem) === "error";
+  const id = parseInteger(args[2]!), other = visibleTo(session).find((each) => each.id === id);
+  const error = isError ? new CommandError("UNBLOCKED client unblocked via CLIENT UNBLOCK") : undefined;
+  return Number(other?.unblock(error) === true);
+}
+
+function reply(session: ClientSession, args: Args): Reply | Encoded {
+  const mode = choice(args[2]!, ["on", "off", "skip"]);
+  if (mode !== "skip") session.replies = mode;
+  else if (session.replies === "on") session.replies = "skip-next";
+  return mode === "on" ? OK : new Encoded(NO_BYTES);
+}
+
+function pause(session: ClientSession, args: Args): Reply {
+  requireAdmin(session, "client|pause");
+  if (args.length > 4) throw syntaxError();
+  const which = choice(args[3] ?? "all", ["write", "all"], "ERR CLIENT PAUSE mode must be WRITE or ALL");
+  const durationMs = timeoutOf(args[2]!);
+  if (durationMs > 0) session.server.pause(which, durationMs);
+  return OK;
+}
+
+function unpause(session: ClientSession): Reply {
+  requireAdmin(session, "client|unpause");
+  session.server.unpause();
+  return OK;
+}
+
+function setName(session: ClientSession, args: Args): Reply {
+  session.name = checkedName(args[2]!);
+  return OK;
+}
+
+function tracking(_: ClientSession, args: Args): Reply {
+  if (choice(args[2]!, ["on", "off"]) === "off") return OK;
+  throw new CommandError("ERR kv has no client-side caching: turn it off in the client");
+}
+
+function caching(): Reply {
+  throw new CommandError(
+    "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
+  );
+}
+
+function trackingInfo(): Reply {
+  return map("flags", { type: "set", items: ["off"] }, "redirect", -1, "prefixes", []);
+}
+
+function choice<T extends string>(word: string, choices: readonly T[], problem?: string): T {
+  const found = choices.find((each) => each === word.toLowerCase());
+  if (found === undefined) throw problem === undefined ? syntaxError() : new CommandError(problem);
+  return found;
+}
+
+/** A timeout in milliseconds. */
+export function timeoutOf(word: string): number {
+  const ms = parseInteger(word, "ERR timeout is not an integer or out of range");
+  if (ms < 0) throw new CommandError("ERR timeout is negative");
+  return ms;
+}
+
+/** The row. */
+export const CLIENT_COMMAND: SessionCommand = withSubcommands(
+  { name: "client", arity: -2, flags: ["noscript"], group: "connection" },
+  {
+    "id": { arity: 2, run: ({ id }) => id },
+    "info": { arity: 2, run: (session) => verbatim(lineOf(session)) },
+    "list": { arity: -2, usage: "[TYPE NORMAL|PUBSUB] [ID <id> ...]", run: list },
+    "getname": { arity: 2, run: ({ name }) => name || null },
+    "setname": { arity: 3, usage: "<name>", run: setName },
+    "kill": { arity: -3, usage: "<ip:port> | (ID|ADDR|LADDR|TYPE|USER|SKIPME <value>) ...", run: kill },
+    "unblock": { arity: -3, usage: "<id> [TIMEOUT|ERROR]", run: unblock },
+    "reply": { arity: 3, usage: "ON|OFF|SKIP", run: reply },
+    "pause": { arity: -3, usage: "<ms> [WRITE|ALL]", run: pause },
+    "unpause": { arity: 2, run: unpause },
+    "no-evict": { arity: 3, usage: "ON|OFF", run: (_, args) => (choice(args[2]!, ["on", "off"]), OK) },
+    "tracking": { arity: -3, usage: "OFF", run: tracking },
+    "trackinginfo": { arity: 2, run: trackingInfo },
+    "caching": { arity: 3, usage: "YES|NO", run: caching },
+    "getredir": { arity: 2, run: () => -1 },
+  },
+);

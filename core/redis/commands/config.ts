@@ -1,0 +1,118 @@
+/** CONFIG. kv has its own settings, so Redis' parameters describe kv's behaviour and do not control it. */
+
+import { map, requireAdmin, withSubcommands } from "./subcommands.ts";
+import { quotable } from "../errors.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
+import { Stats } from "../stats.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { wrongArity } from "../../keyspace/redis/errors.ts";
+import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { splitAddress } from "../../platform/address.ts";
+
+const EVENTS = "notify-keyspace-events";
+const VALUE_BYTES_MAX = 1024;
+
+/** These tune Redis' encodings, snapshots and logs. A change is accepted and read back, and has no effect. */
+const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
+  "save": "",
+  "stop-writes-on-bgsave-error": "no",
+  "slowlog-log-slower-than": "-1",
+  "latency-monitor-threshold": "0",
+  "lazyfree-lazy-user-del": "no",
+  "list-max-ziplist-size": "-2",
+  "list-max-listpack-size": "-2",
+  "list-compress-depth": "0",
+  "set-max-intset-entries": "512",
+  "hash-max-ziplist-entries": "128",
+  "hash-max-ziplist-value": "64",
+  "hash-max-listpack-entries": "128",
+  "hash-max-listpack-value": "64",
+  "zset-max-ziplist-entries": "128",
+  "zset-max-ziplist-value": "64",
+  "zset-max-listpack-entries": "128",
+  "zset-max-listpack-value": "64",
+  "stream-node-max-entries": "100",
+  "stream-node-max-bytes": "4096",
+  "hll-sparse-max-bytes": "3000",
+};
+
+/** The present values of {@link WITHOUT_EFFECT}. */
+class Accepted {
+  readonly values = new Map(Object.entries(WITHOUT_EFFECT));
+}
+
+/** These state facts, and cannot be changed. */
+function factsOf({ server: { limits, address } }: ClientSession): Map<string, string> {
+  return new Map(Object.entries({
+    "appendonly": "yes",
+    "appendfsync": "always",
+    "cluster-enabled": "no",
+    "databases": "16",
+    "maxclients": String(limits.connections),
+    "maxmemory": "0",
+    "maxmemory-policy": "noeviction",
+    "port": String(splitAddress(address).port),
+    "proto-max-bulk-len": String(limits.requestBytes),
+    "replica-read-only": "yes",
+    "slave-read-only": "yes",
+    "timeout": "0",
+  }));
+}
+
+function get(session: ClientSession, args: Args): Reply {
+  const events = session.server.keyspaceEvents.text;
+  const all = [...factsOf(session), ...session.shared(Accepted).values, [EVENTS, events] as const];
+  const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
+  return map(...all.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern, name))).flat());
+}
+
+/** Sets all parameters or none. */
+async function set(session: ClientSession, args: Args): Promise<Reply> {
+  if (args.length % 2 !== 0) throw wrongArity("config|set");
+  const facts = factsOf(session), { values } = session.shared(Accepted);
+  const changes = new Map<string, string>();
+  for (let i = 2; i < args.length; i += 2) {
+    const name = args[i]!.toLowerCase(), value = args[i + 1]!;
+    const failed = (why: string) =>
+      new CommandError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`);
+    if (name !== EVENTS && !facts.has(name) && !values.has(name)) {
+      throw new CommandError(
+        `ERR Unknown option or number of arguments for CONFIG SET - '${quotable(args[i]!)}'`,
+      );
+    }
+    if (changes.has(name)) throw failed("duplicate parameter");
+    if (value.length > VALUE_BYTES_MAX) {
+      throw failed(`the value is too long (limit: ${VALUE_BYTES_MAX} bytes)`);
+    }
+    if (facts.has(name) && facts.get(name) !== value.toLowerCase()) {
+      throw failed("can't set immutable config");
+    }
+    changes.set(name, value);
+  }
+  requireAdmin(session, "config|set");
+  if (changes.has(EVENTS)) await session.server.keyspaceEvents.set(changes.get(EVENTS)!);
+  for (const [name, value] of changes) if (values.has(name)) values.set(name, value);
+  return OK;
+}
+
+function resetStats(session: ClientSession): Reply {
+  requireAdmin(session, "config|resetstat");
+  session.server.stats = new Stats();
+  return OK;
+}
+
+function rewrite(): Reply {
+  throw new CommandError("ERR The server is running without a config file");
+}
+
+/** The row. */
+export const CONFIG_COMMAND: SessionCommand = withSubcommands(
+  { name: "config", arity: -2, flags: ["admin", "noscript"], group: "server" },
+  {
+    get: { arity: -3, usage: "<pattern> ...", run: get },
+    set: { arity: -4, usage: "<parameter> <value> ...", run: set },
+    resetstat: { arity: 2, run: resetStats },
+    rewrite: { arity: 2, run: rewrite },
+  },
+);

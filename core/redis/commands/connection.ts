@@ -1,0 +1,104 @@
+/** HELLO, AUTH, SELECT, PING, ECHO, QUIT and RESET. */
+
+import { resubscribing } from "./subscriptions.ts";
+import { always, map } from "./subcommands.ts";
+import { DEFAULT_USER } from "../accounts.ts";
+import { quotable } from "../errors.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { parseDatabase, pong } from "../../keyspace/redis/connection.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+
+/** The version of Redis whose behaviour kv follows. Libraries choose their commands by it. */
+export const REDIS_VERSION = "7.0.15";
+
+/** @throws CommandError if CLIENT LIST could not show the name as one word */
+export function checkedName(name: string): string {
+  if (name.length > 1024) throw new CommandError("ERR the client name is too long (limit: 1024 bytes)");
+  if (/^[!-~]*$/.test(name)) return name;
+  throw new CommandError("ERR Client names cannot contain spaces, newlines or special characters.");
+}
+
+/** A failed attempt leaves the session as it was. */
+async function login(session: ClientSession, user: string, password: string): Promise<void> {
+  const account = await session.server.accounts.login(user, password);
+  if (account === undefined) {
+    throw new CommandError("WRONGPASS invalid username-password pair or user is disabled.");
+  }
+  if (!session.uses(account)) await resubscribing(session, () => session.switchTo(account));
+}
+
+async function auth(session: ClientSession, args: Args): Promise<Reply> {
+  if (args.length > 3) throw syntaxError();
+  if (args.length === 2 && session.server.accounts.anonymous !== undefined) {
+    throw new CommandError(
+      "ERR AUTH <password> called without any password configured for the default user. " +
+        "Are you sure your configuration is correct?",
+    );
+  }
+  await login(session, args.length === 3 ? args[1]! : DEFAULT_USER, args.at(-1)!);
+  return OK;
+}
+
+async function hello(session: ClientSession, args: Args): Promise<Reply> {
+  const notInteger = "ERR Protocol version is not an integer or out of range";
+  const protocol = args.length === 1 ? session.protocol : parseInteger(args[1]!, notInteger);
+  if (protocol !== 2 && protocol !== 3) throw new CommandError("NOPROTO unsupported protocol version");
+  let credentials: Args | undefined, name = session.name;
+  for (let i = 2; i < args.length; i++) {
+    const option = args[i]!.toLowerCase(), following = args.length - 1 - i;
+    if (option === "auth" && following >= 2) credentials = [args[++i]!, args[++i]!];
+    else if (option === "setname" && following >= 1) name = checkedName(args[++i]!);
+    else throw new CommandError(`ERR Syntax error in HELLO option '${quotable(args[i]!)}'`);
+  }
+  if (credentials !== undefined) await login(session, credentials[0]!, credentials[1]!);
+  if (!session.isAuthenticated) {
+    throw new CommandError(
+      "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> " +
+        "option can be used to authenticate the client and select the RESP protocol version at the same time",
+    );
+  }
+  session.name = name;
+  session.protocol = protocol;
+  const facts = { server: "redis", version: REDIS_VERSION, proto: protocol, id: session.id };
+  return map(...Object.entries({ ...facts, mode: "standalone", role: "master", modules: [] }).flat());
+}
+
+function select(session: ClientSession, args: Args): Reply {
+  session.db = parseDatabase(args[1]!);
+  return OK;
+}
+
+function ping(session: ClientSession, args: Args): Reply {
+  const reply = pong(args);
+  return session.protocol === 2 && session.isSubscribed ? ["pong", args[1] ?? ""] : reply;
+}
+
+function quit(session: ClientSession): Reply {
+  session.link.quit();
+  return OK;
+}
+
+function reset(session: ClientSession): Reply {
+  session.closeLane();
+  session.switchTo(session.server.accounts.anonymous);
+  session.transaction = session.watches = undefined;
+  [session.db, session.protocol, session.name, session.replies] = [0, 2, "", "on"];
+  return { type: "status", text: "RESET" };
+}
+
+const group = "connection";
+const BEFORE_AUTH = ["noscript", "fast", "no_auth"] as const;
+
+/** The rows of this family. */
+export const SESSION_COMMANDS: readonly SessionCommand[] = [
+  { name: "auth", arity: -2, flags: BEFORE_AUTH, group, run: auth },
+  { name: "hello", arity: -1, flags: BEFORE_AUTH, group, run: hello },
+  { name: "quit", arity: -1, flags: BEFORE_AUTH, group, run: quit },
+  { name: "reset", arity: 1, flags: BEFORE_AUTH, group, run: reset },
+  { name: "select", arity: 2, flags: ["fast"], group, run: select, isPipelined: always },
+  { name: "ping", arity: -1, flags: ["fast"], group, run: ping, isPipelined: always },
+  { name: "echo", arity: 2, flags: ["fast"], group, run: (_, args) => args[1]!, isPipelined: always },
+];

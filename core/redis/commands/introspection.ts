@@ -1,0 +1,141 @@
+/** COMMAND: describes the rows of both command tables. */
+
+import { map, withSubcommands } from "./subcommands.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
+import { type Args, type CommandSpec, hasArity, keysOf } from "../../keyspace/redis/command.ts";
+import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
+
+/** Redis' ACL category for a group, where the names differ. */
+const CATEGORIES: Readonly<Record<string, string>> = {
+  "generic": "keyspace",
+  "sorted-set": "sortedset",
+  "transactions": "transaction",
+};
+/** Redis lists these categories behind `fast` or `slow`, and the others before. */
+const LATE_CATEGORIES = ["connection", "transaction", "scripting"];
+
+function specsOf({ server }: ClientSession): CommandSpec[] {
+  return [...server.commands.values()].map(({ command }) => command);
+}
+
+function named({ server }: ClientSession, name: string): CommandSpec | undefined {
+  return server.commands.get(name.toLowerCase())?.command;
+}
+
+function words(texts: readonly string[]): Reply {
+  return { type: "set", items: texts.map((text) => ({ type: "status", text })) };
+}
+
+function categoriesOf({ flags, group }: CommandSpec): string[] {
+  const own = CATEGORIES[group] ?? group, isLate = LATE_CATEGORIES.includes(own);
+  return [
+    own === "keyspace" && own,
+    flags.includes("readonly") && "read",
+    flags.includes("write") && "write",
+    !isLate && own !== "keyspace" && own !== "server" && own,
+    flags.includes("admin") && "admin",
+    flags.includes("fast") ? "fast" : "slow",
+    flags.includes("blocking") && "blocking",
+    isLate && own,
+  ].filter((name) => name !== false);
+}
+
+function keyFlagsOf({ flags }: CommandSpec): Reply {
+  return words(flags.includes("readonly") ? ["RO", "access"] : ["RW", "access", "update"]);
+}
+
+function keySpecsOf(command: CommandSpec): Reply[] {
+  const search = (type: string, ...spec: Reply[]) => map("type", type, "spec", map(...spec));
+  const spec = (begin: Reply, find: Reply) =>
+    map("flags", keyFlagsOf(command), "begin_search", begin, "find_keys", find);
+  if (command.findKeys !== undefined) return [spec(search("unknown"), search("unknown"))];
+  if (command.keys === undefined) return [];
+  const [first, last, step] = command.keys;
+  const range = search("range", "lastkey", last < 0 ? last : last - first, "keystep", step, "limit", 0);
+  return [spec(search("index", "index", first), range)];
+}
+
+function infoOf(command: CommandSpec | undefined): Reply {
+  if (command === undefined) return null;
+  const { name, arity, flags, keys = [0, 0, 0], findKeys } = command;
+  return [
+    name,
+    arity,
+    words(findKeys === undefined ? flags : [...flags, "movablekeys"]),
+    ...keys,
+    words(categoriesOf(command).map((category) => `@${category}`)),
+    words([]),
+    { type: "set", items: keySpecsOf(command) },
+    words([]),
+  ];
+}
+
+/** The commands that the arguments name; all if they name none. */
+function chosen(session: ClientSession, args: Args): (CommandSpec | undefined)[] {
+  return args.length > 2 ? args.slice(2).map((name) => named(session, name)) : specsOf(session);
+}
+
+function info(session: ClientSession, args: Args): Reply {
+  const { size } = session.server.commands;
+  if (args.length - 2 > 4 * size) throw new CommandError(`ERR too many command names (limit: ${4 * size})`);
+  return chosen(session, args).map(infoOf);
+}
+
+/** kv has no texts for its commands. An error for the whole list makes redis-cli use its built-in help. */
+function docs(session: ClientSession, args: Args): Reply {
+  if (args.length === 2) throw new CommandError("ERR kv has no texts for its commands: use COMMAND INFO");
+  const found = [...new Set(chosen(session, args))].filter((command) => command !== undefined);
+  return map(...found.flatMap(({ name, group }) => [name, map("group", group)]));
+}
+
+function list(session: ClientSession, args: Args): Reply {
+  const all = specsOf(session);
+  if (args.length === 2) return all.map(({ name }) => name);
+  const [option, kind = "", value = ""] = args.slice(2).map((word) => word.toLowerCase());
+  const filter = new Map<string, (command: CommandSpec) => boolean>([
+    ["module", () => false],
+    ["aclcat", (command) => categoriesOf(command).includes(value)],
+    ["pattern", ({ name }) => matchesGlob(value, name)],
+  ]).get(kind);
+  if (args.length !== 5 || option !== "filterby" || filter === undefined) throw syntaxError();
+  return all.filter(filter).map(({ name }) => name);
+}
+
+function keysIn(session: ClientSession, args: Args): { command: CommandSpec; keys: readonly string[] } {
+  const call = args.slice(2), command = named(session, call[0]!);
+  if (command === undefined) throw new CommandError("ERR Invalid command specified");
+  if ((command.keys ?? command.findKeys) === undefined) {
+    throw new CommandError("ERR The command has no key arguments");
+  }
+  if (!hasArity(command, call)) {
+    throw new CommandError("ERR Invalid number of arguments specified for command");
+  }
+  const keys = keysOf(command, call);
+  if (keys.length > 0 || command.group === "scripting") return { command, keys };
+  throw new CommandError("ERR Invalid arguments specified for command");
+}
+
+function keysWithFlags(session: ClientSession, args: Args): Reply {
+  const { command, keys } = keysIn(session, args);
+  return keys.map((key) => [key, keyFlagsOf(command)]);
+}
+
+/** The row. */
+export const COMMAND_COMMAND: SessionCommand = withSubcommands(
+  { name: "command", arity: -1, flags: [], group: "server" },
+  {
+    "": { arity: 1, run: info },
+    "count": { arity: 2, run: ({ server }) => server.commands.size },
+    "info": { arity: -2, usage: "[<name> ...]", run: info },
+    "docs": { arity: -2, usage: "<name> ...", run: docs },
+    "list": { arity: -2, usage: "[FILTERBY MODULE|ACLCAT|PATTERN <value>]", run: list },
+    "getkeys": {
+      arity: -4,
+      usage: "<command> <arg> ...",
+      run: (session, args) => keysIn(session, args).keys,
+    },
+    "getkeysandflags": { arity: -4, usage: "<command> <arg> ...", run: keysWithFlags },
+  },
+);

@@ -1,0 +1,119 @@
+/** WAIT, TIME and ROLE; the commands that tools probe a server with; and those that kv refuses, each with the way out. */
+
+import { timeoutOf } from "./client.ts";
+import { requireAdmin, withSubcommands } from "./subcommands.ts";
+import type { ClientSession, SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { timeReply } from "../../keyspace/redis/connection.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+
+const WAIT_POLL_MS = 50;
+const group = "server";
+
+/** The replicas beside the owner that have every acknowledged write, in the slot that has the fewest. */
+async function replicasInSync({ account }: ClientSession): Promise<number> {
+  const { slots } = await account.client.ring();
+  return Math.max(0, Math.min(...slots.map(({ isr }) => isr.length)) - 1);
+}
+
+/** An acknowledged write is on all in-sync replicas already. So this waits only if there are too few of them. */
+async function wait(session: ClientSession, args: Args): Promise<Reply> {
+  const wanted = parseInteger(args[1]!), { clock } = session.world;
+  const untilMs = clock.monotonicMs() + (timeoutOf(args[2]!) || Infinity);
+  let count = await replicasInSync(session), unblocked: { error: CommandError | undefined } | undefined;
+  session.endWait = (error) => unblocked = { error };
+  try {
+    while (
+      count < wanted && clock.monotonicMs() < untilMs && unblocked === undefined && !session.link.isEnded
+    ) {
+      await clock.sleep(Math.min(WAIT_POLL_MS, untilMs - clock.monotonicMs()));
+      count = await replicasInSync(session);
+    }
+  } finally {
+    session.endWait = undefined;
+  }
+  if (unblocked?.error !== undefined) throw unblocked.error;
+  return count;
+}
+
+async function users(session: ClientSession): Promise<Reply> {
+  requireAdmin(session, "acl|users");
+  const { users = [] } = await session.account.client.ring();
+  return [...new Set([session.account.name, ...users.map(({ name }) => name)])].sort();
+}
+
+/** A command that kv does not run. Words that are not among its `options` get Redis' syntax error. */
+function refused(name: string, arity: number, error: string, options?: RegExp): SessionCommand {
+  const run = (_: ClientSession, args: Args) => {
+    const isValid = options === undefined || args.slice(1).every((word) => options.test(word));
+    throw isValid ? new CommandError(`ERR ${error}`) : syntaxError();
+  };
+  return { name, arity, flags: ["admin", "noscript"], group: "refused", run };
+}
+
+/** Every acknowledged write is on disk, so there is nothing left to save. */
+function saved(name: string, arity: number, text: string): SessionCommand {
+  const run = (_: ClientSession, args: Args): Reply => {
+    if (args.length > 2 || !/^schedule$/i.test(args[1] ?? "schedule")) throw syntaxError();
+    return { type: "status", text };
+  };
+  return { name, arity, flags: ["admin", "noscript"], group, run };
+}
+
+const NO_CLUSTER = "This instance has cluster support disabled";
+const OWN_REPLICATION = "kv replicates by itself: use kv import and kv export to move data";
+const container = (name: string) => ({ name, arity: -2, flags: ["noscript"], group }) as const;
+const nothing = () => [];
+
+/** The rows of this family. */
+export const SERVER_COMMANDS: readonly SessionCommand[] = [
+  { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait },
+  { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
+  { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
+  {
+    name: "lastsave",
+    arity: 1,
+    flags: ["fast"],
+    group,
+    run: ({ world }) => Math.floor(world.clock.wallMs() / 1000),
+  },
+  saved("save", 1, "OK"),
+  saved("bgsave", -1, "Background saving started"),
+  saved("bgrewriteaof", 1, "Background append only file rewriting started"),
+  withSubcommands(container("acl"), {
+    whoami: { arity: 2, run: ({ account }) => account.name },
+    users: { arity: 2, run: users },
+  }),
+  withSubcommands(container("slowlog"), {
+    get: { arity: -2, usage: "[<count>]", run: nothing },
+    len: { arity: 2, run: () => 0 },
+    reset: { arity: 2, run: () => OK },
+  }),
+  withSubcommands(container("latency"), {
+    latest: { arity: 2, run: nothing },
+    history: { arity: 3, usage: "<event>", run: nothing },
+    reset: { arity: -2, usage: "[<event> ...]", run: () => 0 },
+  }),
+  withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
+  refused("cluster", -2, NO_CLUSTER),
+  refused("readonly", 1, NO_CLUSTER),
+  refused("readwrite", 1, NO_CLUSTER),
+  refused("asking", 1, NO_CLUSTER),
+  refused("replicaof", 3, OWN_REPLICATION),
+  refused("slaveof", 3, OWN_REPLICATION),
+  refused("sync", 1, OWN_REPLICATION),
+  refused("psync", -3, OWN_REPLICATION),
+  refused("migrate", -6, OWN_REPLICATION),
+  refused("failover", -1, "kv fails over by itself: use kv admin drain to take a node out"),
+  refused("swapdb", 3, "kv cannot swap databases, because their keys lie on all nodes: use MOVE"),
+  refused("monitor", 1, "kv has no MONITOR: use kv watch, or the metrics"),
+  refused("debug", -2, "kv has no DEBUG command"),
+  refused(
+    "shutdown",
+    -1,
+    "a client cannot stop kv: send SIGTERM to the process",
+    /^(nosave|save|now|force|abort)$/i,
+  ),
+];

@@ -1,0 +1,140 @@
+/** The front end: listens for Redis clients, and holds what their connections share. */
+
+import type { Accounts } from "./accounts.ts";
+import { ALL_COMMANDS } from "./catalog.ts";
+import { Connection } from "./connection.ts";
+import { encodeError } from "./errors.ts";
+import { LIMITS, type Limits } from "./limits.ts";
+import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
+import { Stats } from "./stats.ts";
+import { known } from "../platform/assert.ts";
+import type { Metric } from "../platform/metrics.ts";
+import type { Address, Cancel, Listener, World } from "../platform/ports.ts";
+import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
+
+/** A stopping front end waits this long for the commands in flight. */
+const DRAIN_MS = 1000;
+const DRAIN_POLL_MS = 10;
+/** The longest delay of a timer. */
+const DELAY_MS_MAX = 2 ** 31 - 1;
+
+/** What a front end needs. */
+export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log"> {
+  readonly sockets: Sockets;
+  readonly address: Address;
+  /** The front end closes them when it stops, or fails to start. */
+  readonly accounts: Accounts;
+  readonly keyspaceEvents: EventSetting;
+  readonly limits?: Partial<Limits>;
+  readonly process?: ProcessFacts;
+}
+
+/** To its clients it is a standalone Redis. To the cluster it is a client. */
+export class FrontEnd implements Server {
+  readonly commands = ALL_COMMANDS;
+  readonly sessions = new Map<number, ClientSession>();
+  readonly totals = { requestBytes: 0, unreadBytes: 0 };
+  readonly limits: Limits;
+  readonly accounts: Accounts;
+  readonly process: ProcessFacts;
+  readonly keyspaceEvents: EventSetting;
+  readonly startedMs: number;
+  stats = new Stats();
+  paused: Server["paused"] = "none";
+  #pause: { readonly untilMs: number; readonly cancel: Cancel } | undefined = undefined;
+  readonly #shared = new Map<unknown, unknown>();
+  #listener: Listener | undefined = undefined;
+  #lastId = 0;
+  #stopping: Promise<void> | undefined = undefined;
+
+  private constructor(readonly world: FrontEndOptions) {
+    this.limits = { ...LIMITS, ...world.limits };
+    this.accounts = world.accounts;
+    this.keyspaceEvents = world.keyspaceEvents;
+    this.process = world.process ?? { id: 0, version: "", memoryBytes: () => 0 };
+    this.startedMs = world.clock.monotonicMs();
+    this.accounts.onRevoked((account) => {
+      for (const session of this.sessions.values()) if (session.uses(account)) session.link.kill();
+    });
+  }
+
+  /** Resolves when it listens. Rejects with `refused` if the address cannot be bound. */
+  static async start(options: FrontEndOptions): Promise<FrontEnd> {
+    const frontEnd = new FrontEnd(options);
+    try {
+      frontEnd.#listener = await options.sockets.listen(
+        options.address,
+        (stream) => frontEnd.#accept(stream),
+      );
+    } catch (error) {
+      options.accounts.close();
+      throw error;
+    }
+    return frontEnd;
+  }
+
+  get address(): Address {
+    return known(this.#listener, "the front end listens").address;
+  }
+
+  shared<T>(kind: new () => T): T {
+    if (!this.#shared.has(kind)) this.#shared.set(kind, new kind());
+    return this.#shared.get(kind) as T;
+  }
+
+  /** As in Redis, a second pause neither shortens nor weakens the first. */
+  pause(which: "write" | "all", durationMs: number): void {
+    const { clock } = this.world, nowMs = clock.monotonicMs();
+    const untilMs = Math.max(nowMs + Math.min(durationMs, DELAY_MS_MAX), this.#pause?.untilMs ?? 0);
+    this.#pause?.cancel();
+    this.#pause = { untilMs, cancel: clock.after(untilMs - nowMs, () => this.unpause()) };
+    if (this.paused !== "all") this.paused = which;
+  }
+
+  unpause(): void {
+    this.#pause?.cancel();
+    [this.#pause, this.paused] = [undefined, "none"];
+    for (const { link } of this.sessions.values()) link.resume();
+  }
+
+  metrics(): Metric[] {
+    const sessions = [...this.sessions.values()];
+    return this.stats.metrics({
+      connections: sessions.length,
+      blocked: sessions.filter((session) => session.isBlocked).length,
+      subscribers: sessions.filter((session) => session.isSubscribed).length,
+      unreadBytes: this.totals.unreadBytes,
+    });
+  }
+
+  /** Starts no further command, sends the replies to those in flight, and closes all connections. */
+  stop(): Promise<void> {
+    return this.#stopping ??= this.#drain();
+  }
+
+  async #drain(): Promise<void> {
+    const { clock } = this.world, untilMs = clock.monotonicMs() + DRAIN_MS;
+    for (const { link } of this.sessions.values()) link.quit();
+    while (this.sessions.size > 0 && clock.monotonicMs() < untilMs) await clock.sleep(DRAIN_POLL_MS);
+    for (const { link } of this.sessions.values()) link.kill();
+    this.#pause?.cancel();
+    await this.#listener?.close();
+    this.accounts.close();
+  }
+
+  #accept(stream: ByteStream): ByteReceiver {
+    const { connections } = this.limits;
+    if (this.sessions.size >= connections || this.#stopping !== undefined) {
+      if (this.#stopping === undefined) {
+        this.stats.refused++;
+        stream.write(encodeError(`ERR max number of clients reached (limit: ${connections})`));
+      }
+      stream.end();
+      return { data() {}, closed() {} };
+    }
+    this.stats.accepted++;
+    const connection = new Connection(++this.#lastId, this, stream);
+    this.sessions.set(connection.session.id, connection.session);
+    return connection;
+  }
+}

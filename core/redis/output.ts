@@ -1,0 +1,143 @@
+/** The replies of one connection: put in the order of its requests, and written as fast as the client reads. */
+
+import { newBytes } from "../platform/bytes.ts";
+import type { ByteStream } from "../platform/sockets.ts";
+
+/** Small replies are joined into writes of this size, and large ones are cut. So `drained` shows a client's progress. */
+const WRITE_BYTES = 64 * 1024;
+
+/** The place of one reply. */
+export class ReplySlot {
+  /** Undefined until the command has completed. */
+  bytes: Uint8Array | undefined = undefined;
+  next: ReplySlot | undefined = undefined;
+}
+
+/** Holds replies until their turn has come, and the stream takes them. */
+export class Output {
+  /** The size of all replies that it holds. It is part of `totals.unreadBytes`. */
+  heldBytes = 0;
+  /** The oldest and the newest slot that is not ready. The oldest has no bytes yet. */
+  #first: ReplySlot | undefined = undefined;
+  #last: ReplySlot | undefined = undefined;
+  /** What may be written, from index #written on. */
+  #ready: Uint8Array[] = [];
+  #written = 0;
+  #isCongested = false;
+  #isScheduled = false;
+  #isDiscarding = false;
+
+  /** @param flushed called after a round of writes */
+  constructor(
+    private readonly stream: ByteStream,
+    private readonly totals: { unreadBytes: number },
+    private readonly flushed: () => void,
+  ) {}
+
+  /** The client has not read what was written. */
+  get isCongested(): boolean {
+    return this.#isCongested;
+  }
+
+  /** The place for the reply to the next request. */
+  reserve(): ReplySlot {
+    const slot = new ReplySlot();
+    if (this.#last === undefined) this.#first = slot;
+    else this.#last.next = slot;
+    return this.#last = slot;
+  }
+
+  fill(slot: ReplySlot, bytes: Uint8Array): void {
+    if (this.#isDiscarding) return;
+    slot.bytes = bytes;
+    this.#hold(bytes.length);
+    for (; this.#first?.bytes !== undefined; this.#first = this.#first.next) this.#send(this.#first.bytes);
+    if (this.#first === undefined) this.#last = undefined;
+  }
+
+  /** Sends bytes that answer no request, ahead of the replies that are not ready. */
+  push(bytes: Uint8Array): void {
+    if (this.#isDiscarding) return;
+    this.#hold(bytes.length);
+    this.#send(bytes);
+  }
+
+  /** The stream takes writes again. */
+  drained(): void {
+    this.#isCongested = false;
+    this.#flush();
+  }
+
+  /** Drops all that it holds, and all that comes. */
+  discard(): void {
+    this.#hold(-this.heldBytes);
+    [this.#first, this.#last, this.#ready, this.#written] = [undefined, undefined, [], 0];
+    [this.#isDiscarding, this.#isCongested] = [true, false];
+  }
+
+  /** Writes the rest of a reply that has been begun, and then these bytes. Discards everything else. */
+  finishWith(bytes: Uint8Array): void {
+    if (this.#isDiscarding) return;
+    const begun = this.#ready[this.#written];
+    if (begun !== undefined) this.stream.write(begun);
+    this.stream.write(bytes);
+    this.discard();
+  }
+
+  #hold(bytes: number): void {
+    this.heldBytes += bytes;
+    this.totals.unreadBytes += bytes;
+  }
+
+  /** The replies of one turn of the event loop share a write. */
+  #send(bytes: Uint8Array): void {
+    if (bytes.length > 0) this.#ready.push(bytes);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void Promise.resolve().then(() => {
+      this.#isScheduled = false;
+      this.#flush();
+    });
+  }
+
+  #flush(): void {
+    while (!this.#isCongested && this.#written < this.#ready.length) {
+      const chunk = this.#takeChunk();
+      this.#hold(-chunk.length);
+      this.#isCongested = !this.stream.write(chunk);
+    }
+    if (2 * this.#written >= this.#ready.length) {
+      this.#ready = this.#ready.slice(this.#written);
+      this.#written = 0;
+    }
+    this.flushed();
+  }
+
+  #takeChunk(): Uint8Array {
+    const ready = this.#ready, from = this.#written, first = ready[from]!;
+    if (first.length > WRITE_BYTES) {
+      ready[from] = first.subarray(WRITE_BYTES);
+      return first.subarray(0, WRITE_BYTES);
+    }
+    let to = from, length = 0;
+    while (to < ready.length && length + ready[to]!.length <= WRITE_BYTES) length += ready[to++]!.length;
+    const chunk = to === from + 1 ? first : joined(ready.slice(from, to));
+    ready.fill(NO_BYTES, from, to);
+    this.#written = to;
+    return chunk;
+  }
+}
+
+/** The reply of a command that has none. */
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
+
+/** The parts, one after the other. */
+export function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const whole = newBytes(parts.reduce((sum, part) => sum + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    whole.set(part, at);
+    at += part.length;
+  }
+  return whole;
+}

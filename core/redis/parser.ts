@@ -1,0 +1,207 @@
+/** Parses the requests of a Redis client, incrementally: arrays of bulk strings, and inline commands. */
+
+import type { Args } from "../keyspace/redis/command.ts";
+import { readBinary } from "../platform/bytes.ts";
+
+/** These four are Redis' own. A request beyond one is a protocol error. */
+const LINE_BYTES_MAX = 64 * 1024;
+const BULK_BYTES_MAX = 512 * 1024 * 1024;
+const UNAUTHENTICATED_WORDS_MAX = 10;
+const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
+const WORDS_MAX = 2 ** 31 - 1;
+
+const [CR, LF, STAR, DOLLAR, MINUS, ZERO] = [13, 10, 42, 36, 45, 48];
+const EMPTY: Uint8Array = new Uint8Array(0);
+
+/** The client does not speak the protocol. The connection ends after this error. */
+export class ProtocolError extends Error {
+  override name = "ProtocolError";
+  constructor(problem: string) {
+    super(`ERR Protocol error: ${problem}`);
+  }
+}
+
+/** A command, and its size on the wire. */
+export interface Request {
+  /** Never empty. Undefined: it was beyond the size limit, and has been skipped. */
+  readonly args: Args | undefined;
+  readonly bytes: number;
+}
+
+/** The parser of one connection. It parses on demand, because a command may change the limits for the next one. */
+export class RequestParser {
+  /** The input from #at to #end is unparsed. Bytes beyond #end are spare room that the parser has allocated. */
+  #input = EMPTY;
+  #at = 0;
+  #end = 0;
+  /** The words so far of the array that is being read. Undefined while one is being skipped. */
+  #words: string[] | undefined = [];
+  /** The bulk strings that this array still lacks; 0: between requests. */
+  #missing = 0;
+  /** The bytes that its next bulk string still lacks, with the line end; 0: the length comes first. */
+  #bulkBytes = 0;
+  /** Its size so far, with the whole of that bulk string. */
+  #requestBytes = 0;
+
+  constructor(private readonly requestBytesMax: number) {}
+
+  /** The bytes that have been fed, and not yet returned or skipped. */
+  get heldBytes(): number {
+    return this.#end - this.#at + (this.#words === undefined ? 0 : this.#requestBytes - this.#bulkBytes);
+  }
+
+  /** Keeps the chunk, and never writes to it. */
+  feed(chunk: Uint8Array): void {
+    const unparsed = this.#end - this.#at;
+    if (unparsed === 0) {
+      [this.#input, this.#at, this.#end] = [chunk, 0, chunk.length];
+      return;
+    }
+    if (this.#end + chunk.length > this.#input.length) {
+      const grown = new Uint8Array(2 * unparsed + chunk.length);
+      grown.set(this.#input.subarray(this.#at, this.#end));
+      [this.#input, this.#at, this.#end] = [grown, 0, unparsed];
+    }
+    this.#input.set(chunk, this.#end);
+    this.#end += chunk.length;
+  }
+
+  /**
+   * The next request; undefined if more input is needed.
+   *
+   * @throws ProtocolError after which the parser must not be used
+   */
+  next(isAuthenticated: boolean): Request | undefined {
+    const request = this.#parse(isAuthenticated);
+    if (this.#at === this.#end) [this.#input, this.#at, this.#end] = [EMPTY, 0, 0];
+    return request;
+  }
+
+  #parse(isAuthenticated: boolean): Request | undefined {
+    while (this.#missing === 0) {
+      if (this.#at === this.#end) return undefined;
+      if (this.#input[this.#at] === STAR) {
+        if (!this.#readCount(isAuthenticated)) return undefined;
+        continue;
+      }
+      const from = this.#at, lineEnd = this.#find(LF, "too big inline request");
+      if (lineEnd < 0) return undefined;
+      this.#at = lineEnd + 1;
+      const args = splitInline(readBinary(this.#input, from, lineEnd));
+      if (args.length > 0) return { args, bytes: this.#at - from };
+    }
+    for (; this.#missing > 0; this.#missing--) {
+      if (this.#bulkBytes === 0 && !this.#readLength(isAuthenticated)) return undefined;
+      if (!this.#readBulk()) return undefined;
+    }
+    const request = { args: this.#words, bytes: this.#requestBytes };
+    [this.#words, this.#requestBytes] = [[], 0];
+    return request;
+  }
+
+  #readCount(isAuthenticated: boolean): boolean {
+    const lineEnd = this.#find(CR, "too big mbulk count string");
+    if (lineEnd < 0 || lineEnd + 2 > this.#end) return false;
+    const count = integerAt(this.#input, this.#at + 1, lineEnd);
+    if (!(count <= WORDS_MAX)) throw new ProtocolError("invalid multibulk length");
+    if (!isAuthenticated && count > UNAUTHENTICATED_WORDS_MAX) {
+      throw new ProtocolError("unauthenticated multibulk length");
+    }
+    if (count > 0) [this.#missing, this.#requestBytes] = [count, lineEnd + 2 - this.#at];
+    this.#at = lineEnd + 2;
+    return true;
+  }
+
+  #readLength(isAuthenticated: boolean): boolean {
+    const lineEnd = this.#find(CR, "too big bulk count string");
+    if (lineEnd < 0 || lineEnd + 2 > this.#end) return false;
+    const mark = this.#input[this.#at]!;
+    if (mark !== DOLLAR) throw new ProtocolError(`expected '$', got '${String.fromCharCode(mark)}'`);
+    const length = integerAt(this.#input, this.#at + 1, lineEnd);
+    if (!(length >= 0 && length <= BULK_BYTES_MAX)) throw new ProtocolError("invalid bulk length");
+    if (!isAuthenticated && length > UNAUTHENTICATED_BULK_BYTES_MAX) {
+      throw new ProtocolError("unauthenticated bulk length");
+    }
+    this.#bulkBytes = length + 2;
+    this.#requestBytes += lineEnd + 2 - this.#at + this.#bulkBytes;
+    // Skipping keeps the connection. After a close, client libraries would send the same request again and again.
+    if (this.#requestBytes > this.requestBytesMax) this.#words = undefined;
+    this.#at = lineEnd + 2;
+    return true;
+  }
+
+  /** Like Redis, it does not look at the two bytes that end the string. */
+  #readBulk(): boolean {
+    const taken = Math.min(this.#bulkBytes, this.#end - this.#at);
+    if (this.#words !== undefined) {
+      if (taken < this.#bulkBytes) return false;
+      this.#words.push(readBinary(this.#input, this.#at, this.#at + taken - 2));
+    }
+    this.#at += taken;
+    this.#bulkBytes -= taken;
+    return this.#bulkBytes === 0;
+  }
+
+  /** The index of the byte that ends the present line; -1 if it has not come yet. */
+  #find(terminator: number, tooLong: string): number {
+    const input = this.#input, limit = this.#at + LINE_BYTES_MAX + 1, end = Math.min(this.#end, limit);
+    for (let i = this.#at; i < end; i++) if (input[i] === terminator) return i;
+    if (end === limit) throw new ProtocolError(tooLong);
+    return -1;
+  }
+}
+
+/** A decimal integer without blanks, plus sign or leading zeros; otherwise NaN. */
+function integerAt(bytes: Uint8Array, from: number, to: number): number {
+  const first = bytes[from] === MINUS ? from + 1 : from;
+  if (first === to || to - first > 18 || bytes[first] === ZERO && to - from > 1) return NaN;
+  let value = 0;
+  for (let i = first; i < to; i++) {
+    const digit = bytes[i]! - ZERO;
+    if (digit < 0 || digit > 9) return NaN;
+    value = value * 10 + digit;
+  }
+  return first === from ? value : -value;
+}
+
+const BLANKS = " \t\n\v\f\r";
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
+
+/** The words of an inline command. Quotes may begin anywhere in a word, and must end it. */
+function splitInline(line: string): string[] {
+  const words: string[] = [];
+  for (let at = 0; at < line.length; at++) {
+    if (BLANKS.includes(line[at]!)) continue;
+    const from = at;
+    while (at < line.length && !" \t\r\"'".includes(line[at]!)) at++;
+    let word = line.slice(from, at);
+    if (line[at] === '"' || line[at] === "'") {
+      const quoted = readQuoted(line, at);
+      word += quoted.text;
+      at = quoted.end;
+    }
+    words.push(word);
+  }
+  return words;
+}
+
+/** `end` is the index behind the closing quote. */
+function readQuoted(line: string, opening: number): { text: string; end: number } {
+  const quote = line[opening];
+  let text = "", at = opening + 1;
+  for (; at < line.length && line[at] !== quote; at++) {
+    const next = line[at + 1];
+    if (line[at] !== "\\" || next === undefined || quote === "'" && next !== "'") {
+      text += line[at];
+    } else if (/^x[0-9a-fA-F]{2}$/.test(line.slice(at + 1, at + 4))) {
+      text += String.fromCharCode(parseInt(line.slice(at + 2, at + 4), 16));
+      at += 3;
+    } else {
+      text += ESCAPES[next] ?? next;
+      at++;
+    }
+  }
+  const isClosed = at < line.length && BLANKS.includes(line[at + 1] ?? " ");
+  if (!isClosed) throw new ProtocolError("unbalanced quotes in request");
+  return { text, end: at + 1 };
+}
