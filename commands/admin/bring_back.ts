@@ -29,7 +29,7 @@ const FAILURES_LISTED_MAX = 100;
 
 export async function bringBack(context: Context): Promise<number> {
   const { io, args: [path], flags, connect } = context;
-  const { writes, unreadable } = readQuarantine(path!);
+  const { writes, unreadable, otherKeys } = readQuarantine(path!);
   const client = await connect();
   const limits = await clusterLimits(client);
   const plans = await forEachKey(writes, (write) => planOf(client, limits, write, flags.boolean("absent")));
@@ -45,6 +45,7 @@ export async function bringBack(context: Context): Promise<number> {
     } do not exist now, perhaps because a client has deleted them since. ` +
     "Add --absent to bring them back.",
     ...ifAny(failed(plans).length, `cannot be brought back, such as ${failureText(failed(plans)[0])}`),
+    ...ifAny(otherKeys, "cannot be brought back: only strings of Redis' database 0 can."),
     ...ifAny(
       unreadable.length,
       "cannot be brought back: their values were corrupt when the file was written.",

@@ -2,6 +2,7 @@
 
 import { basename } from "node:path";
 import { bytesField, expiryField, type Fields, fromLine, integerField } from "../bulk/json.ts";
+import { isKeySpace, rowName } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { fileLines } from "../../core/platform/text_input.ts";
@@ -22,6 +23,8 @@ export interface Quarantine {
   readonly writes: readonly OldWrite[];
   /** The keys of which no file has a readable write. */
   readonly unreadable: readonly Uint8Array[];
+  /** The number of keys that hold a collection, or lie in another Redis database. Only strings are read. */
+  readonly otherKeys: number;
 }
 
 const ADVICE = "Name the directory aside/ in a node's data directory, or a file in it";
@@ -34,7 +37,16 @@ const ADVICE = "Name the directory aside/ in a node's data directory, or a file 
 export function readQuarantine(path: string): Quarantine {
   const writes = new Map<string, OldWrite>();
   const unreadable = new Map<string, Uint8Array>();
+  /** By row name: the highest version. */
+  const others = new Map<string, number>();
+  const takeOther = (fields: Fields) => {
+    const space = "space" in fields ? integerField(fields, "space", 1, 0xff) : 0;
+    const name = rowName(space, readBinary(bytesField(fields, space === 0 ? "key" : "row")));
+    const version = integerField(fields, "version", 0, Number.MAX_SAFE_INTEGER);
+    if (isKeySpace(space)) others.set(name, Math.max(version, others.get(name) ?? 0));
+  };
   const take = (fields: Fields, lastEpoch: number) => {
+    if ("space" in fields || "type" in fields) return takeOther(fields);
     const key = bytesField(fields, "key");
     const [name, version] = [readBinary(key), integerField(fields, "version", 0, Number.MAX_SAFE_INTEGER)];
     if (fields["unreadable"] === true) return void unreadable.set(name, key);
@@ -53,7 +65,12 @@ export function readQuarantine(path: string): Quarantine {
   } catch (cause) {
     throw new KvError("invalid", `${messageOf(cause)}. ${ADVICE}`, {}, { cause });
   }
+  for (const [name, { version }] of writes) {
+    if (version > (others.get(rowName(0, name)) ?? 0)) others.delete(rowName(0, name));
+    else if (others.has(rowName(0, name))) writes.delete(name);
+  }
   return {
+    otherKeys: others.size,
     writes: [...writes.values()],
     unreadable: [...unreadable].flatMap(([name, key]) => writes.has(name) ? [] : [key]),
   };

@@ -70,7 +70,12 @@ export function objectOf(value: unknown, what: string): Fields {
 }
 
 /** Building these names for every line would be slow. */
-const BASE64_NAMES = { key: "keyBase64", value: "valueBase64", prefix: "prefixBase64" } as const;
+const BASE64_NAMES = {
+  row: "rowBase64",
+  key: "keyBase64",
+  value: "valueBase64",
+  prefix: "prefixBase64",
+} as const;
 
 /** The inverse of `jsonField`: the bytes of `name` as UTF-8 text, or of `${name}Base64`. */
 export function bytesField(fields: Fields, name: keyof typeof BASE64_NAMES): Uint8Array {

@@ -14,6 +14,7 @@ const AUDIENCES: Readonly<Record<string, "anybody" | "users" | "admins">> = {
   "grpc.health.v1.Health": "anybody",
   "kv.v1.KV": "users",
   "kv.v1.Routing": "users",
+  "kv.v1.Databases": "users",
   "kv.v1.Admin": "admins",
 };
 

@@ -4,9 +4,11 @@ import type { ServerOptions } from "../cluster/session.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing, VERSION } from "../cluster/rings.ts";
 import { Executor } from "./executor.ts";
+import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
 import { Expiry } from "./expiry.ts";
 import { Lists } from "./lists.ts";
+import type { Settle } from "./settle.ts";
 import { Watches } from "./watches.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream, Senders } from "./operate_stream.ts";
@@ -231,8 +233,10 @@ export class DataNode {
     });
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
     this.#expiry = new Expiry(engine, ownership, executor, clock);
-    new Lists(engine, ownership, config.msn).bind(services);
-    bindDump(services, engine, ownership);
+    const { settle } = this.#slots;
+    new Lists(engine, ownership, config.msn, settle).bind(services);
+    new Databases(engine, ownership, settle).bind(services);
+    bindDump(services, engine, ownership, settle);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
     bindRouting(services, this.#rings, clock, { ping: () => this.#ping(), status: () => this.#status() });
@@ -464,6 +468,7 @@ export class Copies {
   readonly leftovers: Leftovers;
   readonly watches: Watches;
   readonly transactions: Transactions;
+  readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
 
@@ -490,7 +495,7 @@ export class Copies {
     };
     const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
-    this.watches = new Watches(engine, ownership, world.clock, config.msn);
+    this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);

@@ -1,5 +1,6 @@
-/** The call `Dump`: streams the entries of this node's slots, each slot as it was at one moment. */
+/** The call `Dump`: streams the strings in database 0 of this node's slots, each slot as it was at one moment. */
 
+import type { Settle } from "./settle.ts";
 import type { Caller, Incoming, Outgoing, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -24,8 +25,8 @@ type DumpedSlots = Pick<Ownership, "owned" | "refuse"> & {
 };
 
 /** Serves `Dump` for the slots that this node owns. */
-export function bindDump(services: Services, engine: Engine, slots: DumpedSlots): void {
-  services.stream(kv.dump, (pages, caller) => new DumpStream(engine, slots, pages, caller));
+export function bindDump(services: Services, engine: Engine, slots: DumpedSlots, settle: Settle): void {
+  services.stream(kv.dump, (pages, caller) => new DumpStream(engine, slots, pages, caller, settle));
 }
 
 /** One dump. It sends only while the client reads, and leaves out the keys that the caller may not read. */
@@ -40,6 +41,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     private readonly slots: DumpedSlots,
     private readonly pages: Outgoing<DumpPage>,
     private readonly caller: Caller,
+    private readonly settle: Settle,
   ) {}
 
   message(request: DumpRequest): void {
@@ -85,6 +87,7 @@ export class DumpStream implements Incoming<DumpRequest> {
   /** As for a get, the leases are checked after the state was taken. */
   async #freeze(slot: number): Promise<Iterable<FrozenEntry>> {
     const owner = () => this.slots.owners.get(slot) ?? this.slots.refuse(slot);
+    await this.settle(slot, { space: 0 }, () => !this.#isClosed);
     await new Promise<void>((resolve, failed) => owner().confirm({ failed }, resolve));
     if (this.#isClosed) return [];
     const { entries, slots } = this.engine.recovered;

@@ -1,6 +1,7 @@
 /** The List and Count calls of a data node. */
 
 import { listedEntry } from "./listed.ts";
+import type { Settle } from "./settle.ts";
 import { RowType } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
@@ -48,6 +49,7 @@ export class Lists {
     private readonly engine: Engine,
     private readonly slots: ListedSlots,
     private readonly msn: number,
+    private readonly settle: Settle,
   ) {}
 
   bind(services: Services): void {
@@ -58,6 +60,7 @@ export class Lists {
   async list(request: ListRequest, caller: Caller, call: Call): Promise<ListReply> {
     const { asked, from, until } = this.#admit(request, caller);
     await this.#sort(asked, call);
+    await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
     const { entries, next } = this.#page(request, asked, from, until);
     const refused = this.#checkLeases(asked);
@@ -68,6 +71,7 @@ export class Lists {
   async count(request: ListRequest, caller: Caller, call: Call): Promise<CountReply> {
     const { asked, from, until } = this.#admit(request, caller);
     await this.#sort(asked, call);
+    await this.#settle(asked, from, until, call);
     await this.#confirm(asked);
     const counts = new Map<number, number>();
     for (const slot of asked.slots) {
@@ -106,6 +110,16 @@ export class Lists {
     ]);
     isWaiting = false;
     cancel();
+  }
+
+  /** Waits for the keys of the range that transactions of other slots are using. */
+  async #settle(asked: AskedSlots, from: string, until: string, call: Call): Promise<void> {
+    const isWanted = () => call.timeLeftMs() > 0;
+    const waits = asked.slots.filter((slot) => !asked.refused.has(slot)).flatMap((slot) =>
+      this.settle(slot, { space: 0, from, until }, isWanted)?.catch((error) => asked.refuse(slot, error)) ??
+        []
+    );
+    await Promise.all(waits);
   }
 
   /** Waits until each slot's owner may serve reads. The keys are read in the turn after that. */

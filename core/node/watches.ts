@@ -1,6 +1,7 @@
 /** The server side of `KV.Watch`: an initial listing of a key range, then its committed changes. */
 
 import { listedEntry } from "./listed.ts";
+import type { Settle } from "./settle.ts";
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
@@ -53,6 +54,7 @@ export class Watches {
     readonly ownership: Pick<Ownership, "owners" | "refuse" | "onEnd">,
     readonly clock: Clock,
     readonly msn: number,
+    readonly settle: Settle,
   ) {
     ownership.onEnd((slot) => this.#slots.get(slot)?.forEach((watch) => watch.stream.wake(watch)));
   }
@@ -91,6 +93,8 @@ interface SlotWatch {
   below: string | undefined;
   /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
   unlisted: Iterator<string> | undefined;
+  /** Whether the delegated keys have come home once since the watch began, or why they have not. */
+  settled: "no" | "waiting" | "yes" | KvError;
 }
 
 /**
@@ -144,7 +148,18 @@ class WatchStream implements Incoming<WatchRequest> {
     const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
     const before = this.#slots.get(slot);
     if (before !== undefined) this.#remove(before);
-    const watch = { stream: this, slot, asking, lsn, reportedLsn: lsn, below, unlisted: undefined };
+    // A watch that resumes has waited before.
+    const settled = lsn === 0 ? "no" : "yes";
+    const watch: SlotWatch = {
+      stream: this,
+      slot,
+      asking,
+      lsn,
+      reportedLsn: lsn,
+      below,
+      unlisted: undefined,
+      settled,
+    };
     this.#slots.set(slot, watch);
     this.watches.add(watch);
     this.#awake.add(watch);
@@ -241,6 +256,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const { engine, ownership } = this.watches;
     try {
       const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
+      if (!this.#isSettled(watch)) return undefined;
       if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
       if (!this.#anyOrder && !engine.isOrdered(slot)) {
         void engine.order(slot, () => this.#slots.get(slot) === watch).then(() => this.wake(watch));
@@ -266,6 +282,20 @@ class WatchStream implements Incoming<WatchRequest> {
       const place = { slot, lsn: 0, below: EMPTY, asking };
       return { place, changes: [], stretch: undefined, refused: errorToDetail(asKvError(error)) };
     }
+  }
+
+  /** The first listing must have all acknowledged writes, also those that other slots have yet to write back. */
+  #isSettled(watch: SlotWatch): boolean {
+    if (watch.settled instanceof KvError) throw watch.settled;
+    if (watch.settled !== "no") return watch.settled === "yes";
+    const range = { space: 0, from: this.#from, until: this.#until };
+    const waiting = this.watches.settle(watch.slot, range, () => this.#slots.get(watch.slot) === watch);
+    watch.settled = waiting === undefined ? "yes" : "waiting";
+    void waiting?.then(() => "yes" as const, asKvError).then((settled) => {
+      watch.settled = settled;
+      this.wake(watch);
+    });
+    return waiting === undefined;
   }
 
   /** The changes after the watch's position. If the log does not reach back that far, the listing starts over. */

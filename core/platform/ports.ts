@@ -169,8 +169,8 @@ export interface Caller {
   readonly isAdmin: boolean;
   /** Why it may not read or write the key; undefined: it may. */
   refusal(kind: "read" | "write", key: Uint8Array): KvError | undefined;
-  /** The same for reading all keys from `from` on that are below `until`, if that is not empty. */
-  refusalOfAll(from: Uint8Array, until: Uint8Array): KvError | undefined;
+  /** The same for reading, or else writing, all keys from `from` on that are below `until`, if that is not empty. */
+  refusalOfAll(from: Uint8Array, until: Uint8Array, kind?: "read" | "write"): KvError | undefined;
 }
 
 /** A server of the cluster. Without TLS every caller counts as one. */

@@ -84,7 +84,7 @@ export class UserRights implements Caller {
    * Prefix ranges are disjoint or nested. So check the longest rule that covers the range, and the longer ones that
    * overlap it.
    */
-  refusalOfAll(first: Uint8Array, end: Uint8Array): KvError | undefined {
+  refusalOfAll(first: Uint8Array, end: Uint8Array, kind: "read" | "write" = "read"): KvError | undefined {
     if (this.isAdmin) return undefined;
     // No key is empty, so an empty lower bound means the same as the lowest key.
     const [from, until] = [readBinary(first) || "\0", readBinary(end)];
@@ -93,8 +93,8 @@ export class UserRights implements Caller {
     const overlaps = (rule: RuleRange) => !isAbove(rule.from) && (rule.until === "" || from < rule.until);
     const place = this.#rules.findIndex(covers);
     const applicable = this.#rules.slice(0, place + 1).filter(overlaps);
-    const isAllowed = place >= 0 && applicable.every(({ access }) => access >= KeyAccess.READ);
-    return isAllowed ? undefined : this.#refuse("read all of these keys");
+    const isAllowed = place >= 0 && applicable.every(({ access }) => access >= REQUIRED_ACCESS[kind]);
+    return isAllowed ? undefined : this.#refuse(`${kind} all of these keys`);
   }
 
   #refuse(what: string): KvError {

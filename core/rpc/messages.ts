@@ -3,10 +3,12 @@
 import { KvError } from "../platform/errors.ts";
 import type { Method } from "../platform/ports.ts";
 import { AdminDefinition } from "../../proto/gen/kv/v1/admin.ts";
+import { DatabasesDefinition } from "../../proto/gen/kv/v1/databases.ts";
 import { KVDefinition, RoutingDefinition } from "../../proto/gen/kv/v1/kv.ts";
 
 export const kv = methodsOf(KVDefinition);
 export const routing = methodsOf(RoutingDefinition);
+export const databases = methodsOf(DatabasesDefinition);
 export const admin = methodsOf(AdminDefinition);
 
 interface Codec<M> {

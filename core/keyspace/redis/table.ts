@@ -1,6 +1,7 @@
 /** The table of the Redis commands that run at the owner of a slot. Each family's file ends in its rows. */
 
 import type { RedisCommand } from "./command.ts";
+import { REFUSED_IN_SCRIPTS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
@@ -8,6 +9,7 @@ import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
+  REFUSED_IN_SCRIPTS,
   CONNECTION_COMMANDS,
   KEY_COMMANDS,
   EXPIRY_COMMANDS,

@@ -39,11 +39,17 @@ async function node() {
   const slots = { owned: [1, 2], owners: new Map([[1, owner], [2, owner]]), refuse };
   const dump = async (request: Partial<DumpRequest> = {}, caller = MEMBER, reads = true) => {
     const seen = { pages: [] as DumpPage[], end: "" };
-    const stream = new DumpStream(engine, slots, {
-      send: (page) => seen.pages.push(page) > 0 && reads,
-      end: () => void (seen.end = "ok"),
-      cancel: (error) => void (seen.end = (error as KvError).code),
-    }, caller);
+    const stream = new DumpStream(
+      engine,
+      slots,
+      {
+        send: (page) => seen.pages.push(page) > 0 && reads,
+        end: () => void (seen.end = "ok"),
+        cancel: (error) => void (seen.end = (error as KvError).code),
+      },
+      caller,
+      () => undefined,
+    );
     stream.message({ slots: [], keysOnly: false, ...request });
     await settled();
     const entries = () =>

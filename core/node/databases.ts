@@ -1,0 +1,159 @@
+/** The service `Databases`: scans and counts the Redis databases in the slots that this node owns. */
+
+import type { Settle } from "./settle.ts";
+import { matchesGlob } from "../keyspace/redis/glob.ts";
+import { DATABASES, TYPE_NAMES } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Call, Caller, Services } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotClocks } from "../replication/slot_clocks.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkSlots } from "../ring/keys.ts";
+import { databases } from "../rpc/messages.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { ScanReply, ScanRequest, SizesReply, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
+
+/** A page ends when it has this many bytes of keys, or has taken this long. */
+const PAGE_BYTES = 256 << 10;
+const PAGE_MS = 8;
+/** Keys looked at between two checks of these limits. With the longest keys, a page still fits into a message. */
+const STEP_KEYS = 64;
+const EMPTY = new Uint8Array(0);
+
+/** The part of `Ownership` that these calls need. */
+type ScannedSlots = Pick<Ownership, "refuse"> & {
+  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm">>;
+  readonly clocks: Pick<SlotClocks, "now">;
+};
+
+/** It keeps no state between calls, so a scan goes on at a slot's next owner. */
+export class Databases {
+  constructor(
+    private readonly engine: Engine,
+    private readonly slots: ScannedSlots,
+    private readonly settle: Settle,
+  ) {}
+
+  bind(services: Services): void {
+    services.unary(databases.scan, (request, caller, call) => this.scan(request, caller, call));
+    services.unary(databases.sizes, (request, caller, call) => this.sizes(request, caller, call));
+  }
+
+  async scan(request: ScanRequest, caller: Caller, call: Call): Promise<ScanReply> {
+    const { slots, db, count, position, flush } = request;
+    const { clock, settings } = this.engine.options;
+    checkSlots(slots, settings.msn);
+    if (db >= DATABASES || count === 0) {
+      throw new KvError("invalid", "a scan needs a database from 0 to 15, and a count above 0");
+    }
+    if (flush) checkAll(caller, "write");
+    // A slot is settled at its start only. A key that is created later need not be found.
+    const settle = (slot: number) =>
+      slot === slots[0] && position > 0
+        ? undefined
+        : this.settle(slot, { space: db }, () => call.timeLeftMs() > 0);
+    const ready = await this.#ready(this.#likelyVisited(request), settle);
+    const page = new Page(request, caller, clock.monotonicMs() + PAGE_MS);
+    while (page.slotsDone < ready.length) {
+      const slot = ready[page.slotsDone]!;
+      const { rows, next } = this.engine.scanRows(
+        slot,
+        db,
+        page.position,
+        Math.min(STEP_KEYS, count - page.visited),
+      );
+      const nowMs = this.slots.clocks.now(slot);
+      for (const { key, type, dueMs } of rows) page.visit(key, TYPE_NAMES[type], dueMs > 0 && dueMs <= nowMs);
+      this.#ownerOf(slot).checkAnswer();
+      page.position = next;
+      if (next === 0) page.slotsDone++;
+      if (page.isFull(clock.monotonicMs())) break;
+    }
+    return page;
+  }
+
+  async sizes({ slots, estimate, flush }: SizesRequest, caller: Caller, call: Call): Promise<SizesReply> {
+    const { engine } = this;
+    checkSlots(slots, engine.options.settings.msn);
+    checkAll(caller, flush ? "write" : "read");
+    const settle = (slot: number) =>
+      estimate ? undefined : this.settle(slot, {}, () => call.timeLeftMs() > 0);
+    const ready = await this.#ready(slots, settle);
+    const total = (countOf: (slot: number, db: number) => number) =>
+      Array.from({ length: DATABASES }, (_, db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
+    const keys = total((slot, db) => engine.rowCount(slot, db));
+    const expiring = total((slot, db) => engine.slot(slot).expiring[db]!);
+    for (const slot of ready) this.#ownerOf(slot).checkAnswer();
+    return { keys, expiring, slotsDone: ready.length };
+  }
+
+  /** The first slots that together have `count` keys. The others would have their delegations recalled in vain. */
+  #likelyVisited({ slots, db, count, position }: ScanRequest): readonly number[] {
+    let keys = 0;
+    const last = slots.findIndex((slot, i) => {
+      const { damage, busy } = this.engine.slot(slot);
+      if (damage !== undefined || busy !== undefined) return true;
+      return (keys += i === 0 && position > 0 ? 0 : this.engine.rowCount(slot, db)) >= count;
+    });
+    return last < 0 ? slots : slots.slice(0, last + 1);
+  }
+
+  /** Prepares all slots for a read. Resolves with those before the first that fails, and rejects if there are none. */
+  async #ready(
+    slots: readonly number[],
+    settle: (slot: number) => Promise<void> | undefined,
+  ): Promise<readonly number[]> {
+    const results = await Promise.allSettled(slots.map(async (slot) => {
+      await settle(slot);
+      await new Promise<void>((resolve, failed) => this.#ownerOf(slot).confirm({ failed }, resolve));
+      this.#ownerOf(slot).checkAnswer();
+    }));
+    if (results[0]?.status === "rejected") throw results[0].reason;
+    const failed = results.findIndex(({ status }) => status === "rejected");
+    return failed < 0 ? slots : slots.slice(0, failed);
+  }
+
+  #ownerOf(slot: number) {
+    return this.slots.owners.get(slot) ?? this.slots.refuse(slot);
+  }
+}
+
+function checkAll(caller: Caller, kind: "read" | "write"): void {
+  const refusal = caller.refusalOfAll(EMPTY, EMPTY, kind);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** The reply to a scan, while it is filled. */
+class Page implements ScanReply {
+  readonly keys: Uint8Array[] = [];
+  visited = 0;
+  slotsDone = 0;
+  position: number;
+  #bytes = 0;
+  readonly #pattern: string | undefined;
+
+  constructor(
+    private readonly request: ScanRequest,
+    private readonly caller: Caller,
+    private readonly untilMs: number,
+  ) {
+    this.position = request.position;
+    this.#pattern = request.pattern && readBinary(request.pattern);
+  }
+
+  visit(key: string, type: string, isExpired: boolean): void {
+    const { request } = this;
+    this.visited++;
+    if (isExpired && !request.flush || (request.type ?? type) !== type) return;
+    const bytes = bytesFromBinary(key);
+    if (this.caller.refusal("read", bytes) !== undefined) return;
+    if (this.#pattern !== undefined && !matchesGlob(this.#pattern, key)) return;
+    this.keys.push(bytes);
+    this.#bytes += bytes.length;
+  }
+
+  isFull(nowMs: number): boolean {
+    return this.visited >= this.request.count || this.#bytes >= PAGE_BYTES || nowMs >= this.untilMs;
+  }
+}

@@ -1,0 +1,299 @@
+/** The commands on whole databases. They go slot by slot, so they do not see or change the keys of one moment. */
+
+import type { CommandContext, LocalCommand } from "../command.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { DATABASE_SPECS } from "../../keyspace/redis/databases.ts";
+import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { DATABASES } from "../../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import type { Method } from "../../platform/ports.ts";
+import { backoffMs } from "../../platform/system.ts";
+import { fnv1a32, slotOf } from "../../ring/keys.ts";
+import { addressOf, type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
+import { databases } from "../../rpc/messages.ts";
+import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
+
+/** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
+const POSITIONS = 2 ** 32;
+const DEFAULT_COUNT = 10;
+/** Keys to look at in one call, where the client has not said how many. */
+const PAGE_KEYS = 2000;
+/** RANDOMKEY chooses among about this many neighbours. */
+const SAMPLE_KEYS = 16;
+/** The limit of a reply of KEYS. SCAN ends its page there. */
+const REPLY_BYTES_MAX = 32 << 20;
+/** What a key takes in a reply besides its own bytes, at most. */
+const KEY_OVERHEAD_BYTES = 9;
+/** The keys of one DEL of a flush. Each may be a collection, which deletes some hundred rows at once. */
+const DELETED_AT_ONCE = 48;
+/** A command fails after this long without progress. An attempt is shorter, so that a frozen owner cannot use it up. */
+const TIMEOUT_MS = 5000;
+const ATTEMPT_MS = 1500;
+/** Client libraries send INFO when they connect, so it must not wait for a failover. */
+const INFO_TIMEOUT_MS = 250;
+
+type Filter = Pick<ScanRequest, "db" | "flush" | "pattern" | "type">;
+
+/** The slots that are left, and the position in the first one. */
+interface Cursor {
+  slots: readonly number[];
+  position: number;
+}
+
+async function ringOf({ account }: CommandContext, timeoutMs = TIMEOUT_MS): Promise<Ring> {
+  const ring = await account.client.ring({ timeoutMs });
+  if (ring.level >= TRANSACTIONS_LEVEL) return ring;
+  throw new KvError(
+    "refused",
+    "Redis commands need every server to run this version: finish the upgrade (see kv status)",
+  );
+}
+
+function ownerOf(ring: Ring, slot: number): string | undefined {
+  const { owner } = ring.slots[slot]!;
+  return owner && addressOf(ring, owner);
+}
+
+/** Sends the cursor's first slots to their owner, retries as the ring changes, and moves the cursor on. */
+async function advance<Q, R extends { slotsDone: number; position?: number }>(
+  context: CommandContext,
+  cursor: Cursor,
+  method: Method<Q, R>,
+  requestFor: (slots: number[]) => Q,
+  timeoutMs = TIMEOUT_MS,
+): Promise<R> {
+  const { account: { transport }, world: { clock, random } } = context;
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  for (let failures = 1;; failures++) {
+    const ring = await ringOf(context, timeoutMs);
+    const { slots } = cursor;
+    const address = ownerOf(ring, slots[0]!);
+    const other = slots.findIndex((slot) => ownerOf(ring, slot) !== address);
+    try {
+      if (address === undefined) throw new Error("it has no owner");
+      const request = requestFor(slots.slice(0, other < 0 ? undefined : other));
+      const reply = await transport.call(address, method, request, Math.min(ATTEMPT_MS, timeoutMs));
+      cursor.slots = slots.slice(reply.slotsDone);
+      cursor.position = reply.position ?? 0;
+      return reply;
+    } catch (error) {
+      if (
+        error instanceof KvError &&
+        (error.code === "forbidden" || error.code === "invalid" || error.code === "too-large")
+      ) throw error;
+      if (clock.monotonicMs() >= untilMs) {
+        throw new KvError("unavailable", `slot ${slots[0]} cannot be read now: ${messageOf(error)}`);
+      }
+    }
+    await clock.sleep(backoffMs(failures, random));
+  }
+}
+
+function nextPage(
+  context: CommandContext,
+  cursor: Cursor,
+  filter: Filter,
+  count: number,
+): Promise<ScanReply> {
+  return advance(
+    context,
+    cursor,
+    databases.scan,
+    (slots) => ({ ...filter, slots, position: cursor.position, count }),
+  );
+}
+
+/** Runs `step` for each owner's slots until its cursor is at the end. The owners go in parallel, and stop if one fails. */
+async function atEveryOwner(ring: Ring, step: (cursor: Cursor) => Promise<void>): Promise<void> {
+  const failures: unknown[] = [];
+  const groups = Map.groupBy(ring.slots.keys(), (slot) => ownerOf(ring, slot));
+  await Promise.all([...groups.values()].map(async (slots) => {
+    const cursor = { slots, position: 0 };
+    while (cursor.slots.length > 0 && failures.length === 0) {
+      await step(cursor).catch((error) => failures.push(error));
+    }
+  }));
+  if (failures.length > 0) throw failures[0];
+}
+
+/** By database. */
+async function sizes(context: CommandContext, options: Omit<SizesRequest, "slots">, timeoutMs = TIMEOUT_MS) {
+  const totals = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0 }));
+  await atEveryOwner(await ringOf(context, timeoutMs), async (cursor) => {
+    const reply = await advance(
+      context,
+      cursor,
+      databases.sizes,
+      (slots) => ({ ...options, slots }),
+      timeoutMs,
+    );
+    for (const [db, total] of totals.entries()) {
+      total.keys += reply.keys[db]!;
+      total.expiring += reply.expiring[db]!;
+    }
+  });
+  return totals;
+}
+
+function bytesOf(keys: readonly Uint8Array[]): number {
+  return keys.reduce((sum, { length }) => sum + length + KEY_OVERHEAD_BYTES, 0);
+}
+
+function scanOptions(db: number, args: Args): { filter: Filter; count: number } {
+  const filter: Filter = { db, flush: false };
+  let count = DEFAULT_COUNT;
+  for (let i = 2; i < args.length; i += 2) {
+    const [option, value] = [args[i]!.toLowerCase(), args[i + 1]];
+    if (value === undefined) throw syntaxError();
+    if (option === "match") filter.pattern = bytesFromBinary(value);
+    else if (option === "type") filter.type = value.toLowerCase();
+    else if (option !== "count" || (count = parseInteger(value)) < 1) throw syntaxError();
+  }
+  return { filter, count };
+}
+
+async function scan(context: CommandContext, args: Args): Promise<Reply> {
+  const text = args[1]!;
+  if (!/^[+-]?\d{1,20}$|^$/.test(text) || BigInt(text) >= 2n ** 64n) {
+    throw new CommandError("ERR invalid cursor");
+  }
+  const { filter, count } = scanOptions(context.db, args);
+  const start = Number(BigInt.asUintN(64, BigInt(text)));
+  const slots = [...(await ringOf(context)).slots.keys()].slice(Math.floor(start / POSITIONS));
+  const cursor = { slots, position: start % POSITIONS };
+  const pages: Uint8Array[][] = [];
+  for (
+    let visited = 0, bytes = 0;
+    cursor.slots.length > 0 && visited < count && bytes < REPLY_BYTES_MAX / 2;
+  ) {
+    const page = await nextPage(context, cursor, filter, Math.min(count - visited, PAGE_KEYS));
+    pages.push(page.keys);
+    visited += page.visited;
+    bytes += bytesOf(page.keys);
+  }
+  const [slot] = cursor.slots;
+  return [String(slot === undefined ? 0 : slot * POSITIONS + cursor.position), pages.flat()];
+}
+
+async function keys(context: CommandContext, args: Args): Promise<Reply> {
+  const filter = { db: context.db, flush: false, pattern: bytesFromBinary(args[1]!) };
+  const pages: Uint8Array[][] = [];
+  let bytes = 0;
+  await atEveryOwner(await ringOf(context), async (cursor) => {
+    const page = await nextPage(context, cursor, filter, PAGE_KEYS);
+    pages.push(page.keys);
+    if ((bytes += bytesOf(page.keys)) <= REPLY_BYTES_MAX) return;
+    throw new CommandError(`ERR the reply would exceed the limit of ${REPLY_BYTES_MAX} bytes; use SCAN`);
+  });
+  return pages.flat();
+}
+
+async function dbsize(context: CommandContext): Promise<Reply> {
+  const { db } = context;
+  try {
+    return (await sizes(context, { estimate: false, flush: false }))[db]!.keys;
+  } catch (error) {
+    if (!(error instanceof KvError && error.code === "forbidden")) throw error;
+  }
+  // A user who may read only some keys gets their number, which takes a scan.
+  let count = 0;
+  await atEveryOwner(await ringOf(context), async (cursor) => {
+    const page = await nextPage(context, cursor, { db, flush: false }, PAGE_KEYS);
+    count += page.keys.length;
+  });
+  return count;
+}
+
+/** Scans from a random place, once around the ring at most. */
+async function randomkey(context: CommandContext): Promise<Reply> {
+  const { db, world: { random } } = context;
+  const slots = [...(await ringOf(context)).slots.keys()];
+  const first = random.below(slots.length);
+  const cursors = [
+    { slots: slots.slice(first), position: random.below(POSITIONS) },
+    { slots: slots.slice(0, first + 1), position: 0 },
+  ];
+  let count = SAMPLE_KEYS;
+  for (const cursor of cursors) {
+    for (; cursor.slots.length > 0; count = Math.min(2 * count, PAGE_KEYS)) {
+      const { keys } = await nextPage(context, cursor, { db, flush: false }, count);
+      if (keys.length > 0) return keys[random.below(keys.length)]!;
+    }
+  }
+  return null;
+}
+
+/** Each DEL has a lane of its own. In one lane, each would wait for the commit of the one before. */
+function del({ account }: CommandContext, db: number, keys: readonly Uint8Array[]): Promise<void> {
+  const lane = account.backend.open({ message: () => {}, gap: () => {} });
+  const calls = [["del", ...keys.map((key) => readBinary(key))]];
+  return new Promise<void>((resolve, reject) =>
+    lane.run({ calls, multi: false, db, protocol: 2 }, (result) => {
+      if (result instanceof CommandError) return reject(result);
+      const reply = readBinary(result.replies[0]!);
+      if (reply.startsWith("-")) reject(new CommandError(reply.slice(1).trimEnd()));
+      else resolve();
+    })
+  ).finally(() => lane.close());
+}
+
+/** Deletes the keys of the databases. ASYNC is accepted, and waits too: later commands must not see the keys. */
+async function flush(context: CommandContext, args: Args, choose: () => Promise<number[]>): Promise<Reply> {
+  if (args.length > 2 || !["sync", "async"].includes(args[1]?.toLowerCase() ?? "sync")) throw syntaxError();
+  const ring = await ringOf(context);
+  let hasBegun = false;
+  const deletePage = async (db: number, cursor: Cursor) => {
+    const { keys } = await nextPage(context, cursor, { db, flush: true }, PAGE_KEYS);
+    hasBegun ||= keys.length > 0;
+    const deletes: Promise<void>[] = [];
+    for (const ofSlot of Map.groupBy(keys, (key) => slotOf(fnv1a32(key), ring.slots.length)).values()) {
+      while (ofSlot.length > 0) deletes.push(del(context, db, ofSlot.splice(0, DELETED_AT_ONCE)));
+    }
+    // After an error reply, no delete may still be on its way.
+    for (const result of await Promise.allSettled(deletes)) {
+      if (result.status === "rejected") throw result.reason;
+    }
+  };
+  try {
+    for (const db of await choose()) await atEveryOwner(ring, (cursor) => deletePage(db, cursor));
+  } catch (error) {
+    throw hasBegun ? new CommandError(`UNKNOWN some keys may be left: ${messageOf(error)}`) : error;
+  }
+  return OK;
+}
+
+async function usedDatabases(context: CommandContext): Promise<number[]> {
+  return (await sizes(context, { estimate: false, flush: true })).flatMap(({ keys }, db) =>
+    keys > 0 ? [db] : []
+  );
+}
+
+/** The fields of INFO's section `keyspace`. There are none if a slot is unavailable, or the user may not read all keys. */
+export async function keyspaceInfo(context: CommandContext): Promise<Record<string, string>> {
+  try {
+    const totals = await sizes(context, { estimate: true, flush: false }, INFO_TIMEOUT_MS);
+    return Object.fromEntries(
+      totals.flatMap(({ keys, expiring }, db) =>
+        keys > 0 ? [[`db${db}`, `keys=${keys},expires=${expiring},avg_ttl=0`]] : []
+      ),
+    );
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    return {};
+  }
+}
+
+export const DATABASE_COMMANDS: readonly LocalCommand[] = [
+  { ...DATABASE_SPECS.scan, run: scan },
+  { ...DATABASE_SPECS.keys, run: keys },
+  { ...DATABASE_SPECS.randomkey, run: randomkey },
+  { ...DATABASE_SPECS.dbsize, run: dbsize },
+  {
+    ...DATABASE_SPECS.flushdb,
+    run: (context, args) => flush(context, args, () => Promise.resolve([context.db])),
+  },
+  { ...DATABASE_SPECS.flushall, run: (context, args) => flush(context, args, () => usedDatabases(context)) },
+];
