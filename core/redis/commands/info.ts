@@ -1,5 +1,6 @@
 /** INFO. All but the section `keyspace` describe this front end. */
 
+import { keyspaceInfo } from "./databases.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { verbatim } from "./subcommands.ts";
 import type { ClientSession, SessionCommand } from "../session.ts";
@@ -89,10 +90,6 @@ function errorFields({ server: { stats } }: ClientSession): Fields {
   );
 }
 
-function keyspaceFields(_session: ClientSession): Fields {
-  return {};
-}
-
 /** In Redis' order. */
 const SECTIONS: Readonly<Record<string, (session: ClientSession) => Fields | Promise<Fields>>> = {
   Server: serverFields,
@@ -105,7 +102,7 @@ const SECTIONS: Readonly<Record<string, (session: ClientSession) => Fields | Pro
   Commandstats: commandFields,
   Errorstats: errorFields,
   Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: keyspaceFields,
+  Keyspace: keyspaceInfo,
 };
 
 async function info(session: ClientSession, args: Args): Promise<Reply> {
