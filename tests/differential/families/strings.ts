@@ -1,0 +1,40 @@
+/** Strings and counters. */
+
+import type { Dice, Words } from "../dice.ts";
+import type { Family } from "../family.ts";
+import { expiryTime } from "../times.ts";
+
+const key = (d: Dice) => d.key(d.chance(0.8) ? "string" : "counter");
+const pairs = (d: Dice) => [...d.repeat(1, 3, () => [key(d), d.text()]), ...d.chance(0.05) ? ["odd"] : []];
+
+function timeOptions(d: Dice): Words[] {
+  return (["ex", "px", "exat", "pxat"] as const).map((form) => [form, expiryTime(d, form)]);
+}
+
+export default {
+  generators: [
+    (d) => ["set", key(d), d.text()],
+    (d) => ["set", d.key("counter"), d.chance(0.7) ? d.int64(-50, 50) : d.float()],
+    (
+      d,
+    ) => [
+      "SET",
+      key(d),
+      d.text(),
+      ...d.options(3, "nx", "XX", "get", "KeepTTL", "persist", ...timeOptions(d)),
+    ],
+    (d) => [d.pick(["setnx", "getset", "append"]), key(d), d.text()],
+    (d) => ["setex", key(d), expiryTime(d, "ex"), d.text()],
+    (d) => ["psetex", key(d), expiryTime(d, "px"), d.text()],
+    (d) => [d.pick(["get", "get", "strlen", "getdel"]), key(d), ...d.chance(0.02) ? ["extra"] : []],
+    (d) => ["getex", key(d), ...d.options(2, "persist", "keepttl", ...timeOptions(d))],
+    (d) => ["mget", ...d.repeat(1, 4, () => d.anyKey())],
+    (d) => [d.pick(["mset", "msetnx"]), ...pairs(d)],
+    (d) => ["setrange", key(d), d.integer(-1, 30), d.text()],
+    (d) => [d.pick(["getrange", "substr"]), key(d), d.int64(-12, 12), d.int64(-12, 12)],
+    (d) => [d.pick(["incr", "decr"]), d.key("counter")],
+    (d) => [d.pick(["incrby", "decrby"]), d.key("counter"), d.int64(-50, 50)],
+    (d) => ["incrbyfloat", d.key("counter"), d.float()],
+  ],
+  inspect: (key) => [["get", key]],
+} satisfies Family;

@@ -1,0 +1,49 @@
+/** The installed `redis-server`, as the reference of the differential test. */
+
+import { freePort } from "../e2e/harness/ports.ts";
+import { eventually, KvProcess, TempFolder } from "../e2e/harness/process.ts";
+import { Connection } from "./resp.ts";
+import type { Target } from "./run.ts";
+
+/** Whether Redis 7.0 is installed. Other versions differ from it in error texts and in how they print doubles. */
+export function hasReferenceRedis(): boolean {
+  const { stdout } = new Deno.Command("sh", { args: ["-c", "redis-server --version"] }).outputSync();
+  return new TextDecoder().decode(stdout).includes(" v=7.0.");
+}
+
+/** The classes of notifications that are compared. When a key expires depends on the clock, so `x` is not among them. */
+export const EVENT_KINDS = "g$lshzt";
+
+/** Starts a server on loopback. `stack` ends it. */
+export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<Target> {
+  const { path: cwd } = stack.use(await TempFolder.make());
+  const port = freePort();
+  const flags = [
+    "--bind",
+    "127.0.0.1",
+    "--port",
+    `${port}`,
+    "--save",
+    "",
+    "--notify-keyspace-events",
+    `E${EVENT_KINDS}`,
+  ];
+  // A generator's mistake, such as a huge count, must not take the machine's memory.
+  const via = ["sh", "-c", 'ulimit -d 1000000; exec "$0" "$@"'];
+  stack.use(new KvProcess(flags, { program: "redis-server", cwd, via }));
+  const client = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));
+  const subscriber = stack.use(await Connection.open(port));
+  await subscriber.send([["psubscribe", "__keyevent@*"]]);
+  return {
+    send: (commands) => client.send(commands),
+    async events() {
+      const events: string[] = [];
+      let [message] = await subscriber.send([["ping"]]);
+      for (; message!.items![0]!.text === "pmessage"; message = await subscriber.next()) {
+        const [, , channel, key] = message!.items!;
+        events.push(`${channel!.text!.replace(/^__keyevent@(\d+)__:(.*)/, "$2 $1")} ${key!.text}`);
+      }
+      return events;
+    },
+  };
+}

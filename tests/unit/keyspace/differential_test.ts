@@ -1,0 +1,59 @@
+/** The commands, on a keyspace in memory, against the installed Redis. */
+
+import { assert } from "@std/assert";
+import { type Args, Blocked, hasArity } from "../../../core/keyspace/redis/command.ts";
+import { encodeReply, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
+import { readBinary } from "../../../core/platform/bytes.ts";
+import { EVENT_KINDS, hasReferenceRedis, startReferenceRedis } from "../../differential/redis.ts";
+import { parseResp } from "../../differential/resp.ts";
+import { compareWithRedis, type Target } from "../../differential/run.ts";
+import { MemoryKeyspace } from "./memory.ts";
+
+/** Does the front end's part of the commands that the test sends: HELLO, MULTI and EXEC. */
+class MemoryTarget implements Target {
+  readonly #keyspace = new MemoryKeyspace();
+  #multi: { queued: Args[]; failed: boolean } | undefined;
+
+  send(commands: readonly Args[]) {
+    const { session } = this.#keyspace;
+    this.#keyspace.nowMs = Date.now();
+    const texts = commands.map((args) => readBinary(encodeReply(this.#run(args), session.protocol)));
+    return Promise.resolve(texts.map((text) => parseResp(text)![0]));
+  }
+
+  events() {
+    const compared = this.#keyspace.notifications.splice(0).filter((line) => EVENT_KINDS.includes(line[0]!));
+    return Promise.resolve(compared.map((line) => line.slice(2)));
+  }
+
+  #run(args: Args): Reply {
+    const { session } = this.#keyspace;
+    if (args[0] === "exec") return this.#exec();
+    if (args[0] === "hello") session.protocol = args[1] === "3" ? 3 : 2;
+    if (args[0] === "multi") this.#multi = { queued: [], failed: false };
+    if (args[0] === "hello" || args[0] === "multi") return OK;
+    if (this.#multi !== undefined) {
+      const command = session.commandNamed(args[0]!);
+      this.#multi.queued.push(args);
+      if (command !== undefined && hasArity(command, args)) return { type: "status", text: "QUEUED" };
+      this.#multi.failed = true;
+    }
+    const reply = this.#keyspace.dispatch(args);
+    return reply instanceof Blocked ? reply.timeoutReply : reply;
+  }
+
+  #exec(): Reply {
+    const { queued, failed } = this.#multi!;
+    this.#multi = undefined;
+    if (failed) return { type: "error", text: "EXECABORT Transaction discarded because of previous errors." };
+    return this.#keyspace.atomically((session) => queued.map((args) => session.call(args)));
+  }
+}
+
+Deno.test(
+  { name: "random commands get the replies and notifications of Redis", ignore: !hasReferenceRedis() },
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    assert(await compareWithRedis(new MemoryTarget(), await startReferenceRedis(stack), 15_000) > 0);
+  },
+);
