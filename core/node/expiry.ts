@@ -1,19 +1,21 @@
+/** Deletes expired rows that no operation touches. */
+
 import type { Cancel, Clock } from "../platform/ports.ts";
 import type { Executor } from "./executor.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { Engine } from "../storage/engine.ts";
 
 const SWEEP_PERIOD_MS = 100;
-/** A sweep ends after this time, and the next one goes on. */
+/** A sweep ends after this time, and the next one continues. */
 const SWEEP_MS_MAX = 1;
 const STEP_ROWS = 4096;
-/** No operation waits for the deletes. What fails is found again. */
+/** No operation waits for these deletes. A later sweep finds what has failed. */
 const NOBODY = { done: () => {}, failed: () => {} };
 
-/** Deletes values whose time is over though nobody asks for them. */
+/** Sweeps the index in small steps. */
 export class Expiry {
   readonly stop: Cancel;
-  /** Where the next sweep goes on. */
+  /** Where the next sweep continues. */
   #row = 0;
 
   constructor(
@@ -29,7 +31,7 @@ export class Expiry {
     if (!this.engine.hasDue) return;
     const { owners, clocks } = this.ownership;
     const startMs = this.clock.monotonicMs();
-    // The slots' clocks may be apart: each owner looks at its own.
+    // Slot clocks may differ, so each owner checks again by its own.
     const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
     // Once the clocks have been read, a step is known, and TTLs depend on its offset. Followers save it here too.
     clocks.save();

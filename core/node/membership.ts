@@ -1,3 +1,5 @@
+/** A node's membership: its registration in the coordinator, leaving, and its calls to the master. */
+
 import {
   ensurePresence,
   type NodeRole,
@@ -21,34 +23,34 @@ import { cluster } from "../rpc/server_messages.ts";
 import type { Proposal, RefusedProposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
-/** A node looks by itself at its registration and the ring so often; watches are hints. */
-const LOOK_PERIOD_MS = 2000;
+/** Watches are only hints, so a node also polls its registration and the ring. */
+const POLL_PERIOD_MS = 2000;
 
-/** A node that leaves looks at the ring so often, and asks and tells at some of these looks. */
-const LEAVE_LOOK_MS = 100;
+/** A leaving node polls the ring this often, and at some of these polls asks the master and logs its progress. */
+const LEAVE_POLL_MS = 100;
 const LOOKS_PER_ASK = 5;
 const LOOKS_PER_LINE = 10;
-/** A node that leaves and finds no master gives up after so long. */
+/** A leaving node that finds no master gives up after this time. */
 const MASTER_WAIT_MS = 5000;
-/** The registration goes with the session in any case. */
+/** The registration ends with the session in any case. */
 const WITHDRAW_WAIT_MS = 1000;
 
-export const UNLISTED = "the ring lists an earlier process on this folder, and not yet this one";
+export const UNLISTED = "the ring lists an earlier process on this directory, and not yet this one";
 
 interface MembershipOptions extends ServerOptions {
   readonly self: NodeRef;
-  /** The role that it wants as long as the ring gives it no label. */
+  /** The role that it asks for while the ring gives it no label. */
   readonly role: NodeRole;
   readonly rings: RingKeeper;
   readonly master: MasterCalls;
-  /** The master does not add the node, or this program cannot read the ring in the coordinator. */
+  /** Called if the master refuses the node, or this version cannot read the ring. */
   readonly failed: (error: KvError) => void;
 }
 
 /**
- * A node's part in the coordinator: its ephemeral node, and the ring that it reads there. A data node without a label
- * takes the lock `register` first. It holds the lock until the master has given it a label, or refused it. A standby
- * that the ring gives a label registers as a data node from then on.
+ * A node's presence in the coordinator: its ephemeral node, and the ring that it reads there. A data node without a
+ * label takes the lock `register`, and holds it until the master has labelled or refused it. A standby that gets a
+ * label registers as a data node from then on.
  */
 export class Membership implements SessionUser {
   readonly #paths: Paths;
@@ -63,8 +65,8 @@ export class Membership implements SessionUser {
 
   constructor(private readonly options: MembershipOptions) {
     this.#paths = pathsBelow(options.config.root);
-    this.#loop = new SessionLoop(options, LOOK_PERIOD_MS, this);
-    // From the ring that was saved in its folder.
+    this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
+    // From the ring that was saved in its directory.
     this.#noteLabel();
   }
 
@@ -76,7 +78,7 @@ export class Membership implements SessionUser {
     this.#loop.wake();
   }
 
-  /** Whether a master at this address is registered at this node's coordinator. If not, the node looks there again soon. */
+  /** Whether this node's coordinator lists a master at this address. If not, the node polls it again soon. */
   knowsMaster(address: Address): boolean {
     const isKnown = this.masters.includes(address);
     if (!isKnown) this.#loop.wake();
@@ -88,12 +90,12 @@ export class Membership implements SessionUser {
   }
 
   /**
-   * Asks the master to replace this node everywhere, and waits until nobody needs it any more. Resolves with the reason if
-   * it has to keep what it has.
+   * Asks the master to replace this node everywhere, and waits until no slot needs it. Resolves with the reason if
+   * it must keep its replicas.
    */
   async leave(): Promise<string | undefined> {
     const { world: { clock, log }, self, rings, master } = this.options;
-    // The master adds a node that is registered.
+    // The master would add a registered node again.
     await Promise.race([this.withdraw(), clock.sleep(WITHDRAW_WAIT_MS)]);
     let masterSeenMs = clock.monotonicMs();
     for (let look = 0;; look++) {
@@ -101,7 +103,7 @@ export class Membership implements SessionUser {
       if (held === undefined) return undefined;
       if (held.unlisted) return UNLISTED;
       if (held.released && held.owned + held.copied === 0) break;
-      // Also once it is marked: without a master nobody replaces what it has.
+      // Also after it is marked as leaving: without a master, nothing replaces its replicas.
       if (look % LOOKS_PER_ASK === 0) {
         try {
           await master.leave();
@@ -115,20 +117,20 @@ export class Membership implements SessionUser {
       if (look % LOOKS_PER_LINE === 0) {
         log("info", "leaving", { slotsToHandOver: held.owned, copiesToBeReplaced: held.copied });
       }
-      await clock.sleep(LEAVE_LOOK_MS);
+      await clock.sleep(LEAVE_POLL_MS);
     }
     log("info", "the node has left the cluster");
     return undefined;
   }
 
-  /** Removes the registration and makes none any more. Resolves when it is gone. */
+  /** Removes the registration for good. Resolves when it is gone. */
   withdraw(): Promise<void> {
     this.#withdrawing = true;
     this.#loop.wake();
     return this.#withdrawn.promise;
   }
 
-  /** Registers again after all. */
+  /** Registers again, after a leave has failed. */
   comeBack(): void {
     this.#withdrawing = false;
     this.#withdrawn = Promise.withResolvers<void>();
@@ -187,7 +189,7 @@ export class Membership implements SessionUser {
     this.#withdrawn.resolve();
   }
 
-  /** Does not wait: while the coordinator is out, that would hold up the end of the process. */
+  /** Does not wait: a coordinator outage would delay the end of the process. */
   #releaseLock(): void {
     void this.#registerLock?.release();
     this.#registerLock = undefined;
@@ -199,7 +201,7 @@ export class Membership implements SessionUser {
       const stored = await readRing(session, this.#paths.ring, this.#loop.wake);
       if (stored !== undefined) rings.offer(stored.ring);
     } catch (error) {
-      // With the ring that it knows, a node can go on.
+      // A node can go on with the ring that it has.
       if (error instanceof UnreadableRing && rings.ring !== undefined) return;
       if (error instanceof KvError) failed(error);
       throw error;
@@ -217,20 +219,21 @@ export class Membership implements SessionUser {
   }
 }
 
-/** The slots and copies that a process has by a ring. */
+/** What a ring assigns to a process. */
 interface Holdings {
   readonly owned: number;
-  /** Slots of others with which it is in sync. */
+  /** Slots of other nodes for which it is in sync. */
   readonly copied: number;
   /**
-   * The ring names an earlier process of the node, so nobody lets this one go. After it has withdrawn, nobody lists it.
+   * The ring names an earlier incarnation, so the master cannot release this one; and once it has withdrawn, it is
+   * never listed.
    */
   readonly unlisted: boolean;
-  /** The master knows that it leaves. */
+  /** The master knows that it is leaving. */
   readonly released: boolean;
 }
 
-/** Counts what the ring says the process still has. */
+/** What the ring still assigns to the process. */
 export function holdings({ nodes, standbys, slots }: Ring, self: NodeRef): Holdings {
   const owned = slots.filter(({ owner }) => owner?.id === self.id).length;
   const members = slots.filter(({ isr }) => isr.some(({ id }) => id === self.id)).length;
@@ -253,8 +256,8 @@ export class MasterCalls {
   ) {}
 
   /**
-   * Accepts rings only from masters that its own coordinator lists. Another cluster may use this port by mistake, or
-   * run on a copy of this one. If the node does not know the master, it looks at the coordinator.
+   * Accepts rings only from masters that its own coordinator lists: another cluster may use this port by mistake,
+   * or run on a copy of this one.
    */
   offer(message: RingMessage): void {
     const ring = ringFromMessage(message);
@@ -263,7 +266,10 @@ export class MasterCalls {
     }
   }
 
-  /** Resolves with what was refused when the ring that came of it is known here. Rejects when the master does not answer. */
+  /**
+   * Resolves with the refused proposals once the resulting ring is known here. Rejects if the master does not
+   * reply.
+   */
   async propose(proposals: Proposal[]): Promise<readonly RefusedProposal[]> {
     const request = { owner: this.self, proposals };
     const reply = await this.transport.call(this.#master, cluster.propose, request, CALL_TIMEOUT_MS);
@@ -271,7 +277,7 @@ export class MasterCalls {
     return reply.refused;
   }
 
-  /** Whether the master answers: without it no slot can change its owner. */
+  /** Whether the master replies. Without it, no slot can change owners. */
   async answers(): Promise<boolean> {
     try {
       const { active } = await this.transport.call(this.#master, routing.ping, {}, CALL_TIMEOUT_MS);
@@ -281,7 +287,7 @@ export class MasterCalls {
     }
   }
 
-  /** Tells that a node does not answer. It is only a hint, and never throws. */
+  /** Reports a silent node. It is only a hint, and never throws. */
   suspect(suspect: NodeRef): void {
     this.transport.call(this.#master, cluster.suspect, { suspect }, CALL_TIMEOUT_MS).catch(() => {});
   }

@@ -21,31 +21,37 @@ import {
 
 const EMPTY = new Uint8Array(0);
 
-/** A reply message is sent when it has reached this many bytes, so that it stays below the transport's limit. */
+/** A reply message is sent at this size, so that it stays below the transport's limit. */
 const REPLY_BYTES = 256 * 1024;
-/** A reply takes at most so much besides its value and the text of its error. */
+/** The most that a reply takes besides its value and its error's text. */
 const OVERHEAD_BYTES = 64;
 /**
- * At most so many writes of a stream are under way. So many operations begin in one turn of the event loop. A timer ends the
- * turn. It is set early, because it takes up to 2 ms, but not for few operations: it costs as much as several.
+ * The limits of a stream that is alone: writes in flight, and operations started per turn. A timer ends the turn.
+ * It is set early, because it takes up to 2 ms, but only above `untimedMax` operations, because it costs as much as
+ * several.
  */
 const ALONE = { writesMax: 1024, perTurnMax: 1024, untimedMax: 256 };
-/** The same while others send too: what they send waits behind it. */
+/** While other streams are active: their operations queue behind this one's. */
 const SHARED = { writesMax: 192, perTurnMax: 128, untimedMax: 64 };
-/** The same while disks and copies are quick. Others feel that wait far more then, and fewer writes keep the node busy. */
+/**
+ * Likewise, while commits are fast. Queueing then dominates the others' latency, and fewer writes keep the node
+ * busy.
+ */
 const SHARED_QUICK = { ...SHARED, writesMax: 48 };
-/** Others still count after so long a silence. */
+/** Another stream counts as active for this long after its last message. */
 const SHARED_MS = 1000;
-/** Disks and copies are quick if they store a put within this time. */
+/** Commits are fast if a put takes less than this. */
 const QUICK_MS = 4;
-/** They count as quick for so long after such a put. */
+/** They count as fast for this long after such a put. */
 const QUICK_FOR_MS = 10_000;
-/** At most so many gets of a stream wait for their values: all could get large ones in the same moment. */
+/** The limit on a stream's waiting reads: all could get large values at once. */
 const WAITING_GETS_MAX = 256;
-/** While more gets wait, none waits for its slot to be served: gets of other slots would wait behind it. */
+/**
+ * Above this many waiting reads, none waits for its slot to be served: reads of other slots would queue behind it.
+ */
 const DEFERRED_GETS_MAX = 64;
 
-/** All streams of operations: which of them send at present, and what they were answered. */
+/** What all streams of a node share: which of them are active, and their metrics. */
 export class Senders {
   readonly metrics = new OperationMetrics();
   #last: OperateStream | undefined = undefined;
@@ -53,10 +59,10 @@ export class Senders {
   /** The last time that any other stream sent. */
   #otherAtMs = -Infinity;
   #quickAtMs = -Infinity;
-  /** The streams whose replies wait. */
+  /** The streams with unsent replies. */
   #replying: OperateStream[] = [];
 
-  /** Takes notice of a message, and returns the limits of its stream. */
+  /** Records that a message has arrived, and returns the limits for its stream. */
   sent(by: OperateStream, nowMs: number): typeof ALONE {
     if (by !== this.#last) this.#otherAtMs = this.#lastAtMs;
     this.#last = by;
@@ -65,7 +71,7 @@ export class Senders {
     return nowMs - this.#quickAtMs < QUICK_FOR_MS ? SHARED_QUICK : SHARED;
   }
 
-  /** The stream's replies leave at the end of this turn at the latest. */
+  /** The stream's replies are sent by the end of this turn. */
   hasReplies(stream: OperateStream): void {
     if (this.#replying.push(stream) === 1) queueMicrotask(this.sendReplies);
   }
@@ -76,27 +82,27 @@ export class Senders {
     for (const stream of streams) stream.sendReplies();
   };
 
-  answered(command: Command | undefined, reply: Reply, cameAtMs: number, nowMs: number): void {
-    this.metrics.add(command?.code ?? 0, reply, cameAtMs, nowMs);
+  answered(command: Command | undefined, reply: Reply, arrivedMs: number, nowMs: number): void {
+    this.metrics.add(command?.code ?? 0, reply, arrivedMs, nowMs);
     const isStored = reply.outcome === Outcome.CREATED || reply.outcome === Outcome.UPDATED;
-    if (isStored && nowMs - cameAtMs < QUICK_MS) this.#quickAtMs = nowMs;
+    if (isStored && nowMs - arrivedMs < QUICK_MS) this.#quickAtMs = nowMs;
   }
 }
 
 /**
- * The stream of a client's operations. Replies that are ready in the same turn leave in one message.
+ * One client's stream of operations. Replies that are ready in the same turn share a message.
  *
- * A slow client must not fill the memory with replies. Until it takes them, no operation begins and no message is read.
- * Only writes that are under way add replies then, which are small.
+ * While the client does not read its replies, no operation starts and no message is read. Only writes in flight add
+ * replies then, and those are small.
  */
 export class OperateStream implements Incoming<OperationBatch> {
-  /** Batches with operations that have not begun: the first one's from `#next` on. */
-  #batches: { readonly batch: OperationBatch; readonly cameAtMs: number }[] = [];
+  /** Batches with operations that have not started; the first one continues at `#next`. */
+  #batches: { readonly batch: OperationBatch; readonly arrivedMs: number }[] = [];
   #next = 0;
   #beginning = false;
-  /** That of the last message. A Map finds the very same string far sooner than an equal one. */
+  /** That of the last message. A Map finds the identical string much faster than an equal one. */
   #clientId = "";
-  /** In this turn. Up to `untimedMax` may be of earlier ones. */
+  /** Operations started in this turn. Up to `untimedMax` may be from earlier ones. */
   #begun = 0;
   #awaitsTurn = false;
   #paused = false;
@@ -108,10 +114,10 @@ export class OperateStream implements Incoming<OperationBatch> {
   #blocked = false;
   #closed = false;
   #ended = false;
-  /** Operations that have begun and are not answered. */
-  #underWay = 0;
+  /** Operations that have started, and have no reply yet. */
+  #inFlight = 0;
   #limits = ALONE;
-  /** waitingGets <= underWay */
+  /** waitingGets <= inFlight */
   #waitingGets = 0;
   /** See {@link Reader.resume}. */
   #resumed: (() => void)[] = [];
@@ -125,9 +131,9 @@ export class OperateStream implements Incoming<OperationBatch> {
   ) {}
 
   message(batch: OperationBatch): void {
-    const cameAtMs = this.clock.monotonicMs();
-    this.#limits = this.senders.sent(this, cameAtMs);
-    this.#batches.push({ batch, cameAtMs });
+    const arrivedMs = this.clock.monotonicMs();
+    this.#limits = this.senders.sent(this, arrivedMs);
+    this.#batches.push({ batch, arrivedMs });
     this.#begin();
   }
 
@@ -150,19 +156,19 @@ export class OperateStream implements Incoming<OperationBatch> {
     this.#resumed = [];
   }
 
-  /** Has gets that waited go on, as long as the client takes answers. */
+  /** Continues reads that have waited, as long as the client takes replies. */
   resume(...gets: (() => void)[]): void {
     this.#resumed.push(...gets);
     while (!this.#blocked && this.#resumed.length > 0) this.#resumed.shift()!();
   }
 
-  reply(reply: Reply, command: Command | undefined, cameAtMs: number): void {
-    assert(this.#underWay > 0, "each operation is answered once");
-    this.#underWay--;
+  reply(reply: Reply, command: Command | undefined, arrivedMs: number): void {
+    assert(this.#inFlight > 0, "each operation is answered once");
+    this.#inFlight--;
     if (command?.access === "read") this.#waitingGets--;
     if (this.#closed) return;
     if (this.#replies.length === 0) this.#repliedMs = this.clock.monotonicMs();
-    this.senders.answered(command, reply, cameAtMs, this.#repliedMs);
+    this.senders.answered(command, reply, arrivedMs, this.#repliedMs);
     this.#replies.push(reply);
     this.#replyBytes += bytesOf(reply);
     if (this.#replyBytes >= REPLY_BYTES) this.#flush();
@@ -173,11 +179,11 @@ export class OperateStream implements Incoming<OperationBatch> {
   sendReplies(): void {
     this.#flushing = false;
     this.#flush();
-    // The replies of other streams leave first, and the writes that were answered are applied.
+    // First the other streams' replies are sent, and the acknowledged writes are applied.
     if (this.#paused) queueMicrotask(() => this.#begin());
   }
 
-  /** Begins the operations that may begin. While others have to wait, no more messages are read. */
+  /** Starts as many operations as the limits allow. While any are left, no further message is read. */
   #begin(): void {
     if (this.#beginning || this.#closed) return;
     this.#beginning = true;
@@ -195,7 +201,7 @@ export class OperateStream implements Incoming<OperationBatch> {
   }
 
   get #mayBegin(): boolean {
-    return !this.#blocked && this.#underWay - this.#waitingGets < this.#limits.writesMax &&
+    return !this.#blocked && this.#inFlight - this.#waitingGets < this.#limits.writesMax &&
       this.#waitingGets < WAITING_GETS_MAX && this.#begun < this.#limits.perTurnMax;
   }
 
@@ -208,9 +214,9 @@ export class OperateStream implements Incoming<OperationBatch> {
     });
   }
 
-  /** Begins operations of the first message. */
+  /** Starts operations of the first message. */
   #beginNext(): void {
-    const { batch, cameAtMs } = this.#batches[0]!;
+    const { batch, arrivedMs } = this.#batches[0]!;
     const told = readBinary(batch.clientId);
     if (told !== this.#clientId) this.#clientId = told;
     const clientId = this.#clientId;
@@ -219,9 +225,9 @@ export class OperateStream implements Incoming<OperationBatch> {
       const operation = operations[this.#next++]!;
       this.#begun++;
       const command = commandOf(operation.kind);
-      const untilMs = operation.timeLeftMs === 0 ? Infinity : cameAtMs + operation.timeLeftMs;
-      const reply = new PendingReply(this, operation.id, command, cameAtMs, untilMs);
-      this.#underWay++;
+      const untilMs = operation.timeLeftMs === 0 ? Infinity : arrivedMs + operation.timeLeftMs;
+      const reply = new PendingReply(this, operation.id, command, arrivedMs, untilMs);
+      this.#inFlight++;
       if (command === undefined) {
         reply.failed(
           new KvError("invalid", `this server does not know the operation kind ${operation.kind}`),
@@ -270,7 +276,7 @@ export class OperateStream implements Incoming<OperationBatch> {
     while (!this.#closed && !this.#blocked && this.#replies.length > 0) {
       this.#blocked = !this.outgoing.send({ nodeId: "", replies: this.#takeReplies() });
     }
-    const rest = this.#underWay + this.#batches.length + this.#replies.length;
+    const rest = this.#inFlight + this.#batches.length + this.#replies.length;
     if (this.#ended && rest === 0) this.outgoing.end();
   }
 
@@ -305,13 +311,13 @@ export function conditionFrom(condition: WireCondition | undefined): Condition {
   );
 }
 
-/** Turns the answer of an operation into its reply. */
+/** Turns the result of an operation into its reply. */
 class PendingReply implements Writer, Reader {
   constructor(
     private readonly stream: OperateStream,
     private readonly id: number,
     private readonly command: Command | undefined,
-    private readonly cameAtMs: number,
+    private readonly arrivedMs: number,
     readonly untilMs: number,
   ) {}
 
@@ -348,7 +354,7 @@ class PendingReply implements Writer, Reader {
     this.stream.reply(
       { id, outcome, found, value, version, epoch, error, ttlMs },
       this.command,
-      this.cameAtMs,
+      this.arrivedMs,
     );
   }
 }

@@ -10,13 +10,13 @@ export type Counted = Pick<Reply, "error" | "outcome" | "found">;
 /** One more than the highest code of a command. Code 0 stands for unknown commands. */
 const CODES = Math.max(...Object.values(COMMANDS).map(({ code }) => code)) + 1;
 
-// Where the outcomes of a kind are counted: those of writes by their number, then these.
+// A command's counters: the outcomes of writes by their number, then these.
 const FOUND = 14;
 const NOT_FOUND = 15;
 const FIRST_ERROR = 16;
 const PLACES = 64;
 
-/** The answers of a few seconds. */
+/** The operations of a few seconds. */
 class Step {
   reads = 0;
   writes = 0;
@@ -28,11 +28,11 @@ class Step {
 const STEP_MS = 5000;
 const STEPS = 60;
 
-/** Counts the operations that a node has answered, and how long they took. */
+/** Counts completed operations, and their latencies. */
 export class OperationMetrics {
   readonly #counts = new Float64Array(CODES * PLACES);
   readonly #times = Array.from({ length: CODES }, () => new Histogram());
-  /** The last ones with answers; the newest last. */
+  /** The latest steps that had operations; the newest last. */
   #steps: Step[] = [];
 
   add(
@@ -67,7 +67,7 @@ export class OperationMetrics {
     return step;
   }
 
-  /** The last five minutes; not the step that has just begun. */
+  /** The last five minutes, without the current step. */
   traffic(nowMs: number): Traffic {
     const now = Math.floor(nowMs / STEP_MS);
     const known = new Map(this.#steps.map((step) => [step.number, step]));
@@ -87,7 +87,7 @@ export class OperationMetrics {
     );
     return [
       {
-        ...{ name: "kv_operations_total", kind: "counter", help: "Operations that were answered." },
+        ...{ name: "kv_operations_total", kind: "counter", help: "Completed operations." },
         values: counted.map(({ count, at }) => {
           const [operation, outcome] = [commandOf(Math.floor(at / PLACES))?.name ?? "", nameOf(at % PLACES)];
           return [{ operation, outcome }, count];
@@ -95,7 +95,7 @@ export class OperationMetrics {
       },
       {
         ...{ name: "kv_operation_duration_seconds", kind: "histogram" },
-        help: "The time from the arrival of an operation to its answer.",
+        help: "Latency inside the server, from arrival to reply.",
         values: times,
       },
     ];

@@ -1,3 +1,5 @@
+/** Anti-entropy: detects replicas of a slot that differ. */
+
 import type { World } from "../platform/ports.ts";
 import type { Progress } from "./progress.ts";
 import type { SlotOwner } from "./slot_owner.ts";
@@ -6,20 +8,20 @@ import type { Engine } from "../storage/engine.ts";
 import type { SlotDigest } from "../../proto/gen/kv/v1/cluster.ts";
 import type { MismatchStatus } from "../../proto/gen/kv/v1/kv.ts";
 
-/** The status tells of a mismatch for so long. */
-const TOLD_MS = 24 * 3_600_000;
-const TOLD_MAX = 100;
+/** The status reports a mismatch for this long. */
+const REPORTED_MS = 24 * 3_600_000;
+const REPORTED_MAX = 100;
 
 interface ComparisonParts extends Pick<World, "clock" | "log"> {
   readonly self: NodeRef;
   readonly engine: Engine;
   /** 0: nothing is compared. */
   readonly compareEveryMs: number;
-  /** The follower's copy of the slot is wrong. */
+  /** Called with a follower whose replica differs from the others. */
   readonly wrong: (follower: Progress, reason: string) => void;
 }
 
-/** A slot whose followers in sync were asked for their digests, at the LSN of the owner's own. */
+/** A slot whose in-sync followers have been asked for their digests at the LSN of the owner's. */
 interface Round {
   readonly owner: SlotOwner;
   readonly mine: SlotDigest;
@@ -35,11 +37,11 @@ interface Mismatch {
 }
 
 /**
- * Compares the slots that this node owns, one after the other, with their copies in sync. It finds what no checksum on a
- * disk can show, such as a record that was applied wrongly.
+ * Compares the replicas of this node's slots, one slot at a time. It finds what no checksum on a disk can, such as
+ * a record that was applied wrongly.
  *
- * Heartbeats carry the question. They say how far a slot is committed, and followers in sync have all of that. So each
- * follower passes through the very state that the owner had when it sent the heartbeat. Nobody has to wait.
+ * The request rides on a heartbeat, which carries the commit position. So each in-sync follower passes through the
+ * very state that the owner had when it sent the heartbeat, and no write has to wait.
  */
 export class Comparison {
   #round: Round | undefined;
@@ -49,7 +51,7 @@ export class Comparison {
 
   constructor(private readonly parts: ComparisonParts) {}
 
-  /** The slot that the heartbeats of this turn are to ask for; undefined: none. */
+  /** The slot whose digest this turn's heartbeats ask for; undefined: none. */
   next(owners: ReadonlyMap<number, SlotOwner>): number | undefined {
     const { clock, compareEveryMs } = this.parts;
     const nowMs = clock.monotonicMs();
@@ -64,7 +66,7 @@ export class Comparison {
     return undefined;
   }
 
-  /** A follower's answer. */
+  /** Takes a follower's digest. */
   answered(follower: Progress, digest: SlotDigest): void {
     const round = this.#round;
     if (round === undefined || round.mine.lsn !== digest.lsn || !round.asked.includes(follower)) return;
@@ -77,7 +79,7 @@ export class Comparison {
   /** The mismatches of the last 24 hours. */
   mismatches(): MismatchStatus[] {
     const nowMs = this.parts.clock.monotonicMs();
-    this.#mismatches = this.#mismatches.filter(({ foundMs }) => nowMs - foundMs < TOLD_MS);
+    this.#mismatches = this.#mismatches.filter(({ foundMs }) => nowMs - foundMs < REPORTED_MS);
     return this.#mismatches.map(({ foundMs, ...each }) => ({ ...each, agoMs: nowMs - foundMs }));
   }
 
@@ -95,33 +97,33 @@ export class Comparison {
     const { self, engine, clock, log } = this.parts;
     const { slot, lsn } = mine;
     if (wrong.length === 0 && !mineIsWrong) {
-      return log("debug", "the copies of a slot are the same", { slot, lsn, copies: 1 + answers.size });
+      return log("debug", "the replicas of a slot are equal", { slot, lsn, copies: 1 + answers.size });
     }
     const refs = [...(mineIsWrong ? [self] : []), ...wrong.map(([{ ref }]) => ref)];
     const others = [...answers].map(([{ ref }, digest]) => `${ref.id} ${textOf(digest)}`);
-    log("error", "the copies of a slot are not the same", {
+    log("error", "the replicas of a slot differ", {
       slot,
       lsn,
       copies: [`${self.id} ${textOf(mine)}`, ...others].join(", "),
       replaced: refs.map(({ id }) => id).join(", "),
     });
     this.#mismatches.push({ slot, lsn, wrong: refs, foundMs: clock.monotonicMs() });
-    if (this.#mismatches.length > TOLD_MAX) this.#mismatches.shift();
+    if (this.#mismatches.length > REPORTED_MAX) this.#mismatches.shift();
     const reasonOf = (digest: SlotDigest) =>
-      `at lsn ${lsn} it is not like other copies: ${textOf(digest)} instead of ${textOf(right)}`;
+      `at lsn ${lsn} it differs from the other replicas: ${textOf(digest)} instead of ${textOf(right)}`;
     for (const [follower, digest] of wrong) this.parts.wrong(follower, reasonOf(digest));
     if (mineIsWrong) engine.distrust(slot, reasonOf(mine));
   }
 }
 
-/** The digest of a copy; undefined while the copy is of no use, or a snapshot has mixed states of several moments. */
+/** The digest of a replica; undefined while it is unusable, or fuzzy after a snapshot. */
 export function digestOf(engine: Engine, slot: number): SlotDigest | undefined {
   const { damage, busy } = engine.slot(slot);
   const digest = damage === undefined && busy === undefined ? engine.digestAt(slot) : undefined;
   return digest && { slot, ...digest };
 }
 
-/** The digest of most copies. Without a majority it is the owner's, because clients were answered from that copy. */
+/** The majority's digest. Without a majority it is the owner's, because clients have read that replica. */
 function rightOf(owners: SlotDigest, others: readonly SlotDigest[]): SlotDigest {
   const all = [owners, ...others];
   return all.find((each) => 2 * all.filter((other) => areSame(each, other)).length > all.length) ?? owners;

@@ -1,3 +1,5 @@
+/** Deletes orphaned replicas: those that the ring no longer assigns to this node. */
+
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
@@ -19,11 +21,11 @@ import { cluster } from "../rpc/server_messages.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { MayDeleteReply, MayDeleteRequest, OldCopy } from "../../proto/gen/kv/v1/cluster.ts";
 
-const LOOK_EVERY_MS = 3000;
+const SCAN_PERIOD_MS = 3000;
 const ASK_AGAIN_MS = 200;
 const CALL_TIMEOUT_MS = 1000;
-/** Each costs a sync, and the time to take its keys out of memory. */
-const DELETED_PER_LOOK_MAX = 32;
+/** Each costs an fsync, and the time to remove its keys from memory. */
+const DELETED_PER_SCAN_MAX = 32;
 
 interface LeftoversParts extends Pick<World, "clock" | "log" | "transport"> {
   readonly self: NodeRef;
@@ -32,7 +34,7 @@ interface LeftoversParts extends Pick<World, "clock" | "log" | "transport"> {
   readonly replica: Replica;
 }
 
-/** A copy that the ring has no use for, with the slot's owner and the entry that says so. */
+/** An orphaned replica, with the slot's owner and the ring entry that orphans it. */
 interface Leftover {
   readonly slot: number;
   readonly owner: NodeRef;
@@ -40,21 +42,21 @@ interface Leftover {
 }
 
 /**
- * Deletes copies of slots that this node neither owns nor is to follow. For each one, the slot's owner must agree
- * first. Keeps all others as they are. As an owner, answers other nodes that ask for the same.
+ * Deletes replicas of slots that this node neither owns nor should follow, once each slot's owner has agreed. As an
+ * owner, it answers the same request from other nodes.
  */
 export class Leftovers {
   readonly #cancel: Cancel;
   /**
-   * The entries of the copies that the last look found, by slot. When two looks in a row find a copy useless,
-   * by the same entry, this node asks the owner.
+   * The ring entries of the orphans that the last scan found, by slot. The owner is asked when two scans in a row
+   * find an orphan under the same entry.
    */
   #before = new Map<number, SlotEntry>();
   #busy = false;
   #stopped = false;
 
   constructor(private readonly parts: LeftoversParts) {
-    this.#cancel = parts.clock.every(LOOK_EVERY_MS, () => void this.#look());
+    this.#cancel = parts.clock.every(SCAN_PERIOD_MS, () => void this.#scan());
   }
 
   stop(): void {
@@ -63,8 +65,8 @@ export class Leftovers {
   }
 
   /**
-   * The node has left: deletes what its owners allow, without waiting for a second look, and stops. Copies that are not
-   * deleted `withinMs` stay in the folder.
+   * For a node that has left: deletes what the owners allow without a second scan, and stops. Replicas that are not
+   * deleted `withinMs` stay in the directory.
    */
   async settle(withinMs: number): Promise<void> {
     const { clock, engine, log, ownership } = this.parts;
@@ -75,11 +77,11 @@ export class Leftovers {
     this.stop();
     const kept = ownership.ring === undefined ? [] : this.#found(ownership.ring);
     if (kept.length === 0) return;
-    const message = "copies stay in the folder, because their owners still need them or did not answer";
+    const message = "replicas stay in the directory, because their owners still need them or did not reply";
     log("info", message, { slots: slotRuns(kept.map(({ slot }) => slot)) });
   }
 
-  /** An owner's answer to a node that would delete its copies: of which slots it may. */
+  /** As an owner: says which of these replicas the asking node may delete. */
   answer({ from, to, copies }: MayDeleteRequest): MayDeleteReply {
     const { self, log, ownership: { owners } } = this.parts;
     checkMeant(to, self);
@@ -89,7 +91,7 @@ export class Leftovers {
       const slot = copy.position?.slot ?? -1;
       const reason = whyKept(owners.get(slot), from, copy);
       if (reason === undefined) slots.push(slot);
-      else log("debug", "an old copy is to be kept", { slot, node: from.id, reason });
+      else log("debug", "an orphaned replica must be kept", { slot, node: from.id, reason });
     }
     return { slots };
   }
@@ -98,7 +100,7 @@ export class Leftovers {
     const { clock, engine, ownership } = this.parts;
     while (ownership.ring !== undefined && !this.#stopped) {
       const found = this.#found(ownership.ring);
-      // A copy that is being set aside is found again when that is done.
+      // A replica that is being quarantined is found again afterwards.
       const isBusy = ownership.ring.slots.some((_, slot) => engine.slot(slot).busy !== undefined);
       if (found.length === 0 && !isBusy) return;
       await this.#deleteAgreed(ownership.ring, found);
@@ -106,9 +108,9 @@ export class Leftovers {
     }
   }
 
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     const { self, ownership: { ring } } = this.parts;
-    // A node that is not listed is about to join, and will need what it has.
+    // A node that is not listed is about to join, and will need its replicas.
     if (ring === undefined || addressOf(ring, self) === undefined) return this.#before.clear();
     const found = this.#found(ring);
     const lasting = found.filter(({ slot, entry }) => isSame(this.#before.get(slot), entry));
@@ -133,14 +135,14 @@ export class Leftovers {
       for (const { slot, entry } of leftovers) this.parts.replica.setAsideIfAhead(slot, entry);
       const byOwner = Map.groupBy(leftovers, ({ owner }) => keyOf(owner));
       const agreed = await Promise.all([...byOwner.values()].map((each) => this.#ask(ring, each)));
-      await this.#delete(ring, agreed.flat().slice(0, DELETED_PER_LOOK_MAX));
+      await this.#delete(ring, agreed.flat().slice(0, DELETED_PER_SCAN_MAX));
     } catch (error) {
-      this.parts.log("debug", "old copies are not deleted yet", { error: messageOf(error) });
+      this.parts.log("debug", "orphaned replicas are not deleted yet", { error: messageOf(error) });
     }
     this.#busy = false;
   }
 
-  /** Asks the owner of all these slots; returns the copies that may be deleted. */
+  /** Asks the owner of these slots, and returns the replicas that may be deleted. */
   async #ask(ring: Ring, leftovers: readonly Leftover[]): Promise<readonly Leftover[]> {
     const { self, transport, replica, engine, log } = this.parts;
     const to = leftovers[0]!.owner;
@@ -155,12 +157,12 @@ export class Leftovers {
       return leftovers.filter(({ slot }) => slots.includes(slot));
     } catch (error) {
       const fields = { node: to.id, error: messageOf(error) };
-      log("debug", "an owner does not say whether copies may be deleted", fields);
+      log("debug", "an owner did not reply whether replicas may be deleted", fields);
       return [];
     }
   }
 
-  /** The agreement is void as soon as a newer ring is known: then all of it is looked at anew. */
+  /** A newer ring voids the agreement; the next scan starts over. */
   async #delete(asked: Ring, agreed: readonly Leftover[]): Promise<void> {
     const { engine, replica, ownership } = this.parts;
     if (this.#stopped || ownership.ring !== asked) return;
@@ -177,12 +179,12 @@ export class Leftovers {
 
   #tellDeleted(deleted: readonly number[], keys: number): void {
     const slots = slotRuns(deleted.toSorted((a, b) => a - b));
-    const message = "copies of slots that have moved away are deleted";
+    const message = "orphaned replicas are deleted";
     this.parts.log(keys > 0 ? "info" : "debug", message, { slots, keys });
   }
 }
 
-/** Nobody can tell what a damaged copy had: it stays. */
+/** The content of a corrupt replica is unknown, so it stays. */
 function isHeld({ lastLsn, keys, damage, busy }: SlotView): boolean {
   return damage === undefined && busy === undefined && (lastLsn > 0 || keys > 0);
 }
@@ -192,12 +194,12 @@ function isSame(a: SlotEntry | undefined, b: SlotEntry): boolean {
 }
 
 /**
- * Why the copy has to be kept; undefined: it may be deleted.
+ * Why the replica must be kept; undefined: it may be deleted.
  *
- * - Whatever ring is written next, only nodes that count here are in sync in it. A node that is to follow later is asked
- *   first what it has.
- * - Until all that are to follow are in sync, the copy may be the only one besides the owner's.
- * - If the copy may have records that the slot's history lacks, it has to lie in the folder aside/ first.
+ * - Any future ring has only members of the effective in-sync set in sync. A node that follows later is first asked
+ *   what it has.
+ * - Until all intended followers are in sync, this may be the only replica besides the owner's.
+ * - A replica that may have records which the slot's history lacks must be quarantined in aside/ first.
  */
 export function whyKept(
   owner: SlotOwner | undefined,
@@ -205,12 +207,12 @@ export function whyKept(
   { position, isrSeq, aside }: OldCopy,
 ): string | undefined {
   const lastLsn = position?.runLsns.at(-1);
-  if (position === undefined || lastLsn === undefined) return "it is not said what it has";
+  if (position === undefined || lastLsn === undefined) return "the request lacks its position";
   if (owner?.epoch !== position.epoch || !owner.canAnswer) return "the slot is not served here in that epoch";
   const { inSync } = owner;
   if (inSync.isrSeq !== isrSeq) return "the ring is another one here";
   if (inSync.followers.some(({ ref }) => ref.id === id)) return "it is in sync, or is to be";
-  if (position.damaged) return "it is damaged: nobody knows what it had";
+  if (position.damaged) return "it is corrupt, so its content is unknown";
   if (lastLsn === 0) return undefined;
   if (inSync.followers.some(({ inRing }) => !inRing)) return "others are to have it first";
   if (aside) return undefined;

@@ -1,4 +1,4 @@
-/** The stream from an owner process to one process that copies its slots: records, heartbeats, acknowledgements. */
+/** The stream from an owner to one follower process: records, heartbeats and acknowledgements. */
 
 import { assert, known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
@@ -22,7 +22,7 @@ import type {
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
-/** A message to a follower that says nothing. */
+/** An empty message to a follower. */
 export const NOTHING: ReplicateBatch = {
   from: undefined,
   to: undefined,
@@ -38,22 +38,25 @@ export const NOTHING: ReplicateBatch = {
   committedLsns: [],
 };
 
-/** A batch is sent when it has reached this. */
+/** A batch is sent when it reaches this size. */
 const BATCH_BYTES = 256 << 10;
-/** No more than this is sent before it is acknowledged, so that a slow follower fills no memory. */
+/** The limit on unacknowledged bytes, so that a slow follower does not fill the memory. */
 const WINDOW_BYTES = 4 << 20;
 /**
- * A batch tells the commits of so many slots. Under load each then has several records, which cost the follower less
- * together. It tells more if too many slots would wait: a heartbeat has all of them applied in one step.
+ * A batch carries the commit positions of this many slots, so that under load the follower applies several records
+ * per slot at once. It carries more if too many slots are waiting: the next heartbeat would have them all applied
+ * in one turn.
  */
-const [TOLD_SLOTS, UNTOLD_SLOTS_MAX] = [16, 128];
-/** During a transfer, records gather so long unless a write waits for them. Each batch costs both ends a turn. */
+const [REPORTED_SLOTS, UNREPORTED_SLOTS_MAX] = [16, 128];
+/**
+ * During a snapshot, records gather for this long unless a write waits for them. Each batch costs both ends a turn.
+ */
 const GATHER_MS = 25;
 const REOPEN_MS = 100;
-/** Twice as long after each further refusal: what does not fit on the follower's disk would be sent without end. */
+/** The backoff doubles with each refusal: a slot that does not fit on the follower's disk would be sent endlessly. */
 const ASK_AGAIN_MS = 100;
 const ASK_AGAIN_MS_MAX = 60_000;
-/** A copy that cannot be read does not get better: the slot gets another owner, or is salvaged. */
+/** An unreadable replica does not recover by itself: the slot gets another owner, or is salvaged. */
 const UNREADABLE_MS = 1000;
 
 export interface LinkParts extends Pick<World, "clock" | "random" | "transport" | "log"> {
@@ -61,9 +64,9 @@ export interface LinkParts extends Pick<World, "clock" | "random" | "transport" 
   readonly engine: Engine;
   readonly budget: TransferBudget;
   readonly ownership: Ownership;
-  /** How long copies took to answer heartbeats. */
+  /** The round-trip times of heartbeats. */
   readonly answerTimes: Histogram;
-  /** Told the digest of the follower's copy, from when it had committed what the heartbeat named. */
+  /** Called with the follower's digest at the commit position that the heartbeat named. */
   readonly compared: (progress: Progress, digest: SlotDigest) => void;
   /** Something changed that may call for a proposal to the master. */
   readonly wake: () => void;
@@ -75,10 +78,10 @@ interface SentHeartbeat {
   readonly copies: readonly Progress[];
 }
 
-/** When its batch is acknowledged, the copy has everything through `lsn` on stable storage. */
+/** Once its batch is acknowledged, the follower has everything through `lsn` durably. */
 interface Mark {
   readonly progress: Progress;
-  /** It says nothing if the copy has begun anew since. */
+  /** The mark is void if the follower's session has changed since. */
   readonly session: number;
   readonly lsn: number;
 }
@@ -91,15 +94,15 @@ interface SentBatch {
 }
 
 /**
- * Keeps one stream open as long as there are slots. If it breaks, a new one is opened. Then the owner asks for each
- * slot where the follower's log ends, and sends what is missing.
+ * Keeps one stream open while it has slots, and reopens it when it breaks. The owner then asks where the follower's
+ * log of each slot ends, and sends what is missing.
  */
 export class Link implements Incoming<ReplicateReply> {
   readonly #slots = new Map<number, Progress>();
-  /** Copies for which there may be records to send. */
+  /** Followers for which there may be records to send. */
   #ready = new Set<Progress>();
-  /** These copies wait to hear that what they have acknowledged is committed. The first has waited longest. */
-  readonly #untold = new Set<Progress>();
+  /** Followers that have yet to hear of a commit, the longest waiting first. */
+  readonly #unreported = new Set<Progress>();
   readonly #snapshots: SnapshotSender;
   #outgoing: Outgoing<ReplicateBatch> | undefined;
   #cancelReopen: Cancel | undefined;
@@ -109,7 +112,7 @@ export class Link implements Incoming<ReplicateReply> {
   #sentNumber = 0;
   /** Sum over #sent. */
   #unackedBytes = 0;
-  /** Not answered yet, by number. */
+  /** Heartbeats in flight, by number. */
   readonly #heartbeats = new Map<number, SentHeartbeat>();
   #heartbeatNumber = 0;
   readonly #patience = new Patience();
@@ -129,19 +132,19 @@ export class Link implements Incoming<ReplicateReply> {
     return this.#slots;
   }
 
-  /** Whole copies that are on their way; undefined while there are none. */
+  /** The snapshots in progress; undefined if there are none. */
   get transfer(): TransferStatus | undefined {
     return this.#snapshots.progress;
   }
 
-  /** Since when the follower gets whole copies, or puts them in place. Undefined: it has them all. */
+  /** Since when the follower has been receiving or installing snapshots; undefined if it is not. */
   get fetchingSinceMs(): number | undefined {
-    const isInstalled = ({ isCopied, phase }: Progress) => !isCopied || phase === "streaming";
+    const isInstalled = ({ isSnapshotting, phase }: Progress) => !isSnapshotting || phase === "streaming";
     const isFetching = this.#snapshots.isBusy || !this.#slots.values().every(isInstalled);
     return isFetching ? this.#snapshots.sinceMs : undefined;
   }
 
-  /** Brings the copy to its owner's log from now on. */
+  /** Starts to replicate the slot to this follower. */
   follow(progress: Progress): void {
     this.leave(progress.slot);
     this.#slots.set(progress.slot, progress);
@@ -157,7 +160,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#restart(progress);
   }
 
-  /** Ends the stream for good. A follower that still counts is not reached any more. */
+  /** Closes the stream for good. A follower that is still in sync becomes unreachable. */
   close(): void {
     this.#closed = true;
     this.#cancelReopen?.();
@@ -167,7 +170,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#outgoing?.end();
   }
 
-  /** Records of the slots were written to the own log; they go out before that is synced. */
+  /** Records of these slots are in the owner's log file. They are sent before its fsync. */
   written(slots: Iterable<number>): void {
     let isFollowed = false;
     for (const slot of slots) {
@@ -180,7 +183,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#flush();
   }
 
-  /** The follower's copy of the slot is wrong: it has to be replaced. */
+  /** Tells the follower that its replica differs, and must be replaced. */
   mismatched({ slot, owner: { epoch } }: Progress, reason: string): void {
     this.#send({ mismatch: { slot, epoch, reason } });
   }
@@ -190,7 +193,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const { slot, epoch, reason } of reply.refusals) this.#refused(slot, epoch, reason);
     for (const position of reply.positions) this.#positioned(position);
     if (reply.synced > 0) this.#acked(reply.synced);
-    if (reply.heartbeat !== undefined) this.#promised(reply.heartbeat);
+    if (reply.heartbeat !== undefined) this.#leaseRenewed(reply.heartbeat);
   }
 
   drained(): void {
@@ -207,7 +210,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#unackedBytes = 0;
     this.#heartbeats.clear();
     this.#ready.clear();
-    this.#untold.clear();
+    this.#unreported.clear();
     this.#snapshots.clear();
     for (const progress of this.#slots.values()) progress.restart();
     this.#down();
@@ -239,25 +242,25 @@ export class Link implements Incoming<ReplicateReply> {
     if (sent === false) this.#blocked = true;
   }
 
-  // Heartbeats: each asks for the follower's promises of all slots, and an answer counts from when it was sent.
+  // Heartbeats renew the leases of all slots. A lease counts from when its heartbeat was sent.
 
-  /** To be called several times within a promise. `comparedSlot`: of which the follower is to tell the digest. */
+  /** Called several times per lease. The follower also returns its digest of `comparedSlot`. */
   heartbeat(comparedSlot?: number): void {
     this.#beat(comparedSlot);
-    for (const progress of this.#slots.values()) progress.lookAgain();
+    for (const progress of this.#slots.values()) progress.recheck();
     this.#ask();
   }
 
-  /** Sends one for the slots whose answers wait for it. If another is under way, this one follows it. */
+  /** Sends a heartbeat for the slots whose replies wait for one. If another is in flight, this one follows it. */
   confirm(): void {
     if (this.#heartbeats.size > 0) return;
-    const copies = [...this.#slots.values()].filter(({ counts, promisedUntilMs, owner }) =>
-      counts && promisedUntilMs <= owner.awaitedMs
+    const copies = [...this.#slots.values()].filter(({ counts, leaseUntilMs, owner }) =>
+      counts && leaseUntilMs <= owner.awaitedMs
     );
     this.#beat(undefined, copies);
   }
 
-  /** Answers to what was sent so far do not count. */
+  /** Replies to the heartbeats in flight no longer grant leases. */
   voidHeartbeats(): void {
     this.#heartbeats.clear();
     for (const progress of this.#slots.values()) progress.askedMs = undefined;
@@ -278,7 +281,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#send({ heartbeat: { number, slots, epochs, committedLsns, comparedSlot, transfer, clocksMs } });
   }
 
-  #promised(reply: HeartbeatReply): void {
+  #leaseRenewed(reply: HeartbeatReply): void {
     const { number, refusedSlots, refusedEpochs, releasedSlots, digest, stopping } = reply;
     const heartbeat = this.#heartbeats.get(number);
     if (heartbeat === undefined) return;
@@ -290,7 +293,7 @@ export class Link implements Incoming<ReplicateReply> {
     const released = new Set(releasedSlots);
     for (const progress of heartbeat.copies) {
       const { owner, slot } = progress;
-      // The answer counts for the epoch that was named.
+      // The reply counts only for the epoch that the heartbeat named.
       if (this.#slots.get(slot) !== progress) continue;
       progress.askedMs = undefined;
       progress.downSinceMs = undefined;
@@ -301,14 +304,14 @@ export class Link implements Incoming<ReplicateReply> {
         continue;
       }
       if (released.has(slot)) owner.released();
-      owner.promised(progress, heartbeat.sentMs, heartbeat.sentWallMs);
+      owner.leaseRenewed(progress, heartbeat.sentMs, heartbeat.sentWallMs);
       if (digest?.slot === slot) this.parts.compared(progress, digest);
     }
     if (stopping) this.parts.wake();
     this.confirm();
   }
 
-  // Where the follower's logs end, and how each goes on.
+  // Catching up.
 
   /** Asks for the positions that are unknown. */
   #ask(): void {
@@ -328,7 +331,7 @@ export class Link implements Incoming<ReplicateReply> {
     const way = progress.catchUp(position, clock.monotonicMs());
     if (way.kind === "unusable" || way.kind === "ahead") return wake();
     if (way.kind === "snapshot") {
-      // An owner that is starting may not know yet how far its slot was committed: its snapshot would be too old.
+      // A starting owner may not know yet how far its slot was committed, so its snapshot could be too old.
       if (progress.owner.state === "serving") return this.#snapshots.add(progress, way.since);
       return progress.restart(clock.monotonicMs() + ASK_AGAIN_MS);
     }
@@ -344,7 +347,7 @@ export class Link implements Incoming<ReplicateReply> {
     const progress = this.#slots.get(slot);
     if (progress === undefined) return;
     const { clock, log, ownership } = this.parts;
-    // What was under way behind a refusal is refused, too.
+    // Whatever was in flight after a refusal is refused too.
     if (progress.phase === "unknown") return void ownership.heard(slot, epoch);
     const askAgainMs = Math.min(ASK_AGAIN_MS_MAX, ASK_AGAIN_MS * 2 ** progress.refusals++);
     const level = progress.refusals === STUCK_REFUSALS ? "warn" : "debug";
@@ -357,7 +360,7 @@ export class Link implements Incoming<ReplicateReply> {
   #restart(progress: Progress, askAtMs = 0): void {
     progress.restart(askAtMs);
     this.#ready.delete(progress);
-    this.#untold.delete(progress);
+    this.#unreported.delete(progress);
     this.#snapshots.drop(progress);
   }
 
@@ -384,7 +387,7 @@ export class Link implements Incoming<ReplicateReply> {
     });
   }
 
-  /** Sends one batch after the other, as long as the stream takes it. */
+  /** Sends batches while the stream and the window take them. */
   #sendReady(): void {
     while (
       this.#ready.size > 0 && !this.#blocked && this.#outgoing !== undefined &&
@@ -396,12 +399,12 @@ export class Link implements Incoming<ReplicateReply> {
     }
   }
 
-  /** The records of the next batch, which must be used at once. */
+  /** The records of the next batch. They must be used in this turn. */
   #collect(): { readonly records: EncodedRecord[]; readonly marks: Mark[] } {
     const records: EncodedRecord[] = [];
     const marks: Mark[] = [];
     let bytes = 0;
-    // A new Set costs far less than to empty this one.
+    // A new Set costs far less than clearing this one.
     const ready = [...this.#ready];
     let taken = 0;
     while (taken < ready.length && bytes < BATCH_BYTES) {
@@ -416,7 +419,7 @@ export class Link implements Incoming<ReplicateReply> {
       if (progress.nextLsn > first) {
         marks.push({ progress, session: progress.session, lsn: progress.nextLsn - 1 });
       }
-      // Behind the others: one slot that always has more to send must not keep them waiting.
+      // To the back of the queue: a slot that always has more must not starve the others.
       if (bytes >= BATCH_BYTES) ready.push(progress);
       else if (progress.fallenBehind) progress.restart();
     }
@@ -425,14 +428,18 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   #sendRecords(records: Uint8Array, marks: readonly Mark[]): void {
-    const told = [...this.#untold.values().take(Math.max(TOLD_SLOTS, this.#untold.size - UNTOLD_SLOTS_MAX))];
-    for (const progress of told) this.#untold.delete(progress);
+    const told = [
+      ...this.#unreported.values().take(
+        Math.max(REPORTED_SLOTS, this.#unreported.size - UNREPORTED_SLOTS_MAX),
+      ),
+    ];
+    for (const progress of told) this.#unreported.delete(progress);
     const committedSlots = told.map(({ slot }) => slot);
     const committedLsns = told.map(({ owner }) => owner.committedLsn);
     this.#send({ number: this.#sending(records, marks, false), records, committedSlots, committedLsns });
   }
 
-  /** Sends a part of a snapshot. When all of it is in place the follower tells where its log ends. */
+  /** Sends a part of a snapshot. Once it is installed, the follower reports where its log ends. */
   #sendPart(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void {
     const { slot, owner: { epoch } } = progress;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
@@ -443,7 +450,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });
   }
 
-  /** Returns the number of the batch, which is to be sent now. */
+  /** Returns the number of the batch, which must be sent now. */
   #sending({ length: bytes }: Uint8Array, marks: readonly Mark[], isOfSnapshot: boolean): number {
     const number = ++this.#sentNumber;
     this.#sent.push({ number, bytes, marks, isOfSnapshot });
@@ -451,7 +458,7 @@ export class Link implements Incoming<ReplicateReply> {
     return number;
   }
 
-  /** All batches through this one are on stable storage there. */
+  /** The follower has fsynced all batches through this one. */
   #acked(number: number): void {
     const count = this.#sent.findLastIndex((batch) => batch.number <= number) + 1;
     const acked = this.#sent.splice(0, count);
@@ -463,7 +470,7 @@ export class Link implements Incoming<ReplicateReply> {
       for (const { progress, session, lsn } of marks) {
         if (progress.session !== session) continue;
         progress.acked(lsn, nowMs);
-        this.#untold.add(progress);
+        this.#unreported.add(progress);
         owners.push(progress.owner);
       }
     }

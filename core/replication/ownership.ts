@@ -1,37 +1,45 @@
+/** Which slots this process owns, the highest epoch that it knows of each, and the leases that it has granted. */
+
 import { assert, known } from "../platform/assert.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Cancel, Clock, Log } from "../platform/ports.ts";
-import { type GivenPromises, type OwnerParts, SlotOwner } from "./slot_owner.ts";
+import { type GrantedLeases, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
 import { type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
-interface OwnershipParts extends Omit<OwnerParts, "promises" | "clocks"> {
+interface OwnershipParts extends Omit<OwnerParts, "leases" | "clocks"> {
   readonly msn: number;
   readonly log: Log;
 }
 
 /**
- * Knows who owns each slot, from rings and from messages. A message of a new owner often comes before the ring that names
- * it, so both count: the highest epoch wins.
+ * Knows who owns each slot, from rings and from messages. A new owner's message often arrives before the ring that
+ * names it, so both count, and the highest epoch wins.
  *
- * All of this lives as long as the process. An earlier process may have given promises, so a start begins with a promise
- * for every slot. Owners address a process by the incarnation that the ring lists, so none of an older ring reaches this
- * one.
+ * None of this is stored. An earlier process may have granted leases, so a process starts as if it had just granted
+ * one for every slot. Owners address a follower by its incarnation, so no owner of an older ring reaches this
+ * process.
  */
-export class Ownership implements GivenPromises {
-  /** Copies that an operator made the slot's state. */
+export class Ownership implements GrantedLeases {
+  /** Replicas that an operator has forced to become the state of their slots. */
   readonly salvages: Salvages;
   readonly clocks: SlotClocks;
-  /** By slot: whoever speaks in a lower epoch is a deposed owner, and is refused. Never falls. lastEpoch <= highest */
+  /**
+   * By slot: the fence. A message of a lower epoch comes from a deposed owner. Never decreases. lastEpoch <=
+   * highest
+   */
   readonly #highest: Float64Array;
-  /** By slot: this process has promised to serve it not before; by the monotonic clock. Infinity: it knows no ring yet. */
+  /**
+   * By slot: the end of the last lease that this process has granted, by the monotonic clock. Infinity: no ring is
+   * known yet.
+   */
   readonly #notBeforeMs: Float64Array;
-  /** By slot: the last epoch in which this process was entitled to answer; 0: none. entitled <= highest */
+  /** By slot: the last epoch in which this process was entitled to serve; 0: none. entitled <= highest */
   readonly #entitled: Float64Array;
   /** The slots of which this process has had the whole log as a follower. */
   readonly #confirmed = new Set<number>();
@@ -39,16 +47,16 @@ export class Ownership implements GivenPromises {
   readonly #owners = new Map<number, SlotOwner>();
   readonly #startMs: number;
   readonly #rings = new Listeners<[ring: Ring]>();
-  /** Told of each newer ring, and when a slot has got its owner later. */
+  /** Fires for each newer ring, and when a slot gets its owner later. */
   readonly onRing = this.#rings.add;
   readonly #ends = new Listeners<[slot: number]>();
-  /** Told when this process does not own a slot any more. */
+  /** Fires when this process no longer owns a slot. */
   readonly onEnd = this.#ends.add;
   readonly #answered = new Listeners<[]>();
-  /** Told that the answers of writes may leave. Whoever is told must not begin an operation. */
+  /** Fires when replies to writes may be sent. Listeners must not start an operation. */
   readonly onAnswered = this.#answered.add;
   #ring: Ring | undefined;
-  /** How often this process has begun to own a slot. */
+  /** How often this process has become the owner of a slot. */
   begun = 0;
   lapses = 0;
 
@@ -70,7 +78,7 @@ export class Ownership implements GivenPromises {
     engine.onFailure((error) => {
       for (const slot of this.#owners.keys()) this.#end(slot, `the storage has failed: ${error.message}`);
     });
-    engine.onDamage((slot, { reason }) => this.#end(slot, `its copy is damaged: ${reason}`));
+    engine.onDamage((slot, { reason }) => this.#end(slot, `its replica is corrupt: ${reason}`));
   }
 
   /** The newest ring that was adopted. */
@@ -78,7 +86,7 @@ export class Ownership implements GivenPromises {
     return this.#ring;
   }
 
-  /** How long a promise holds; 0 as long as no ring is known, and then none can be given. */
+  /** The lease duration; 0 until a ring is known, and so no lease can be granted. */
   get promiseMs(): number {
     return this.#ring?.promiseMs ?? 0;
   }
@@ -99,20 +107,20 @@ export class Ownership implements GivenPromises {
     return this.#owners.get(slot) ?? this.refuse(slot);
   }
 
-  /** Commits what is in sync. The answers leave first, so clients go on while the records are applied. */
+  /** Commits what is in sync. The replies are sent first, so clients go on while the records are applied. */
   advance(owners: readonly Pick<SlotOwner, "answer" | "advance">[]): void {
     for (const owner of owners) owner.answer();
     this.#answered.tell();
     for (const owner of owners) owner.advance();
   }
 
-  /** Says why this process does not own the slot. */
+  /** Throws the reason why this process does not serve the slot. */
   refuse(slot: number): never {
     if (!this.#isOurs(slot)) {
       const fields = { slot, ringVersion: this.#ring?.version ?? 0 };
       throw new KvError("wrong-owner", `slot ${slot} is not owned by this node`, fields);
     }
-    // While only a message has told of a later owner, the client has no newer ring to ask for.
+    // If only a message has revealed a later owner, the client has no newer ring to ask for.
     const code = this.parts.engine.slot(slot).damage === undefined ? "unavailable" : "damaged";
     throw new KvError(code, `slot ${slot} is not served now: ${this.why(slot)}`, { slot });
   }
@@ -122,13 +130,15 @@ export class Ownership implements GivenPromises {
     const owner = this.#owners.get(slot);
     if (owner !== undefined) return owner.why;
     if (!this.#isOurs(slot)) return "the ring does not list this process yet";
-    if (this.salvages.isRunning(slot)) return "its copy is being taken as it is, by an operator's will";
+    if (this.salvages.isRunning(slot)) {
+      return "its replica is being salvaged, because an operator forced this owner";
+    }
     const { damage, busy } = this.parts.engine.slot(slot);
-    if (damage !== undefined) return `its copy is damaged: ${damage.reason}`;
+    if (damage !== undefined) return `its replica is corrupt: ${damage.reason}`;
     return busy ?? `an owner of epoch ${this.#highest[slot]} is known`;
   }
 
-  /** Takes up what a newer ring gives to this process, and ends what it does not. */
+  /** Starts the slots that a newer ring gives to this process, and ends those that it takes away. */
   adopt(ring: Ring): void {
     if (ring.version <= (this.#ring?.version ?? 0)) return;
     if (this.#ring === undefined) this.#notBeforeMs.fill(this.#startMs + ring.promiseMs);
@@ -140,7 +150,7 @@ export class Ownership implements GivenPromises {
     this.#rings.tell(ring);
   }
 
-  /** A message says that the slot has an owner in this epoch. False: that one is deposed, a later one is known. */
+  /** A message comes from an owner of this epoch. Returns false if a later one is known. */
   heard(slot: number, epoch: number): boolean {
     const before = this.#highest[slot];
     if (before === undefined || !(epoch >= 0)) {
@@ -159,8 +169,8 @@ export class Ownership implements GivenPromises {
     return this.#highest[slot]!;
   }
 
-  /** Promises the owner that was just heard not to serve the slot, from now on. */
-  promise(slot: number, nowMs: number): void {
+  /** Grants the owner that was just heard a lease, from now on. */
+  grantLease(slot: number, nowMs: number): void {
     const untilMs = nowMs + this.promiseMs;
     this.#notBeforeMs[slot] = Math.max(this.#notBeforeMs[slot]!, untilMs);
   }
@@ -174,12 +184,12 @@ export class Ownership implements GivenPromises {
     this.#entitled[slot] = epoch;
   }
 
-  /** Whether this process was the owner of the epoch before, and was entitled to answer in it. */
+  /** Whether this process was entitled to serve in the previous epoch. */
   wasEntitledBefore(slot: number, epoch: number): boolean {
     return this.#entitled[slot] === epoch - 1 && epoch > 1;
   }
 
-  /** The log here is the owner's, and has all that was ever acknowledged. */
+  /** This replica has the owner's log, with every acknowledged write. */
   confirmed(slot: number): void {
     this.#confirmed.add(slot);
   }
@@ -209,16 +219,16 @@ export class Ownership implements GivenPromises {
         "from an old copy?";
       return log("error", message, { slot, logEpoch: lastEpoch, ringEpoch: epoch });
     }
-    // Given by force: whatever is here becomes the state with which the lineage begins.
+    // A forced owner: whatever this replica has becomes the start of the lineage.
     if (committedEpoch < lineage || this.salvages.isRunning(slot)) {
       return void this.salvages.begin(slot, lineage);
     }
     if (damage !== undefined) return;
-    assert(busy === undefined, "the copy of a member in sync is never replaced");
+    assert(busy === undefined, "an in-sync replica is never replaced");
     this.begun++;
     this.#owners.set(
       slot,
-      new SlotOwner({ ...this.parts, promises: this, clocks: this.clocks }, slot, epoch, lineage),
+      new SlotOwner({ ...this.parts, leases: this, clocks: this.clocks }, slot, epoch, lineage),
     );
   }
 
@@ -230,7 +240,7 @@ export class Ownership implements GivenPromises {
     this.#ends.tell(slot);
   }
 
-  /** The copies are of their lineages now, or it is time to try again. */
+  /** The salvages have ended, or are due to be retried. */
   #salvaged(slots: readonly number[]): void {
     const ring = known(this.#ring, "the ring that gave the slots to this process");
     for (const slot of slots) {
@@ -240,29 +250,29 @@ export class Ownership implements GivenPromises {
   }
 }
 
-/** Why a copy cannot be used as it is; empty: it can. */
+/** Why a replica cannot be used as it is; empty if it can. */
 export function whyUnusable({ damage, busy }: SlotView): string {
   if (damage !== undefined) return `${damage.reason} (${damage.file}, byte ${damage.offset})`;
   return busy ?? "";
 }
 
-/** At most so many lost keys are told one by one. */
-const TOLD_MAX = 1000;
+/** At most this many lost keys are reported by name. */
+const REPORTED_MAX = 1000;
 const RETRY_MS = 1000;
 
 /**
- * Makes this node's copies the state of their slots, because an operator forced it to be the owner. Remembers what
- * became of each as long as the process lives.
+ * Makes this node's replicas the state of their slots, after an operator has forced it to be their owner. Keeps a
+ * report of each for the life of the process.
  */
 class Salvages {
   readonly #reports = new Map<number, SalvageReport>();
   readonly #running = new Set<number>();
-  /** Not told yet. */
+  /** Not reported yet. */
   readonly #ended: number[] = [];
   readonly #retries = new Set<Cancel>();
   #stopped = false;
 
-  /** @param ended the copies are of their lineages now, or it is time to try again */
+  /** @param ended called when the salvages have ended, or are due to be retried */
   constructor(
     private readonly engine: Engine,
     private readonly clock: Clock,
@@ -278,7 +288,7 @@ class Salvages {
     return this.#running.has(slot);
   }
 
-  /** Makes what the node has of the slot its state at the start of the lineage. */
+  /** Makes this node's replica the slot's state at the start of the lineage. */
   async begin(slot: number, lineage: number): Promise<void> {
     if (this.#running.has(slot)) return;
     this.#running.add(slot);
@@ -287,7 +297,7 @@ class Salvages {
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
       const { kept, lost } = await this.engine.rescue.salvage(slot, lineage);
-      const keys = lost.slice(0, TOLD_MAX).map((key) => bytesFromBinary(key));
+      const keys = lost.slice(0, REPORTED_MAX).map((key) => bytesFromBinary(key));
       const report = {
         lineage,
         lastEpoch,
@@ -298,27 +308,27 @@ class Salvages {
         lost: keys,
       };
       this.#reports.set(slot, report);
-      this.#tell(slot, report);
+      this.#report(slot, report);
       this.#end(slot);
     } catch (error) {
-      this.log("error", "a copy could not be made the slot's state", { slot, error: messageOf(error) });
+      this.log("error", "a replica could not be salvaged", { slot, error: messageOf(error) });
       if (this.engine.failure === undefined && !this.#stopped) this.#retryLater(slot);
     }
   }
 
-  /** Nothing is begun any more. */
+  /** No further salvage starts. */
   stop(): void {
     this.#stopped = true;
     for (const cancel of this.#retries) cancel();
   }
 
-  #tell(slot: number, { lost, keysLost, ...report }: SalvageReport): void {
+  #report(slot: number, { lost, keysLost, ...report }: SalvageReport): void {
     const keys = lost.map((key) => new TextDecoder().decode(key));
     const losses = keysLost === 0 ? {} : { keysLost, keys: JSON.stringify(keys) };
-    this.log("warn", "a copy is used as it is, by an operator's will", { slot, ...report, ...losses });
+    this.log("warn", "an operator forced this replica to become the owner", { slot, ...report, ...losses });
   }
 
-  /** Tells of all together that one checkpoint has ended: whoever hears of it looks at every slot. */
+  /** Reports all slots that one checkpoint has finished together, because the listener scans every slot. */
   #end(slot: number): void {
     this.#running.delete(slot);
     if (this.#ended.push(slot) > 1) return;

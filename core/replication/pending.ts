@@ -1,4 +1,7 @@
-/** Writes between append and commit: what is decided on, who waits for an answer, and how much memory that may take. */
+/**
+ * Records between append and commit: what later writes are decided on, who waits for each, and the memory that they
+ * take.
+ */
 
 import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
@@ -6,7 +9,7 @@ import { NumberMap } from "../platform/number_map.ts";
 import { type LogRecord, RecordKind } from "../storage/log/record.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 
-/** While there are more clients, those that wait for nothing are not remembered. */
+/** Above this many clients, the tables of those with nothing in flight are dropped. */
 const IDLE_CLIENTS_MAX = 64;
 
 /** A record that was appended and is not committed yet. */
@@ -18,14 +21,14 @@ export interface PendingRecord {
   readonly hash: number;
   /** The last record of another key with the same hash. */
   otherKey: PendingRecord | undefined;
-  /** Whether the key has a value after this record. */
+  /** Whether it is a plain put. */
   readonly exists: boolean;
-  /** When that is to be deleted, by the slot's clock; 0: never. */
+  /** The put's expiry time, by the slot's clock; 0: never. */
   readonly dueMs: number;
   /** Those of a record with several; then `key` is "". */
   readonly effects: ReadonlyMap<RowName, Effect> | undefined;
   readonly outcome: number;
-  /** The version that the answer carries: the record's LSN, or the present value's where nothing is changed. */
+  /** The version for the reply: the record's LSN, or the current value's if nothing changes. */
   readonly version: number;
   readonly clientId: string;
   readonly sequence: number;
@@ -33,13 +36,13 @@ export interface PendingRecord {
   readonly reply: Uint8Array | undefined;
   /** See `LogRecord`. */
   readonly requestHash: number;
-  /** Undefined: it has its answer. */
+  /** Undefined once it has its reply. */
   waiter: Waiter | undefined;
-  /** Taken of {@link Uncommitted}. */
+  /** Taken from {@link Uncommitted}. */
   heldBytes: number;
-  /** Retries of the same write, and answers that change nothing and were decided on the state this record makes. */
+  /** Retries of this write, and replies without a record that were decided on its state. */
   others: Waiter[] | undefined;
-  /** The one that was appended behind it. */
+  /** The next record in the log. */
   next: PendingRecord | undefined;
 }
 
@@ -84,7 +87,7 @@ export class PendingRecords {
     return record;
   }
 
-  /** It may be of another slot, if two processes use one client id. */
+  /** The record may be another slot's, if two processes use one client ID. */
   ofWrite(clientId: string, sequence: number): PendingRecord | undefined {
     return this.uncommitted.byWriteId.get(clientId)?.get(sequence);
   }
@@ -131,14 +134,14 @@ export class PendingRecords {
     writes.set(sequence, record);
   }
 
-  /** Adds one more who waits for the record. */
+  /** Adds a waiter to the record. */
   join(record: PendingRecord, waiter: Waiter): void {
     this.#hold(record, 0);
     if (record.others === undefined) record.others = [waiter];
     else record.others.push(waiter);
   }
 
-  /** Takes out the oldest record when its LSN is `throughLsn` or below. */
+  /** Removes the oldest record if its LSN is at most `throughLsn`. */
   takeThrough(throughLsn: number): PendingRecord | undefined {
     const record = this.#oldest;
     if (record === undefined || record.lsn > throughLsn) return undefined;
@@ -150,7 +153,7 @@ export class PendingRecords {
     return record;
   }
 
-  /** Takes out all records from `fromLsn` on, oldest first. */
+  /** Removes all records from `fromLsn` on, and returns them oldest first. */
   takeFrom(fromLsn: number): PendingRecord[] {
     const all = this.#all();
     const taken = all.filter((record) => record.lsn >= fromLsn);
@@ -185,7 +188,7 @@ export class PendingRecords {
     this.uncommitted.byHash.set(hash, record);
   }
 
-  /** Takes the record out, if it is the last one of its key. */
+  /** Unlinks the record, if it is the last one of its key. */
   #unsetLast(record: PendingRecord | undefined): void {
     if (record === undefined) return;
     const { hash, otherKey } = record;
@@ -218,36 +221,36 @@ export class PendingRecords {
     const writes = byWriteId.get(record.clientId);
     if (writes === undefined) return;
     writes.take(record.sequence);
-    // Most clients write again soon, and a new map for each write costs more than the rest of it.
+    // Most clients write again soon, and a new map per write would cost more than the write.
     if (writes.size === 0 && byWriteId.size > IDLE_CLIENTS_MAX) byWriteId.delete(record.clientId);
   }
 }
 
-/** A record, and each who waits for it, takes about so much memory besides key and value. */
+/** About what a record, or a further waiter, takes besides key and value. */
 const OVERHEAD_BYTES = 512;
 /** A slot below this share of the limit may go on writing when the limit is reached. */
 const OWN_SHARE = 1 / 64;
 
 /**
- * The memory that a node's owners use for writes that are not committed yet. The whole node has one limit. Its disk, or
- * that of a copy in sync, may hang for any time while clients go on writing. Twice the limit at most.
- * It also has the tables by which the owners find these writes.
+ * The memory that all owners of a node use for uncommitted writes. A disk here or at a follower may hang for any
+ * time while clients keep writing, so it is limited: to twice `bytesMax` at the very most. The owners also share
+ * its lookup tables.
  */
 export class Uncommitted {
   /**
-   * The last record of each key, by the key's hash: to find a number costs far less than a string. All slots share the
-   * tables, which then stay in the processor's cache.
+   * The last record of each key, by the key's hash: a number is far cheaper to look up than a string. Shared tables
+   * stay in the CPU cache.
    */
   readonly byHash = new NumberMap<PendingRecord>();
-  /** By client id and sequence. */
+  /** By client ID and sequence. */
   readonly byWriteId = new Map<string, NumberMap<PendingRecord>>();
   #bytes = 0;
 
   constructor(readonly bytesMax: number) {}
 
   /**
-   * Whether a slot that holds `ownBytes` of it may append one more write, however large. One that holds little may for
-   * longer: others, whose copies do not answer, must not stop it.
+   * Whether a slot that holds `ownBytes` may append one more write of any size. A slot that holds little may go on
+   * for longer: other slots' stalled followers must not stop it.
    */
   mayTake(ownBytes: number): boolean {
     if (this.#bytes < this.bytesMax) return true;
@@ -258,9 +261,9 @@ export class Uncommitted {
     return this.#bytes;
   }
 
-  /** Why nothing is appended when it is full. */
+  /** The reason for refusing writes while it is full. */
   get why(): string {
-    return `${this.bytesMax} bytes of writes (pendingBytesMax) wait to be stored by this node and the copies in sync`;
+    return `${this.bytesMax} bytes of writes (pendingBytesMax) wait to be fsynced by this node and the in-sync replicas`;
   }
 
   /**
@@ -274,7 +277,7 @@ export class Uncommitted {
     return () => (this.giveBack(bytes), kept);
   }
 
-  /** Returns what is to be given back. */
+  /** Returns the bytes to give back later. */
   take(contentBytes: number): number {
     const bytes = contentBytes + OVERHEAD_BYTES;
     this.#bytes += bytes;

@@ -1,4 +1,4 @@
-/** How far each copy of a slot is, how it is brought to the owner's log, and which copies count. */
+/** The owner's view of its followers: how far each is, how it catches up, and which are in sync. */
 
 import { assert } from "../platform/assert.ts";
 import { Patience } from "../platform/own_time.ts";
@@ -8,12 +8,12 @@ import type { EncodedRecord } from "../storage/log/record.ts";
 import type { SlotPosition } from "../../proto/gen/kv/v1/cluster.ts";
 
 /**
- * `starting`: not all members have the log as it stood when the epoch began, or promises stand against the owner.
+ * `starting`: not all in-sync followers have the epoch's first record, or a lease of a former owner may still hold.
  * `closed`: another owner or incarnation has the slot, for good.
  */
 export type OwnerState = "starting" | "serving" | "closed";
 
-/** A log, as far as it is still known which epoch each record has. */
+/** A log, as far as the epochs of its records are still known. */
 interface KnownLog {
   readonly lastLsn: number;
   readonly committedLsn: number;
@@ -21,7 +21,7 @@ interface KnownLog {
   epochAt(lsn: number): number | undefined;
 }
 
-/** The owner of a slot, as far as the copies of the slot need it. */
+/** The owner of a slot, as far as its followers' state needs it. */
 export interface Owner extends KnownLog {
   readonly slot: number;
   readonly epoch: number;
@@ -30,98 +30,98 @@ export interface Owner extends KnownLog {
   /** See `SlotEntry.alone`; that of this epoch too, which the ring may not have yet. */
   readonly alone?: readonly LoneStart[];
   readonly state: OwnerState;
-  /** The owner may lack writes: it was started again, and no copy has confirmed its log yet. */
+  /** The owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
-  /** Answers wait until the promises of all copies that count reach beyond this; -1: none has waited yet. */
+  /** Replies wait until all in-sync followers' leases reach beyond this; -1: none has waited yet. */
   readonly awaitedMs: number;
   /** Records through this one are in the owner's log file. A full disk cannot take them back, so they may be sent. */
   readonly writtenLsn: number;
   /** The record that has this LSN, or has skipped it, if it is still in memory. */
   recordAt(lsn: number): EncodedRecord | undefined;
-  /** The copy's node answered a heartbeat that was sent at this time. */
-  promised(progress: Progress, sentMs: number, sentWallMs: number): void;
-  /** The owner of the epoch before answers nothing any more. */
+  /** The follower has replied to a heartbeat that was sent at this time. */
+  leaseRenewed(progress: Progress, sentMs: number, sentWallMs: number): void;
+  /** The owner of the previous epoch has given up its lease. */
   released(): void;
-  /** Answers the writes that `advance` is about to commit. */
+  /** Replies to the writes that `advance` is about to commit. */
   answer(): void;
-  /** Looks whether more can be committed. */
+  /** Commits whatever can be committed now. */
   advance(): void;
 }
 
 /**
- * - `unknown`: the follower is to be asked where its log ends.
- * - `asked`: it has not answered yet.
- * - `snapshot`: it waits for its turn to get a snapshot, or gets it.
- * - `streaming`: it gets the records of this epoch without gaps.
- * - `unusable`: only a snapshot can help its copy, which still counts. It gets one when it does not count any more.
- * - `ahead`: its copy is more complete than that of the owner, and takes over.
+ * - `unknown`: the follower must be asked where its log ends.
+ * - `asked`: it has not replied yet.
+ * - `snapshot`: it waits for a snapshot, or receives one.
+ * - `streaming`: it receives the records of this epoch without gaps.
+ * - `unusable`: it needs a snapshot, and gets one once it has left the in-sync set.
+ * - `ahead`: its replica is more complete than the owner's, and takes over.
  */
 type Phase = "unknown" | "asked" | "snapshot" | "streaming" | "unusable" | "ahead";
 
-/** How to go on with a copy whose position is known. */
+/** How a follower whose position is known catches up. */
 type CatchUp =
   | { readonly kind: "log"; readonly afterLsn: number; readonly afterEpoch: number }
-  /** `since`: what the copy has of that state need not be sent again. */
+  /** `since`: entries that the follower has as of this LSN are not sent again. */
   | { readonly kind: "snapshot"; readonly since: number }
   | { readonly kind: "unusable" }
   | { readonly kind: "ahead" };
 
-/** How long a copy may lack something, or its node be silent, before it has to leave the in-sync set. */
+/** How long a follower may lag or be silent before it must leave the in-sync set. */
 export interface Limits {
-  /** For an answer to a heartbeat. */
+  /** The time for a reply to a heartbeat. */
   readonly promiseMs: number;
-  /** For what was written so long ago, though it gets more all the time. */
+  /** The replication lag of a follower that still makes progress. */
   readonly lagMsMax: number;
 }
 
-/** Without an acknowledgement of what it lacks. */
+/** A follower that lacks records may acknowledge nothing for this long. */
 const STALLED_MS = 1000;
-/** Without a stream. */
+/** A follower may be without a stream for this long. */
 const DOWN_MS = 200;
-/** A copy that was refused so often in a row gets no further by the log. People are told, once. */
+/** After this many refusals in a row the log will not help a follower. That is logged once. */
 export const STUCK_REFUSALS = 8;
-/** A copy is not proposed again for so long after a refusal. */
+/** After a refusal, a follower is not proposed again for this long. */
 const REFUSED_MS = 1000;
 
-/** The owner's knowledge of one copy of a slot, in the present epoch. */
+/** What the owner knows of one follower of a slot, in the current epoch. */
 export class Progress {
   phase: Phase = "unknown";
-  /** Counts the beginnings: acknowledgements of what was sent before the present one do not count. */
+  /** Counts restarts: acknowledgements of what an earlier session sent are void. */
   session = 0;
   /** The next record to be sent. ackedLsn < nextLsn while streaming */
   nextLsn = 0;
-  /** Everything of the owner's log through here is on stable storage there. Falls only when one of the two lost some. */
+  /** The follower has the owner's log durably through here. It decreases only if one of the two has lost records. */
   ackedLsn = 0;
-  /** When that last rose. */
+  /** When that last increased. */
   ackedMs: number;
-  /** The follower is not asked for its position before. */
+  /** The follower is not asked for its position before this time. */
   #askAtMs = 0;
 
   /** The newest ring known lists it in the slot's in-sync set. */
   inRing = false;
   /**
-   * The isrSeq at which the owner proposed it. It counts from before the master was asked until a ring with a higher
-   * isrSeq is seen.
+   * The isrSeq at which the owner proposed it. It counts as in sync from before the proposal is sent until a ring
+   * with a higher isrSeq is seen.
    */
   proposedSeq: number | undefined;
 
-  /** The node has promised not to serve before; by the owner's monotonic and wall clock. 0: no promise in this epoch. */
-  promisedUntilMs = 0;
-  promisedUntilWallMs = 0;
-  /** When the oldest heartbeat was sent that the node has not answered; undefined: there is none. */
+  /** The end of its lease, by the owner's monotonic and wall clock; 0: none in this epoch. */
+  leaseUntilMs = 0;
+  leaseUntilWallMs = 0;
+  /** When the oldest unanswered heartbeat was sent; undefined: there is none. */
   askedMs: number | undefined;
-  /** That with the node, which all its copies share. */
+  /** Shared by all slots that its node follows. */
   patience = new Patience();
   /** The node is about to stop. */
   isStopping = false;
-  /** There is no stream to the node since. */
+  /** Since when there has been no stream to its node. */
   downSinceMs: number | undefined;
   /** See {@link refused}. */
   #refusedMs = -Infinity;
-  /** By its node, since it last got records. */
+  /** By its node, since it last acknowledged records. */
   refusals = 0;
-  /** True from the start of a whole copy to it until it also has all that was written meanwhile. */
-  isCopied = false;
+  /** True from the start of a snapshot until the follower also has all that was written meanwhile. */
+  isSnapshotting = false;
 
   constructor(readonly owner: Owner, readonly ref: NodeRef, nowMs: number) {
     this.ackedMs = this.downSinceMs = nowMs;
@@ -131,7 +131,7 @@ export class Progress {
     return this.owner.slot;
   }
 
-  /** Whether the follower has told where its log ends. */
+  /** Whether the follower has reported where its log ends. */
   get isKnown(): boolean {
     return this.phase !== "unknown" && this.phase !== "asked";
   }
@@ -141,29 +141,29 @@ export class Progress {
     return this.inRing || this.proposedSeq !== undefined;
   }
 
-  /** The stream broke, or the node refused the slot: what was sent so far does not count. */
+  /** The stream broke, or the node refused the slot: what was sent so far is void. */
   restart(askAtMs = 0): void {
     this.session++;
-    this.isCopied = false;
+    this.isSnapshotting = false;
     this.#askAtMs = askAtMs;
     if (this.phase !== "unusable" || !this.counts) this.phase = "unknown";
   }
 
-  /** Asks anew for a copy that nothing was sent to, if the reason may be gone. */
-  lookAgain(): void {
-    // A more complete copy was to take over. If its owner has begun all the same, the copy follows it now.
+  /** Asks again for the position of a follower that gets nothing, if the reason may be gone. */
+  recheck(): void {
+    // A more complete replica was to take over. If the owner has started all the same, it follows now.
     const isOvertaken = this.phase === "ahead" && !this.owner.isUnconfirmed;
     if (this.phase === "unusable" || isOvertaken) this.restart();
   }
 
-  /** Whether the follower is to be asked now where its log ends; it counts as asked then. */
+  /** Whether to ask the follower for its position now. If so, it counts as asked. */
   ask(nowMs: number): boolean {
     if (this.phase !== "unknown" || nowMs < this.#askAtMs) return false;
     this.phase = "asked";
     return true;
   }
 
-  /** Decides how the copy is brought to the owner's log. What it acknowledged beyond where the two agree is void. */
+  /** Decides how the follower catches up. What it has acknowledged beyond the fork of the two logs is void. */
   catchUp(position: SlotPosition, nowMs: number): CatchUp {
     assert(this.phase === "asked", "a follower says where its log ends when it was asked");
     const way = this.#wayFrom(position);
@@ -175,14 +175,14 @@ export class Progress {
     return way;
   }
 
-  /** From here on records follow without gaps; the copy gets everything through `lsn` in another way, or has it. */
+  /** Records after `lsn` follow without gaps. The follower has those before, or gets them by a snapshot. */
   stream(lsn: number): void {
     assert(this.phase === "asked" || this.phase === "snapshot", "records follow a position or a snapshot");
     this.phase = "streaming";
     this.nextLsn = lsn + 1;
   }
 
-  /** Takes the next record to be sent, if the owner's log cannot lose it any more. */
+  /** Takes the next record to send, once the owner's log file has it. */
   next(): EncodedRecord | undefined {
     if (this.phase !== "streaming" || this.nextLsn > this.owner.writtenLsn) return undefined;
     const record = this.owner.recordAt(this.nextLsn);
@@ -196,38 +196,38 @@ export class Progress {
       this.owner.recordAt(this.nextLsn) === undefined;
   }
 
-  /** All through `lsn` is on stable storage there. */
+  /** The follower has fsynced everything through `lsn`. */
   acked(lsn: number, nowMs: number): void {
     if (lsn <= this.ackedLsn) return;
     assert(this.phase !== "streaming" || lsn < this.nextLsn, "only what was sent is acknowledged");
     this.ackedLsn = lsn;
     this.ackedMs = nowMs;
     this.refusals = 0;
-    if (lsn >= this.owner.committedLsn) this.isCopied = false;
+    if (lsn >= this.owner.committedLsn) this.isSnapshotting = false;
   }
 
-  /** The owner's log has lost its records from `fromLsn` on. If the follower has them, it must cut them off. */
+  /** The owner's log has lost its records from `fromLsn` on. A follower that has them must truncate them. */
   rejected(fromLsn: number): void {
     if (this.phase === "streaming" && fromLsn < this.nextLsn) this.restart();
     this.ackedLsn = Math.min(this.ackedLsn, fromLsn - 1);
   }
 
   /**
-   * The copy's node refused the slot, for example because its disk is full. Or the master refused a proposal, or the
-   * copy was not complete in time.
+   * The follower refused the slot, for example because its disk is full; or the master refused a proposal; or the
+   * follower did not catch up in time for a hand-over.
    */
   refused(nowMs: number): void {
     this.#refusedMs = nowMs;
   }
 
-  /** Whether that was a moment ago. */
+  /** Whether it was refused within {@link REFUSED_MS}. */
   isRefused(nowMs: number): boolean {
     return nowMs - this.#refusedMs < REFUSED_MS;
   }
 
-  /** Whether the copy has all that it needs to be in sync, and its node has promised: reads need that at once. */
+  /** Whether the follower may join the in-sync set. It must have granted a lease, because reads need that at once. */
   isReady(neededLsn: number, nowMs: number): boolean {
-    return this.phase === "streaming" && this.ackedLsn >= neededLsn && this.promisedUntilMs > nowMs &&
+    return this.phase === "streaming" && this.ackedLsn >= neededLsn && this.leaseUntilMs > nowMs &&
       !this.isRefused(nowMs) && !this.isStopping;
   }
 
@@ -236,13 +236,13 @@ export class Progress {
     return this.downSinceMs !== undefined && nowMs - this.downSinceMs >= DOWN_MS;
   }
 
-  /** Why the owner can wait for the copy no longer; undefined when it can. */
+  /** Why the owner can no longer wait for the follower; undefined if it can. */
   fault(due: Pick<DueMarks, "through">, { promiseMs, lagMsMax }: Limits, nowMs: number): string | undefined {
     const { phase, askedMs, ackedLsn, ackedMs } = this;
-    if (phase === "unusable") return "its copy is of no use";
+    if (phase === "unusable") return "its replica is unusable";
     if (this.isDown(nowMs)) return "it cannot be reached";
     const isSilent = askedMs !== undefined && nowMs - askedMs >= this.patience.ms(promiseMs, nowMs);
-    if (isSilent) return "it answers no heartbeat";
+    if (isSilent) return "it replies to no heartbeat";
     const stalledMs = this.patience.ms(STALLED_MS, nowMs);
     const isStalled = nowMs - ackedMs >= stalledMs;
     if (isStalled && ackedLsn < due.through(nowMs, stalledMs)) return "it acknowledges nothing";
@@ -250,7 +250,7 @@ export class Progress {
     return undefined;
   }
 
-  /** The owner was held up for so long: it has not seen what came meanwhile, and blames nobody for that time. */
+  /** The owner itself was paused for this long, so that time does not count against the follower. */
   forgive(heldUpMs: number, nowMs: number): void {
     const later = (ms: number) => Math.min(nowMs, ms + heldUpMs);
     this.ackedMs = later(this.ackedMs);
@@ -261,14 +261,14 @@ export class Progress {
   #wayFrom(position: SlotPosition): CatchUp {
     const { counts, owner } = this;
     if (counts && owner.isUnconfirmed && endsLater(position, owner)) return { kind: "ahead" };
-    // What has the same place in a log of another history need not be the same: nothing of it may stay.
+    // In a log of another history the same position may hold another record, so nothing of it may stay.
     const { damaged, runEpochs, runLsns } = position;
     const isAhead = isAheadOf(owner.alone, runEpochs.at(-1)!, runLsns.at(-1)!);
     if (damaged || isAhead || runEpochs[0]! < owner.lineage) {
       return counts ? { kind: "unusable" } : { kind: "snapshot", since: 0 };
     }
-    // Without room for a put, the deletes behind it would never come: the slot is fetched anew.
-    const isStuck = !counts && !this.isCopied && this.refusals >= STUCK_REFUSALS;
+    // Without disk space for a put, the deletes after it would never arrive. A snapshot replaces the slot.
+    const isStuck = !counts && !this.isSnapshotting && this.refusals >= STUCK_REFUSALS;
     const fork = isStuck ? undefined : forkOf(owner, position);
     if (fork === undefined) return counts ? { kind: "unusable" } : { kind: "snapshot", since: 0 };
     const epoch = owner.epochAt(fork);
@@ -279,7 +279,7 @@ export class Progress {
   }
 }
 
-/** Whether the follower's log goes on where ours has ended, so that we may lack writes that were acknowledged. */
+/** Whether the follower's log continues past ours, so that we may lack acknowledged writes. */
 function endsLater({ damaged, runEpochs, runLsns }: SlotPosition, ours: KnownLog): boolean {
   const [epoch, lsn] = [runEpochs.at(-1)!, runLsns.at(-1)!];
   const ownEpoch = ours.epochAt(ours.lastLsn) ?? 0;
@@ -302,7 +302,10 @@ export function forkOf(ours: KnownLog, theirs: SlotPosition): number | undefined
   return theirs.committedLsn <= ours.committedLsn ? theirs.committedLsn : undefined;
 }
 
-/** The last LSN from `low` to `high` that is of no later epoch. It halves the range: a write may have skipped billions. */
+/**
+ * The last LSN from `low` to `high` that is of no later epoch. A binary search: a restore may have skipped
+ * billions.
+ */
 function endOfEpoch(log: KnownLog, epoch: number, low: number, high: number): number {
   while (low <= high) {
     const middle = low + Math.floor((high - low) / 2);
@@ -312,7 +315,7 @@ function endOfEpoch(log: KnownLog, epoch: number, low: number, high: number): nu
   return high;
 }
 
-/** Where the log of a copy ends, by its epochs; `epoch`: in which that is asked, or told. */
+/** Where a replica's log ends, as runs of epochs. `epoch` is that of the owner that asks. */
 export function positionOf(log: SlotView, epoch: number): SlotPosition {
   const { slot, committedLsn, committedEpoch, damage, tail } = log;
   const runEpochs = [committedEpoch];
@@ -327,22 +330,22 @@ export function positionOf(log: SlotView, epoch: number): SlotPosition {
 }
 
 /**
- * The copies of a slot, and which of them count. The effective in-sync set is that of the newest ring known, and the
- * copies that were proposed since.
+ * The followers of a slot, and which of them a commit waits for. The effective in-sync set is that of the newest
+ * known ring, plus the followers proposed since.
  *
- * Only the owner's proposal adds a member, and it counts before the master is asked. A member leaves only when the ring
- * says so. So the in-sync set of whatever ring may be written lies within this one.
+ * Only the owner's proposal adds a member, and it counts before the proposal is sent. A member leaves only when the
+ * ring says so. So the in-sync set of any future ring is a subset of this one.
  */
 export class InSyncSet {
-  /** All nodes that copy the slot, or are to copy it. */
+  /** All nodes that follow the slot, or should. */
   followers: readonly Progress[] = [];
-  /** The copies that count, without the owner's. */
+  /** The followers in the effective set. */
   effective: readonly Progress[] = [];
   /** The isrSeq of the newest ring known. */
   isrSeq = 0;
   /** Members of the ring's in-sync set, the owner included. */
   ringMembers = 0;
-  /** All others of the effective set have promised not to serve before; Infinity when there are none. */
+  /** The earliest end of their leases; Infinity if there are none. */
   leaseUntilMs = 0;
   leaseUntilWallMs = 0;
   /** The effective set, the owner included; another array whenever it changes. */
@@ -352,7 +355,7 @@ export class InSyncSet {
     this.members = [self];
   }
 
-  /** Takes over a newer ring. `wanted`: who is to follow; members of the ring's in-sync set are among them. */
+  /** Adopts a newer ring. `wanted` are the intended followers, which include the ring's in-sync set. */
   adopt({ isr, isrSeq }: SlotEntry, wanted: readonly NodeRef[], nowMs: number): void {
     this.isrSeq = isrSeq;
     this.ringMembers = isr.length;
@@ -369,29 +372,29 @@ export class InSyncSet {
     this.#changed();
   }
 
-  /** From now on the follower counts. */
+  /** From now on commits wait for the follower. */
   propose(follower: Progress): void {
     follower.proposedSeq = this.isrSeq;
     this.#changed();
   }
 
-  /** Through which LSN all others have everything; Infinity when there are none. */
+  /** The LSN that all in-sync followers have acknowledged; Infinity if there are none. */
   ackedLsn(): number {
     let least = Infinity;
     for (const { ackedLsn } of this.effective) if (ackedLsn < least) least = ackedLsn;
     return least;
   }
 
-  /** The follower's promise was renewed. */
-  promised(follower: Progress, untilMs: number, untilWallMs: number): void {
-    if (untilMs < follower.promisedUntilMs) return;
-    follower.promisedUntilMs = untilMs;
-    follower.promisedUntilWallMs = untilWallMs;
+  /** The follower has renewed its lease. */
+  leaseRenewed(follower: Progress, untilMs: number, untilWallMs: number): void {
+    if (untilMs < follower.leaseUntilMs) return;
+    follower.leaseUntilMs = untilMs;
+    follower.leaseUntilWallMs = untilWallMs;
     this.#lease();
   }
 
-  voidPromises(): void {
-    for (const follower of this.followers) follower.promisedUntilMs = follower.promisedUntilWallMs = 0;
+  voidLeases(): void {
+    for (const follower of this.followers) follower.leaseUntilMs = follower.leaseUntilWallMs = 0;
     this.#lease();
   }
 
@@ -405,34 +408,34 @@ export class InSyncSet {
   #lease(): void {
     this.leaseUntilMs = Infinity;
     this.leaseUntilWallMs = Infinity;
-    for (const { promisedUntilMs, promisedUntilWallMs } of this.effective) {
-      this.leaseUntilMs = Math.min(this.leaseUntilMs, promisedUntilMs);
-      this.leaseUntilWallMs = Math.min(this.leaseUntilWallMs, promisedUntilWallMs);
+    for (const { leaseUntilMs, leaseUntilWallMs } of this.effective) {
+      this.leaseUntilMs = Math.min(this.leaseUntilMs, leaseUntilMs);
+      this.leaseUntilWallMs = Math.min(this.leaseUntilWallMs, leaseUntilWallMs);
     }
   }
 }
 
 /**
- * Remembers how long the log was at certain times. So the owner can tell which records a copy must have by now. A copy
- * is never called late too early, and at most the distance of two marks too late.
+ * Samples the length of the log over time, so that the owner can measure a follower's lag. The lag is never
+ * overstated, and understated by one sampling interval at most.
  */
 export class DueMarks {
-  /** In the order of both. */
+  /** Ascending in both. */
   readonly #marks: { readonly lsn: number; atMs: number }[] = [];
 
-  /** To be called now and then, with the last record that was sent or could have been. `keptMs`: see {@link through}. */
+  /** Called periodically with the last record that could have been sent. Samples are kept for `keptMs`. */
   note(lsn: number, nowMs: number, keptMs: number): void {
     const marks = this.#marks;
     if (lsn > (marks.at(-1)?.lsn ?? 0)) marks.push({ lsn, atMs: nowMs });
     while (marks.length > 1 && nowMs - marks[1]!.atMs >= keptMs) marks.shift();
   }
 
-  /** All through this LSN was there `agoMs`, `keptMs` at most, ago; 0: nothing is known of that time. */
+  /** The log had this LSN `agoMs` ago; 0: unknown. agoMs <= keptMs */
   through(nowMs: number, agoMs: number): number {
     return this.#marks.findLast(({ atMs }) => nowMs - atMs >= agoMs)?.lsn ?? 0;
   }
 
-  /** This process was held up for so long, and has not seen what came meanwhile. */
+  /** This process was paused for this long, so the samples age less. */
   forgive(heldUpMs: number, nowMs: number): void {
     for (const mark of this.#marks) mark.atMs = Math.min(nowMs, mark.atMs + heldUpMs);
   }

@@ -1,3 +1,5 @@
+/** The follower side of replication. */
+
 import { assert, known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { OwnTime } from "../platform/own_time.ts";
@@ -35,29 +37,29 @@ interface ReplicaParts extends Pick<World, "clock" | "log"> {
   readonly suspect: (owner: NodeRef) => void;
 }
 
-/** The owner that sends a slot's log at present. */
+/** The owner that currently sends a slot's log. */
 interface OwnerSession {
   readonly stream: OwnerStream;
   readonly epoch: number;
-  /** The log is the owner's as far as it goes: records may follow, and it may be committed. */
+  /** This log is a prefix of the owner's, so records may be appended and committed. */
   begun: boolean;
   /** The owner sends a snapshot instead of the log. */
   snapshot?: IncomingSnapshot;
 }
 
 /**
- * The follower: copies slots for the nodes that own them. It listens to one owner per slot, which is the one of the
- * highest epoch known, on its latest stream.
+ * The follower side of a node. For each slot it listens to one owner: that of the highest known epoch, on its
+ * latest stream.
  */
 export class Replica {
   readonly watch: OwnerWatch;
   readonly transfers: CatchingUp;
   readonly #sessions = new Map<number, OwnerSession>();
-  /** Slots whose copies were offered for deletion, and which no owner has asked for since. */
+  /** Slots whose replicas were offered for deletion, and which no owner has asked for since. */
   readonly #offered = new Set<number>();
   readonly #toSetAside = new Set<number>();
   #settingAside = Promise.resolve();
-  /** Owners are told to do without this node. */
+  /** If set, owners are told to remove this node from their in-sync sets. */
   isStopping = false;
 
   constructor(private readonly parts: ReplicaParts) {
@@ -65,7 +67,7 @@ export class Replica {
     this.watch = new OwnerWatch(clock, self, ownership, suspect);
     this.transfers = new CatchingUp(clock, log);
     engine.onRejected((slot, _, error) => this.#refuse(slot, error.message));
-    engine.onDamage((slot, { reason }) => this.#refuse(slot, `the copy is damaged: ${reason}`));
+    engine.onDamage((slot, { reason }) => this.#refuse(slot, `the replica is corrupt: ${reason}`));
     ownership.onRing((ring) => this.#endFormer(ring));
   }
 
@@ -78,11 +80,11 @@ export class Replica {
     this.watch.stop();
   }
 
-  /** Answers where the slot's log ends, once all of that is on stable storage. The stream is listened to from then on. */
+  /** Reports where the slot's log ends, once all of it is durable. From then on only this stream counts. */
   query(stream: OwnerStream, slot: number, epoch: number, answer: (position: SlotPosition) => void): void {
     const { engine } = this.parts;
     const present = this.#sessions.get(slot);
-    // The network may hold back a question until its stream has been replaced.
+    // The network may delay a query until its stream has been replaced.
     if (present?.epoch === epoch && present.stream.openedMs > stream.openedMs) return;
     this.#end(slot);
     this.#offered.delete(slot);
@@ -95,7 +97,7 @@ export class Replica {
     });
   }
 
-  /** Cuts the slot's log where the owner's parts from it. */
+  /** Truncates the slot's log where it forks from the owner's. */
   begin(stream: OwnerStream, { slot, epoch, prevEpoch, prevLsn }: SlotBegin): void {
     const session = this.#session(stream, slot, epoch);
     if (session === undefined) return stream.refuse(slot, "the slot was not asked for");
@@ -104,7 +106,7 @@ export class Replica {
     session.begun = true;
   }
 
-  /** Keeps a part of a snapshot. When that has taken the place of the copy, answers where the log ends. */
+  /** Stores a part of a snapshot. Once the snapshot is installed, reports where the log ends. */
   receive(stream: OwnerStream, part: SnapshotPart, answer: (position: SlotPosition) => void): void {
     const { slot, epoch, begin, records, end } = part;
     const session = this.#session(stream, slot, epoch);
@@ -117,18 +119,18 @@ export class Replica {
       session.snapshot.add(records);
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
-      if (error.code === "disk-full") this.#makeRoom(slot, session.snapshot);
+      if (error.code === "disk-full") this.#freeSpace(slot, session.snapshot);
       return this.#refuse(slot, error.message);
     }
     if (end !== undefined) void this.#install(session, session.snapshot, slot, end, answer);
   }
 
-  /** The disk has no room for both: the present copy is deleted if nothing of it is needed. */
-  #makeRoom(slot: number, { since }: IncomingSnapshot): void {
+  /** The disk cannot hold both, so the current replica is deleted if the snapshot needs nothing of it. */
+  #freeSpace(slot: number, { since }: IncomingSnapshot): void {
     const { engine, log } = this.parts;
     if (since > 0 || engine.slot(slot).rows === 0) return;
     engine.drop(slot).catch((error) =>
-      log("debug", "a copy is not deleted yet", { slot, error: messageOf(error) })
+      log("debug", "a replica is not deleted yet", { slot, error: messageOf(error) })
     );
   }
 
@@ -145,7 +147,7 @@ export class Replica {
     answer(positionOf(this.parts.engine.slot(slot), session.epoch));
   }
 
-  /** Appends a record to the slot's log, or refuses the slot: silence would be taken for a yes. */
+  /** Appends a record, or refuses the slot: silence would count as an acknowledgement. */
   append(stream: OwnerStream, record: LogRecord): void {
     const { slot } = record;
     const { ownership } = this.parts;
@@ -165,10 +167,10 @@ export class Replica {
     if (!this.#session(stream, slot, epoch)?.begun) return;
     const { durableLsn, committedLsn, damage } = engine.slot(slot);
     const throughLsn = Math.min(lsn, durableLsn);
-    // What was acknowledged without this process is committed by now, and the epoch's first record says whose log it is.
+    // Whatever was acknowledged without this process is committed by now, and the epoch shows whose log this is.
     if (lsn <= durableLsn && engine.epochAt(slot, lsn) === epoch) ownership.confirmed(slot);
     if (throughLsn <= committedLsn || damage !== undefined) return;
-    // This node may become the owner, and tell what has changed.
+    // This node may become the owner, and then watches resume from these records.
     this.parts.recent.add(slot, engine.commit(slot, throughLsn));
   }
 
@@ -183,29 +185,29 @@ export class Replica {
     if (engine.epochAt(slot, lsn) === epoch) recent.add(slot, engine.commit(slot, lsn));
   }
 
-  /** The digest of the copy; undefined while it cannot be compared. */
+  /** The replica's digest; undefined while it cannot be compared. */
   digest(stream: OwnerStream, slot: number, epoch: number): SlotDigest | undefined {
     return this.#session(stream, slot, epoch)?.begun ? digestOf(this.parts.engine, slot) : undefined;
   }
 
-  /** The owner has found that the copy differs from the others. */
+  /** The owner has found that this replica differs from the others. */
   mismatched(stream: OwnerStream, { slot, epoch, reason }: SlotMismatch): void {
     if (this.#session(stream, slot, epoch) !== undefined) this.parts.engine.distrust(slot, reason);
   }
 
-  /** Tells where the log of a copy ends that nobody seems to need. Its owner says whether it may be deleted. */
+  /** Reports where an orphaned replica's log ends, so that the owner can say whether it may be deleted. */
   offer(slot: number, epoch: number): SlotPosition {
     this.#offered.add(slot);
     return positionOf(this.parts.engine.slot(slot), epoch);
   }
 
   /**
-   * Deletes the copy that was offered to the owner of this epoch. Returns undefined, and keeps the copy, if an owner
-   * has asked for it since or a later owner is known. Records that are still on their way to it are refused.
+   * Deletes the replica that was offered to the owner of this epoch. Returns undefined, and keeps it, if an owner
+   * has asked for it since or a later owner is known. Records still in flight to it are refused.
    */
   deleteOffered(slot: number, epoch: number): Promise<void> | undefined {
     if (!this.#offered.delete(slot) || this.parts.ownership.highest(slot) > epoch) return undefined;
-    assert(!this.parts.ownership.owners.has(slot), "an owner never deletes its copy");
+    assert(!this.parts.ownership.owners.has(slot), "an owner never deletes its replica");
     this.#end(slot);
     return this.parts.engine.drop(slot);
   }
@@ -217,7 +219,7 @@ export class Replica {
     }
   }
 
-  /** Ends the sessions of owners that have been replaced: their snapshots take room on the disk. */
+  /** Ends the sessions of deposed owners: their unfinished snapshots take disk space. */
   #endFormer({ slots }: Ring): void {
     for (const [slot, { epoch }] of this.#sessions) if (epoch < slots[slot]!.epoch) this.#end(slot);
   }
@@ -240,7 +242,7 @@ export class Replica {
     session.stream.refuse(slot, reason);
   }
 
-  /** Why the log cannot go on behind `prevLsn`; undefined when it can, and its records above that are cut off. */
+  /** Truncates the log after `prevLsn`. Returns the reason if it cannot continue from there. */
   #cut(slot: number, prevEpoch: number, prevLsn: number): string | undefined {
     const { engine } = this.parts;
     const { committedLsn, lastLsn } = engine.slot(slot);
@@ -252,26 +254,26 @@ export class Replica {
   }
 
   /**
-   * A copy in the in-sync set is never replaced. So this node must know a ring as new as the owner's. That
-   * ring must not list this process for the slot.
+   * An in-sync replica is never replaced. So this node must know a ring as new as the owner's, and that ring must
+   * not list this process as in sync.
    */
   #whyNoSnapshot(slot: number, { ringVersion, alone }: SnapshotBegin): string | undefined {
     const { self, ownership: { ring } } = this.parts;
     if (ring === undefined || ring.version < ringVersion) return `it does not know ring ${ringVersion} yet`;
     const { isr, lineage = 0 } = ring.slots[slot]!;
-    if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its copy as in sync";
+    if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its replica as in sync";
     if (!this.setAsideIfAhead(slot, { lineage, alone })) return undefined;
-    return "its copy may have writes that the owner lacks, and is set aside first";
+    return "its replica may have writes that the owner lacks, and is quarantined first";
   }
 
   /**
-   * Sets the copy aside for people if it may have acknowledged writes that the slot's owner lacks, once. One copy follows
-   * the other: together they could fill the disk.
+   * Quarantines the replica, once, if it may have acknowledged writes that the owner lacks. Replicas go one at a
+   * time, because together they could fill the disk.
    */
   setAsideIfAhead(slot: number, { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">): boolean {
     const { engine } = this.parts;
     const { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn } = engine.slot(slot);
-    // Without keys too: its last writes may be deletes.
+    // Even without keys: its last writes may be deletes.
     const isAhead = isAheadOf(alone, lastEpoch, lastLsn);
     const isOlder = committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
     if (!isAhead && !isOlder || engine.rescue.isAside(slot)) return false;
@@ -288,9 +290,9 @@ export class Replica {
     try {
       await engine.rescue.setAside(slot, (slotMs) => this.parts.ownership.clocks.toWallMs(slot, slotMs));
       const why = "it may have acknowledged writes that the owner of the slot lacks";
-      log("error", "a copy is kept in the folder aside/", { slot, lastEpoch, lastLsn, keys, why });
+      log("error", "a replica was quarantined in aside/", { slot, lastEpoch, lastLsn, keys, why });
     } catch (error) {
-      log("debug", "a copy is not set aside yet", { slot, error: messageOf(error) });
+      log("debug", "a replica is not quarantined yet", { slot, error: messageOf(error) });
     }
     this.#toSetAside.delete(slot);
   }
@@ -313,7 +315,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
   #from: NodeRef | undefined;
   #refusals: SlotRefusal[] = [];
   #positions: SlotPosition[] = [];
-  /** The last batch of which all records are on stable storage, if that was not acknowledged yet; 0: none. */
+  /** The last fsynced batch, if that has not been acknowledged yet; 0: none. */
   #synced = 0;
   #flushing = false;
   #closed = false;
@@ -332,19 +334,19 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       this.openedMs = batch.openedMs;
     }
     if (this.#from === undefined) {
-      throw new KvError("invalid", "a stream of records begins with who sends it");
+      throw new KvError("invalid", "a replication stream must begin with its sender");
     }
     if (ownership.ring === undefined) throw new KvError("unavailable", "this node has not seen a ring yet");
     replica.watch.heard(this.#from);
     if (batch.heartbeat !== undefined) this.#heartbeat(this.#from, batch.heartbeat);
     for (const { slot, epoch } of batch.queries) this.#query(slot, epoch);
     for (const begin of batch.begins) replica.begin(this, begin);
-    if (batch.part !== undefined) replica.receive(this, batch.part, (position) => this.#tell(position));
+    if (batch.part !== undefined) replica.receive(this, batch.part, (position) => this.#report(position));
     if (batch.mismatch !== undefined) replica.mismatched(this, batch.mismatch);
     if (batch.number > 0) this.#records(batch);
   }
 
-  /** Tells the owner that the slot's records since its last beginning do not count. */
+  /** Tells the owner that the slot's records of the current session are void. */
   refuse(slot: number, reason: string): void {
     if (this.#refusals.some((refusal) => refusal.slot === slot)) return;
     this.#refusals.push({ slot, epoch: this.parts.ownership.highest(slot), reason });
@@ -381,7 +383,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     for (const [i, slot] of slots.entries()) {
       const epoch = epochs[i]!;
       if (ownership.heard(slot, epoch)) {
-        ownership.promise(slot, nowMs);
+        ownership.grantLease(slot, nowMs);
         ownership.clocks.heard(slot, clocksMs[i]!, nowMs);
         if (ownership.wasEntitledBefore(slot, epoch)) reply.releasedSlots.push(slot);
         replica.committed(this, slot, epoch, committedLsns[i]!);
@@ -396,10 +398,10 @@ class OwnerStream implements Incoming<ReplicateBatch> {
 
   #query(slot: number, epoch: number): void {
     if (!this.parts.ownership.heard(slot, epoch)) return this.refuse(slot, "a later owner is known");
-    this.replica.query(this, slot, epoch, (position) => this.#tell(position));
+    this.replica.query(this, slot, epoch, (position) => this.#report(position));
   }
 
-  #tell(position: SlotPosition): void {
+  #report(position: SlotPosition): void {
     this.#positions.push(position);
     this.#flushSoon();
   }
@@ -411,7 +413,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
     engine.whenSynced(() => {
       this.#synced = number;
       this.#flushSoon();
-      // Behind the acknowledgement: writes wait for that, and nobody waits for this.
+      // After the acknowledgement: writes wait for that, and nothing waits for this.
       queueMicrotask(() =>
         committedSlots.forEach((slot, i) => replica.committed(this, slot, epochs[i]!, committedLsns[i]!))
       );
@@ -442,14 +444,14 @@ interface Heard {
   readonly atMs: number;
   /** Its stream broke since it was last heard. */
   broken: boolean;
-  toldMs: number;
+  reportedMs: number;
 }
 
-const TELL_AGAIN_MS = 200;
+const REPORT_AGAIN_MS = 200;
 
 /**
- * Tells the master when an owner is silent: the first sign of a dead or cut-off data node. Only members in sync report
- * it. Owners keep a stream to each of these, and may end those to others.
+ * Reports a silent owner to the master: the first sign of a dead or partitioned node. Only in-sync followers
+ * report, because owners may close their streams to others.
  */
 export class OwnerWatch {
   readonly #heard = new Map<string, Heard>();
@@ -467,17 +469,17 @@ export class OwnerWatch {
 
   heard(ref: NodeRef): void {
     const before = this.#heard.get(ref.id);
-    const toldMs = before !== undefined && sameRef(before.ref, ref) ? before.toldMs : -Infinity;
-    this.#heard.set(ref.id, { ref, atMs: this.time.nowMs(), broken: false, toldMs });
+    const reportedMs = before !== undefined && sameRef(before.ref, ref) ? before.reportedMs : -Infinity;
+    this.#heard.set(ref.id, { ref, atMs: this.time.nowMs(), broken: false, reportedMs });
     const { promiseMs } = known(this.ownership.ring, "the ring");
-    this.#cancel ??= this.clock.every(promiseMs / 4, () => this.#look());
+    this.#cancel ??= this.clock.every(promiseMs / 4, () => this.#scan());
   }
 
   broken(ref: NodeRef): void {
     const heard = this.#heard.get(ref.id);
     if (heard === undefined || !sameRef(heard.ref, ref)) return;
     heard.broken = true;
-    this.#look();
+    this.#scan();
   }
 
   stop(): void {
@@ -486,14 +488,14 @@ export class OwnerWatch {
     this.#heard.clear();
   }
 
-  #look(): void {
+  #scan(): void {
     const ring = known(this.ownership.ring, "the ring");
     const nowMs = this.time.nowMs();
     for (const [id, heard] of this.#heard) {
-      if (!isCopiedBy(ring, id, this.self)) this.#heard.delete(id);
+      if (!isFollowedBy(ring, id, this.self)) this.#heard.delete(id);
       else if (!heard.broken && nowMs - heard.atMs < ring.promiseMs) continue;
-      else if (nowMs - heard.toldMs >= TELL_AGAIN_MS) {
-        heard.toldMs = nowMs;
+      else if (nowMs - heard.reportedMs >= REPORT_AGAIN_MS) {
+        heard.reportedMs = nowMs;
         this.suspect(heard.ref);
       }
     }
@@ -501,50 +503,50 @@ export class OwnerWatch {
 }
 
 /** Whether the node is in sync for any slot of this owner. */
-function isCopiedBy({ slots }: Ring, ownerId: string, self: NodeRef): boolean {
+function isFollowedBy({ slots }: Ring, ownerId: string, self: NodeRef): boolean {
   return slots.some(({ owner, isr }) => owner?.id === ownerId && isr.some(({ id }) => id === self.id));
 }
 
-const TELL_MS = 2000;
+const REPORT_MS = 2000;
 
-/** Tells people how much this node still has to fetch, if it gets whole slots and that takes a while. */
+/** Logs the progress of snapshots that this node receives, if they take a while. */
 export class CatchingUp {
-  /** By owner: what it said last of what is on its way. */
+  /** By owner: its last report. */
   readonly #transfers = new Map<string, TransferStatus>();
-  /** From owners that have sent all. */
+  /** From owners that have finished. */
   #bytesBefore = 0;
-  /** When the first of the transfers was heard of; undefined: all has come. */
+  /** When the first of the transfers was reported; undefined: all have finished. */
   #sinceMs: number | undefined;
-  #toldMs = 0;
+  #reportedMs = 0;
 
   constructor(private readonly clock: Clock, private readonly log: Log) {}
 
-  /** The owner tells its transfer to this node; undefined: it has none, or none any more. */
+  /** Takes an owner's report; undefined: it sends no snapshot to this node. */
   heard(ownerId: string, transfer: TransferStatus | undefined): void {
     const nowMs = this.clock.monotonicMs();
     if (transfer !== undefined) {
-      this.#sinceMs ??= this.#toldMs = nowMs;
+      this.#sinceMs ??= this.#reportedMs = nowMs;
       this.#transfers.set(ownerId, transfer);
-      if (nowMs - this.#toldMs >= TELL_MS) this.#tell(nowMs);
+      if (nowMs - this.#reportedMs >= REPORT_MS) this.#report(nowMs);
       return;
     }
     this.#bytesBefore += this.#transfers.get(ownerId)?.bytesSent ?? 0;
     if (!this.#transfers.delete(ownerId) || this.#transfers.size > 0) return;
     const tookMs = nowMs - known(this.#sinceMs, "when the first transfer began");
     const fields = { bytes: this.#bytesBefore, seconds: secondsOf(tookMs) };
-    if (tookMs >= TELL_MS) this.log("info", "caught up: the log alone is followed now", fields);
+    if (tookMs >= REPORT_MS) this.log("info", "caught up; streaming the log now", fields);
     this.#bytesBefore = 0;
     this.#sinceMs = undefined;
   }
 
-  /** The owner is not heard any more; what it had on its way is asked for again. */
+  /** The owner's stream has broken; its snapshots start over. */
   lost(ownerId: string): void {
     this.#bytesBefore += this.#transfers.get(ownerId)?.bytesSent ?? 0;
     this.#transfers.delete(ownerId);
   }
 
-  #tell(nowMs: number): void {
-    this.#toldMs = nowMs;
+  #report(nowMs: number): void {
+    this.#reportedMs = nowMs;
     const transfers = [...this.#transfers.values()];
     const sum = (field: keyof TransferStatus) =>
       transfers.reduce((total, transfer) => total + transfer[field], 0);

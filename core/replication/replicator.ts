@@ -1,4 +1,4 @@
-/** The links of a node that owns slots: heartbeats in time, and the changes that its slots ask of the master. */
+/** The owner side of replication: links to the followers, heartbeats, and proposals to the master. */
 
 import { known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
@@ -27,34 +27,36 @@ import {
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, MismatchStatus } from "../../proto/gen/kv/v1/kv.ts";
 
-const HEARTBEATS_PER_PROMISE = 4;
-/** A node that gets whole copies for longer than this is in sync with those that it has. */
+const HEARTBEATS_PER_LEASE = 4;
+/**
+ * A node that has been receiving snapshots for longer than this may join the in-sync sets of the slots that it has.
+ */
 const FETCHING_MS_MAX = 60_000;
-/** Events that come together are looked at together. */
+/** Events within this time are handled together. */
 const WAKE_MS = 5;
 
 interface ReplicatorParts extends Omit<LinkParts, "budget" | "answerTimes" | "compared" | "wake"> {
   readonly transferBytesPerSecond: number;
   readonly compareEveryMs: number;
   readonly minInSync: number;
-  /** A member that lacks what was written so long ago is to leave the in-sync set. */
+  /** A member that lags by more than this must leave the in-sync set. */
   readonly lagMsMax: number;
-  /** Asks the active master, whose ring is known here then. Rejects when it does not answer. */
+  /** Sends proposals to the active master, and resolves once its ring is known here. Rejects if it does not reply. */
   readonly propose: (proposals: Proposal[]) => Promise<readonly RefusedProposal[]>;
 }
 
-/** Keeps a link to each process that copies any slot of this node. */
+/** Keeps a link to each process that follows any slot of this node. */
 export class Replicator {
   readonly answerTimes = new Histogram();
   readonly #links = new Map<string, Link>();
   readonly #comparison: Comparison;
   readonly #rounds: Rounds;
   readonly #budget: TransferBudget;
-  /** The nodes that should own and copy each slot in the newest ring. */
+  /** The intended owner and followers of each slot, by the newest ring. */
   #placement: Placement | undefined;
   #cancelHeartbeat: Cancel | undefined;
   #heartbeatMs = 0;
-  /** The last heartbeat, or later: this process was held up until then. */
+  /** The last heartbeat, or the end of this process's last pause if that is later. */
   #awakeMs = 0;
   /** How far the wall clock was ahead of the monotonic one at the last heartbeat. */
   #wallAheadMs: number | undefined;
@@ -79,7 +81,7 @@ export class Replicator {
     });
   }
 
-  /** Lists the processes that copy slots of this node, and how far they are. */
+  /** The processes that follow slots of this node, and their lag. */
   followers(): FollowerStatus[] {
     return [...this.#links.values()].filter(({ slots }) => slots.size > 0).map(
       ({ to, address, slots, transfer }) => {
@@ -94,18 +96,18 @@ export class Replicator {
     );
   }
 
-  /** Copies of its slots that this node has found not to be the same. */
+  /** Replicas of this node's slots that were found to differ. */
   mismatches(): MismatchStatus[] {
     return this.#comparison.mismatches();
   }
 
-  /** Hands over all slots that have another copy in sync. */
+  /** Hands over all slots that have another in-sync replica. */
   retire(): void {
     this.#retiring = true;
     this.#wake();
   }
 
-  /** Answers wait for heartbeats that are sent from now on. All of this turn share one. */
+  /** Replies wait for a heartbeat that is sent from now on. All of this turn share one. */
   confirm(): void {
     if (this.#confirming) return;
     this.#confirming = true;
@@ -132,7 +134,7 @@ export class Replicator {
     const placement = this.#placement = placementOf(ring);
     if (this.#cancelHeartbeat === undefined) {
       const { clock } = this.parts;
-      this.#heartbeatMs = ring.promiseMs / HEARTBEATS_PER_PROMISE;
+      this.#heartbeatMs = ring.promiseMs / HEARTBEATS_PER_LEASE;
       this.#awakeMs = clock.monotonicMs();
       this.#cancelHeartbeat = clock.every(this.#heartbeatMs, () => this.#beat());
     }
@@ -153,12 +155,12 @@ export class Replicator {
       }
     }
     this.#prepare(ring, placement);
-    // New members in sync hear at once how far their slots are committed. Without that they would wait for this node.
+    // New in-sync members learn the commit positions at once. Until then they would count as unconfirmed.
     for (const link of this.#links.values()) link.heartbeat();
     this.#wake();
   }
 
-  /** Opens links to the copies of slots that this node is about to get. So the slots pause for less time. */
+  /** Opens links to the followers of slots that this node is about to get, which shortens the hand-over. */
   #prepare(ring: Ring, placement: Placement): void {
     const { self } = this.parts;
     for (const [slot, { owner, isr }] of ring.slots.entries()) {
@@ -169,7 +171,7 @@ export class Replicator {
     }
   }
 
-  /** A link lasts as long as the ring has the process: it is needed again, as a rule. */
+  /** A link lasts as long as the ring lists the process: it is usually needed again. */
   #linkTo(ring: Ring, to: NodeRef): Link | undefined {
     const address = addressOf(ring, to);
     if (address === undefined) return undefined;
@@ -202,7 +204,7 @@ export class Replicator {
     const { clock, lagMsMax } = this.parts;
     const nowMs = clock.monotonicMs();
     const wallAheadMs = clock.wallMs() - nowMs;
-    if (Math.abs(wallAheadMs - (this.#wallAheadMs ?? wallAheadMs)) > CLOCKS_APART_MS) this.#voidPromises();
+    if (Math.abs(wallAheadMs - (this.#wallAheadMs ?? wallAheadMs)) > CLOCKS_APART_MS) this.#voidLeases();
     this.#wallAheadMs = wallAheadMs;
     this.#noteSleep(nowMs);
     this.#awakeMs = nowMs;
@@ -215,7 +217,10 @@ export class Replicator {
     void this.#consider();
   }
 
-  /** An event loop looks at the time before it looks for answers: heartbeats that are late are the sign. */
+  /**
+   * After a pause, timers fire before the replies that arrived meanwhile are read. A late heartbeat reveals the
+   * pause.
+   */
   #noteSleep(nowMs: number): void {
     const heldUpMs = nowMs - this.#awakeMs - this.#heartbeatMs;
     if (heldUpMs <= 0) return;
@@ -226,10 +231,10 @@ export class Replicator {
     }
   }
 
-  /** Promises that were given before do not count any more, nor do those that are still on their way. */
-  #voidPromises(): void {
+  /** Voids all leases, and those that are still in flight. */
+  #voidLeases(): void {
     for (const link of this.#links.values()) link.voidHeartbeats();
-    for (const owner of this.#owners.values()) owner.inSync.voidPromises();
+    for (const owner of this.#owners.values()) owner.inSync.voidLeases();
   }
 
   #wake(): void {
@@ -240,14 +245,14 @@ export class Replicator {
     });
   }
 
-  /** Proposes the changes that are due, of all slots together. */
+  /** Proposes the changes that are due, for all slots together. */
   async #consider(): Promise<void> {
     const { ownership: { ring }, clock } = this.parts;
     if (this.#proposing || this.#stopped || ring === undefined) return;
     this.#noteSleep(clock.monotonicMs());
     const transferring = [...this.#links.values()].some(({ transfer }) => transfer !== undefined);
     const changes = this.#rounds.due(this.#changes(ring), transferring);
-    // A master that was silent is asked for nothing first.
+    // A master that was silent is probed with an empty proposal first.
     if (changes.length > 0 || !this.#rounds.isAnswered) {
       this.#proposing = true;
       await this.#propose(changes);
@@ -264,13 +269,15 @@ export class Replicator {
     const isFetching = ({ fetchingSinceMs = -Infinity }: Link) => nowMs - fetchingSinceMs < FETCHING_MS_MAX;
     const fetching = [...this.#links.values()].filter(isFetching).map(({ to }) => to);
     const leaving = membersOf(ring).filter((member) => member.leaving).map(({ ref }) => ref);
-    const heirs = this.#retiring ? this.#heirs(ring) : undefined;
+    const successors = this.#retiring ? this.#successors(ring) : undefined;
     const changes: OwnedChange[] = [];
     for (const [slot, owner] of this.#owners) {
-      // Without enough copies writes would be refused.
+      // Below minInSync, writes would be refused.
       const isSpare = owner.inSync.ringMembers > minInSync;
       const superfluous = isSpare ? superfluousOf(ring, slot, placement, owner.inSync.members) : [];
-      const successor = heirs === undefined ? placement.wanted[slot]?.ref : heirOf(owner, heirs[slot]);
+      const successor = successors === undefined
+        ? placement.wanted[slot]?.ref
+        : successorOf(owner, successors[slot]);
       const late = owner.inSync.ringMembers < minInSync ? [] : fetching;
       const wanted = { owner: successor, superfluous, leaving, fetching: late, retiring: this.#retiring };
       const change = nextChange(owner, wanted, limits, nowMs);
@@ -280,7 +287,7 @@ export class Replicator {
   }
 
   /** The nodes that should own the slots if this one left. */
-  #heirs(ring: Ring): readonly (NodeRef | undefined)[] {
+  #successors(ring: Ring): readonly (NodeRef | undefined)[] {
     const left = withoutMember(ring, this.parts.self);
     return placementOf(typeof left === "string" ? ring : left).wanted.map((node) => node?.ref);
   }
@@ -292,7 +299,7 @@ export class Replicator {
       const { ref: node } = follower;
       const fields = { slot, node: node.id, kind: ProposalKind[kind], reason };
       if (reason !== undefined) log("debug", "a change is proposed at once", fields);
-      // It counts before the master is asked.
+      // It counts as in sync before the proposal is sent.
       if (kind === ProposalKind.ADD) inSync.propose(follower);
       const alone = kind === ProposalKind.REMOVE ? owner.loneStart : undefined;
       return { slot, epoch, isrSeq: inSync.isrSeq, kind, node, alone };
@@ -305,13 +312,13 @@ export class Replicator {
       }
       this.#rounds.isAnswered = true;
     } catch (error) {
-      log("debug", "the master did not answer proposals", { error: messageOf(error) });
+      log("debug", "the master did not reply to proposals", { error: messageOf(error) });
       this.#rounds.isAnswered = false;
       for (const { owner } of changes) owner.endHold();
     }
   }
 
-  /** The slot goes on as before. A copy that cannot be what was proposed is not proposed again for a while. */
+  /** The slot goes on as before. A follower that was refused is not proposed again for a while. */
   #refused({ owner, kind, follower }: OwnedChange, reason: RefusalReason): void {
     const { clock, log } = this.parts;
     const { slot } = owner;
@@ -332,61 +339,65 @@ interface Change {
   readonly reason?: string;
 }
 
-/** With the owner that proposes it. */
+/** A change, with the owner that proposes it. */
 export interface OwnedChange extends Change {
   readonly owner: SlotOwner;
 }
 
-/** The nodes that the ring wants for a slot, beyond its in-sync set. */
+/** The placement that the ring intends for a slot. */
 interface Wanted {
-  /** The node that should own the slot by the rule; undefined while no node may. */
+  /** The intended owner; undefined while no node may be. */
   readonly owner: NodeRef | undefined;
-  /** Members that can be removed once all others that are to copy the slot are in sync. */
+  /** Members that can be removed once all intended followers are in sync. */
   readonly superfluous: readonly NodeRef[];
-  /** Nodes that leave the cluster. They do not wait for a node that cannot be reached. */
+  /** Nodes that are leaving the cluster. They do not wait for an unreachable replacement. */
   readonly leaving?: readonly NodeRef[];
-  /** Nodes that still get whole copies of other slots, which keeps them busy. */
+  /** Nodes that are still busy receiving snapshots of other slots. */
   readonly fetching?: readonly NodeRef[];
   /** The owner itself is about to stop. */
   readonly retiring?: boolean;
 }
 
-/** Chooses who gets the slot from an owner that stops: this node, or another one that is in sync. */
-function heirOf({ inSync: { followers } }: SlotOwner, wanted: NodeRef | undefined): NodeRef | undefined {
+/** The successor of an owner that stops: the intended one, or else any in-sync follower. */
+function successorOf({ inSync: { followers } }: SlotOwner, wanted: NodeRef | undefined): NodeRef | undefined {
   const able = followers.filter(({ inRing, isStopping, phase }) =>
     inRing && !isStopping && phase === "streaming"
   );
   return (able.find(({ ref }) => sameRef(ref, wanted)) ?? able[0])?.ref;
 }
 
-/** Chooses the next change that a slot needs. There is one at a time, because each makes those before it stale. */
+/** The next change that a slot needs. One at a time, because each makes earlier proposals stale. */
 export function nextChange(
-  { inSync: { followers, ringMembers }, due, neededLsn, state, waitsForCopies, isUntold }: Pick<
+  { inSync: { followers, ringMembers }, due, neededLsn, state, waitsForCopies, isUnrecorded }: Pick<
     SlotOwner,
-    "inSync" | "due" | "neededLsn" | "state" | "waitsForCopies" | "isUntold"
+    "inSync" | "due" | "neededLsn" | "state" | "waitsForCopies" | "isUnrecorded"
   >,
   { owner, superfluous, leaving = [], fetching = [], retiring = false }: Wanted,
   limits: Limits,
   nowMs: number,
 ): Change | undefined {
   if (waitsForCopies) return undefined;
-  if (isUntold) {
-    return { kind: ProposalKind.REMOVE, follower: followers[0]!, reason: "the owner begins alone" };
+  if (isUnrecorded) {
+    return {
+      kind: ProposalKind.REMOVE,
+      follower: followers[0]!,
+      reason: "the owner starts an unclean election",
+    };
   }
   const leader = followers.find(({ counts, phase }) => counts && phase === "ahead");
   if (leader !== undefined) {
-    return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its copy is more complete" };
+    return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
   }
   const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
   const faultOf = (follower: Progress) => follower.fault(due, limits, nowMs);
   for (const follower of followers) {
     if (!follower.counts) continue;
-    // Only a ring with a higher isrSeq ends what was proposed, and a removal brings one.
+    // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.
     const isInVain = !follower.inRing && (follower.isRefused(nowMs) || isSuperfluous(follower));
     const reason = isInVain ? "it was proposed in vain" : faultOf(follower);
     if (reason !== undefined) return { kind: ProposalKind.REMOVE, follower, reason };
   }
-  // Writes would wait for a node that is busy. If the owner has no other copy, that is worth it.
+  // Writes would wait for a busy node. That is worth it only if the owner has no other replica.
   const mayWait = ({ counts, ref }: Progress) =>
     !counts && ringMembers > 1 && fetching.some((other) => sameRef(other, ref));
   const next = followers.find((follower) =>
@@ -394,7 +405,7 @@ export function nextChange(
     !mayWait(follower) && faultOf(follower) === undefined
   );
   if (next !== undefined) return { kind: ProposalKind.ADD, follower: next };
-  // The owner before ends its promises, and can be removed, once this one serves.
+  // The former owner must stay a member until this one serves, so that it can give up its lease.
   if (state !== "serving") return undefined;
   const members = followers.filter(({ inRing }) => inRing);
   const stopping = members.find(({ isStopping }) => isStopping);
@@ -403,7 +414,7 @@ export function nextChange(
     return { kind: ProposalKind.REMOVE, follower: stopping, reason: "its node stops" };
   }
   const missing = followers.filter(({ inRing }) => !inRing);
-  // The slot keeps a second copy.
+  // The slot keeps a second replica.
   const mayLeave = missing.every((follower) => follower.isDown(nowMs)) && !members.every(isSuperfluous);
   const removable = members.find((member) =>
     isSuperfluous(member) &&
@@ -416,32 +427,32 @@ export function nextChange(
   return successor && { kind: ProposalKind.HAND_OVER, follower: successor };
 }
 
-/** Between two rounds. Each change of the ring costs all processes, and the coordinator a sync. */
+/** The interval between rounds. Each ring costs every process some work, and the coordinator an fsync. */
 const ROUND_MS = 500;
 /** How long writes to a slot are held off for its hand-over. */
 const HOLD_MS = 100;
-/** How long a round waits for successors that lack something; the holds of the others must not run out. */
+/** How long a round waits for successors that lag. The holds of the other slots must not run out meanwhile. */
 const COMPLETE_WITHIN_MS = 80;
 
 /**
- * Collects changes that nobody waits for, so that many slots cost one write of the ring. These are hand-overs and
- * removals of superfluous copies. While whole slots are on their way, additions wait here, too.
+ * Batches changes that are not urgent, so that many slots cost one write of the ring: hand-overs, removals of
+ * superfluous replicas and, while snapshots are in progress, additions.
  */
 export class Rounds {
   #nextMs = 0;
-  /** The master has answered the last time. Otherwise no round begins: it would hold off writes in vain. */
+  /** Whether the master replied last time. If not, no round starts: it would hold off writes in vain. */
   isAnswered = true;
-  /** A round has begun. Until then it waits for successors that lack something. */
+  /** While a round is open: how long it waits for successors that lag. */
   #openUntilMs: number | undefined;
 
   constructor(private readonly clock: Clock) {}
 
-  /** A round waits: it is to be looked at again soon. */
+  /** Whether a round is waiting, and must be checked again soon. */
   get open(): boolean {
     return this.#openUntilMs !== undefined;
   }
 
-  /** Chooses those of the changes that the master is to be asked for now. */
+  /** The changes to propose now. */
   due(changes: readonly OwnedChange[], transferring: boolean): readonly OwnedChange[] {
     const nowMs = this.clock.monotonicMs();
     const urgent = changes.filter(({ kind, reason }) =>
@@ -455,7 +466,7 @@ export class Rounds {
     for (const { owner } of handOvers) if (!owner.held) owner.hold(HOLD_MS);
     const late = handOvers.filter(({ owner, follower }) => !isComplete(owner, follower));
     if (late.length > 0 && nowMs < this.#openUntilMs) return urgent;
-    // The others go without them, and their writes go on.
+    // The round goes ahead without them, and their writes resume.
     for (const { owner, follower } of late) {
       follower.refused(nowMs);
       owner.endHold();

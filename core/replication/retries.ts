@@ -1,4 +1,4 @@
-/** Writes that a slot has seen before get their first answer again. Clients that are idle for long are forgotten. */
+/** Deduplication: a retry gets the result of its first attempt. Long idle clients are evicted. */
 
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -10,10 +10,10 @@ import type { Engine } from "../storage/engine.ts";
 import { type ClientSessions, replyOf } from "../storage/entries/sessions.ts";
 import { bareRecord, type LogRecord, RecordKind } from "../storage/log/record.ts";
 
-/** Clients that one record drops, at most: it has to fit into a message. */
+/** The most clients that one record evicts: it must fit into a message. */
 const FORGOTTEN_MAX = 1 << 16;
 
-/** Clients that a record drops which is not committed yet. */
+/** Clients that an uncommitted record evicts. */
 interface Forgetting {
   readonly lsn: number;
   readonly ids: ReadonlySet<string>;
@@ -21,9 +21,9 @@ interface Forgetting {
   readonly largest: string;
 }
 
-/** The part of a slot's owner that makes a write take effect once, however often it is sent. */
+/** Makes a write take effect at most once, however often it is sent. */
 export class Retries {
-  /** The last record that dropped clients; until it is committed there is no further one. */
+  /** The last eviction. There is no further one until it has committed. */
   #forgetting: Forgetting | undefined;
 
   constructor(
@@ -33,7 +33,7 @@ export class Retries {
     private readonly clientsMax: number,
   ) {}
 
-  /** Answers a write that the slot has seen before. Returns false when the write is new and may be executed. */
+  /** Replies to a write that the slot has seen before. Returns false if the write is new, and may be executed. */
   answer(request: WriteIdentity, requestHash: number, waiter: Waiter): boolean {
     const { clientId, sequence, retry } = request;
     const record = this.pending.ofWrite(clientId, sequence);
@@ -57,7 +57,7 @@ export class Retries {
     }
     const forgetting = this.#beingForgotten;
     if (forgetting?.ids.has(clientId)) {
-      // Executed behind that record, the write would bring the client back without its other results.
+      // Executed after the eviction, the write would bring the client back without its other results.
       waiter.failed(this.#forgotten(forgetting.largest, retry));
       return true;
     }
@@ -67,8 +67,8 @@ export class Retries {
   }
 
   /**
-   * Keeps the number of clients whose results the slot remembers within the limit. `besides`: the client whose write is
-   * about to follow, which would come back without its other results.
+   * Evicts idle clients if there are too many. `besides` is the client whose write follows, which would otherwise
+   * come back without its other results.
    */
   forgetIdle(besides: string, epoch: number): void {
     const sessions = this.engine.sessions(this.slot);
@@ -81,7 +81,7 @@ export class Retries {
     this.#forgetting = { lsn: record.lsn, ids: new Set(dropped), largest: record.clientId };
   }
 
-  /** The log could not take the records from `fromLsn` on. */
+  /** The log has lost its records from `fromLsn` on. */
   rejected(fromLsn: number): void {
     if (this.#forgetting !== undefined && fromLsn <= this.#forgetting.lsn) this.#forgetting = undefined;
   }
@@ -97,16 +97,16 @@ export class Retries {
   }
 
   get #beingForgotten(): Forgetting | undefined {
-    const isUnderWay = this.#forgetting !== undefined &&
+    const isInFlight = this.#forgetting !== undefined &&
       this.#forgetting.lsn > this.engine.slot(this.slot).committedLsn;
-    return isUnderWay ? this.#forgetting : undefined;
+    return isInFlight ? this.#forgetting : undefined;
   }
 
-  /** Two processes use one client id: a program that keeps its id over a restart, or a machine that was copied. */
+  /** Two processes use one client ID: an application has kept it across a restart, or a machine was cloned. */
   #idTaken(clientId: string): KvError {
     const message =
       "another write was sent under this client id and sequence before; nothing was done now. " +
-      "A client draws a new id, a UUID version 7, whenever it starts";
+      "Generate a new id, a UUID version 7, whenever the client starts";
     const clientIdAboveMs = timeOfUuidV7(bytesFromBinary(clientId));
     return new KvError("invalid", message, { slot: this.slot, clientIdAboveMs });
   }
@@ -120,7 +120,7 @@ export class Retries {
   }
 }
 
-/** Makes a record that drops these clients, at least one. */
+/** A record that evicts these clients, at least one. */
 export function forgetRecord(slot: number, epoch: number, lsn: number, ids: readonly string[]): LogRecord {
   const largest = ids.reduce((a, b) => (a > b ? a : b));
   const value = bytesFromBinary(ids.join(""));
@@ -128,8 +128,8 @@ export function forgetRecord(slot: number, epoch: number, lsn: number, ids: read
 }
 
 /**
- * Chooses the clients to forget: those that wait for nothing and have been idle longest. Half of `clientsMax` stay, or
- * more if one record cannot name all others.
+ * The clients to evict: the longest idle of those with nothing in flight. Half of `clientsMax` stay, or more if one
+ * record cannot name all others.
  */
 export function chooseForgotten(
   sessions: ClientSessions,

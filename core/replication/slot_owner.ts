@@ -1,4 +1,4 @@
-/** The owner of one slot in one epoch: decides writes, appends them, commits them, and answers. */
+/** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
 import { KvError } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -19,26 +19,26 @@ import type { Entry } from "../storage/entries/entries.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 
-/** The share of a promise that the owner counts on: clocks may run at rates this far apart. */
+/** The share of a lease that the owner relies on, because clocks may run at different rates. */
 const LEASE_SHARE = 0.8;
-/** The clocks have parted: the machine was suspended, and its monotonic clock stood still; or the wall clock was set. */
+/** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
 export const CLOCKS_APART_MS = 50;
-/** At most so many operations wait for a slot to be served. */
+/** At most this many operations wait for a slot to be served. */
 const DEFERRED_MAX = 128;
 
-/** The promises of this process to the owners before it: not to serve a slot before a given time. */
-export interface GivenPromises {
-  /** How often something was not answered because promises to this process had run out. */
+/** The leases that this process has granted to former owners: it does not serve a slot before they end. */
+export interface GrantedLeases {
+  /** How often an operation was refused because this process's own lease had lapsed. */
   lapses: number;
-  /** How long a promise holds. */
+  /** The lease duration. */
   readonly promiseMs: number;
   /** By the monotonic clock. */
   notBeforeMs(slot: number): number;
-  /** This process may answer for the slot in this epoch, until it closes the slot. */
+  /** This process may serve the slot in this epoch, until it closes the slot. */
   entitle(slot: number, epoch: number): void;
   /**
-   * The entitled owner of the epoch before says that it answers no more. Nobody else can: whoever came before it had
-   * ended when it became entitled.
+   * The entitled owner of the previous epoch has given up its lease. No earlier owner has one: theirs had ended
+   * when that owner became entitled.
    */
   release(slot: number): void;
   /** Whether this process has had the whole log of the slot at some time: it owned the slot, or followed its owner. */
@@ -49,28 +49,30 @@ export interface GivenPromises {
 export interface OwnerParts extends AppenderParts {
   readonly self: NodeRef;
   readonly clock: Clock;
-  readonly promises: GivenPromises;
+  readonly leases: GrantedLeases;
   readonly recent: RecentRecords;
-  /** The same for slots that are being copied: otherwise writes to others would soon drive out what has to follow. */
+  /**
+   * For slots with a snapshot in progress. Otherwise writes to other slots would soon evict the records that must
+   * follow it.
+   */
   readonly recentOfCopied: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number;
-  /** Told when an owner has begun to serve. */
+  /** Called when an owner has begun to serve. */
   readonly began: (owner: SlotOwner) => void;
-  /** Told of records that were committed. True: somebody may ask for them later. */
+  /** Called with committed records. Returns whether a watch may ask for them later. */
   readonly committed: (slot: number, records: readonly EncodedRecord[]) => boolean;
-  /** Told when an answer waits for the next heartbeats; undefined: promises are enough. */
+  /** Called when a reply waits for the next heartbeats; undefined: leases are enough. */
   readonly confirm?: (() => void) | undefined;
 }
 
 /**
- * - A write is decided against the last _appended_ state (committed plus pending records), under the write
- *   lock of its file. It is committed when the whole effective in-sync set has it on stable storage. Then it
- *   is answered, in LSN order.
- * - A read sees the committed state only, under the read lock of its file. It is answered only while all others of the
- *   effective in-sync set have promised not to serve. It may have to be confirmed by them, too.
- * - An answer that changes nothing waits for the record that it was decided on.
- * - One (node, incarnation) appends in an epoch; every record carries this epoch, the first one starts it.
+ * - A write is decided on the last _appended_ state, under the write lock of its file. It commits when the whole
+ *   effective in-sync set has fsynced it. Replies go out in LSN order.
+ * - A read sees the committed state, under the read lock of its file. It is served only while the owner holds a
+ *   lease from every in-sync follower, and may have to be confirmed by them too.
+ * - A reply without a record waits for the record that it was decided on.
+ * - One (node, incarnation) appends in an epoch. Every record carries the epoch, and the first one starts it.
  */
 export class SlotOwner implements Owner {
   readonly inSync: InSyncSet;
@@ -78,12 +80,12 @@ export class SlotOwner implements Owner {
   readonly appender: Appender;
   /** See `SlotEntry.alone`. */
   #alone: readonly LoneStart[] = [];
-  /** That of this epoch, once it has begun. */
+  /** Set if this epoch began with an unclean election. */
   #loneStart: LoneStart | undefined;
   /** See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #level = 0;
-  /** Tells what the members must have by now. */
+  /** Measures the followers' lag. */
   readonly due = new DueMarks();
   readonly #parts: OwnerParts;
   readonly #engine: Engine;
@@ -91,12 +93,12 @@ export class SlotOwner implements Owner {
   #why = "the slot has just been given to this node";
   /** LSN of the record that starts the epoch; 0: it could not be appended yet. */
   #startLsn = 0;
-  /** The members of the in-sync set are waited for until then, see {@link waitsForCopies}. */
+  /** See {@link waitsForCopies}. */
   readonly #waitUntilMs: number;
   /** Writes are held off until then, so that the slot can be handed over. */
   #heldUntilMs = 0;
   readonly #waiting: WaitQueue;
-  /** The last one is used again: thousands may ask at once, and an error costs more than a write. */
+  /** Reused, because thousands of operations may be refused at once, and an Error costs more than a write. */
   #refusal: KvError | undefined;
   awaitedMs = -1;
 
@@ -114,7 +116,7 @@ export class SlotOwner implements Owner {
     return this.#state;
   }
 
-  /** Why the slot answers nothing, while it does not serve. */
+  /** Why the slot is not served. */
   get why(): string {
     return this.#why;
   }
@@ -132,13 +134,13 @@ export class SlotOwner implements Owner {
   }
 
   get isUnconfirmed(): boolean {
-    return this.#startLsn === 0 && !this.#parts.promises.isConfirmed(this.slot);
+    return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);
   }
 
   /**
-   * A folder may come back with less than it had. It may be an older copy, or the log may have lost its end. So an
-   * owner that was started again asks the others first. The copy with the most complete log leads. Without any answer
-   * the owner waits, but not for ever.
+   * A data directory may come back with less than it had: it may be an old copy, or its log may have lost its end.
+   * So a restarted owner first asks its followers, and the most complete log leads. If none replies, it waits for
+   * `waitForCopiesMs`.
    */
   get waitsForCopies(): boolean {
     const { effective } = this.inSync;
@@ -146,18 +148,18 @@ export class SlotOwner implements Owner {
       this.#parts.clock.monotonicMs() < this.#waitUntilMs;
   }
 
-  /** Where the log ended, if the owner may lack writes and no other usable copy has told its own end. */
+  /** Where the log ended, if the owner may lack writes and no usable follower has reported its own end. */
   get loneStart(): LoneStart | undefined {
     if (this.#startLsn > 0) return this.#loneStart;
     const isOfUse = ({ isKnown, phase }: Progress) => isKnown && phase !== "unusable";
     if (!this.isUnconfirmed || this.inSync.effective.some(isOfUse)) return undefined;
     const { lastEpoch, lastLsn } = this.#log;
-    // Otherwise this process has begun the epoch before, and goes on with it.
+    // Otherwise this process has already started the epoch, and continues it.
     return this.epoch > 1 && lastEpoch < this.epoch ? { epoch: this.epoch, lastEpoch, lastLsn } : undefined;
   }
 
-  /** It is about to begin alone, and the ring does not say so yet: after a restart nobody would know. */
-  get isUntold(): boolean {
+  /** An unclean election is about to happen, and the ring does not record it yet: a restart would forget it. */
+  get isUnrecorded(): boolean {
     const { effective, followers } = this.inSync;
     return this.#startLsn === 0 && this.loneStart !== undefined && effective.length === 0 &&
       followers.length > 0 &&
@@ -168,17 +170,17 @@ export class SlotOwner implements Owner {
     return this.#loneStart === undefined ? this.#alone : withLoneStart(this.#alone, this.#loneStart);
   }
 
-  /** Whether a read would be answered now. */
+  /** Whether a read would be served now. */
   get canAnswer(): boolean {
     return this.#state === "serving" && this.#leaseHolds();
   }
 
-  /** Nothing waits for its commit. */
+  /** No record waits for its commit. */
   get idle(): boolean {
     return this.appender.pending.isEmpty;
   }
 
-  /** Takes over what a newer ring of the same epoch says. */
+  /** Adopts a newer ring of the same epoch. */
   adopt(entry: SlotEntry, followers: readonly NodeRef[], ring?: Pick<Ring, "versionsAbove" | "level">): void {
     this.#versionsAbove = ring?.versionsAbove ?? 0;
     this.#level = ring?.level ?? 0;
@@ -188,16 +190,16 @@ export class SlotOwner implements Owner {
     this.#tryDeferred();
   }
 
-  promised(follower: Progress, sentMs: number, sentWallMs: number): void {
-    this.inSync.promised(follower, sentMs + this.#leaseMs, sentWallMs + this.#leaseMs);
+  leaseRenewed(follower: Progress, sentMs: number, sentWallMs: number): void {
+    this.inSync.leaseRenewed(follower, sentMs + this.#leaseMs, sentWallMs + this.#leaseMs);
     if (this.#state === "starting") this.advance();
     this.#tryDeferred();
   }
 
-  /** No promise to anybody stands against this owner any more. */
+  /** No former owner has a lease any more. */
   released(): void {
     if (this.#state !== "starting") return;
-    this.#parts.promises.release(this.slot);
+    this.#parts.leases.release(this.slot);
     this.advance();
   }
 
@@ -218,41 +220,43 @@ export class SlotOwner implements Owner {
     return this.#heldUntilMs > 0 && this.#parts.clock.monotonicMs() < this.#heldUntilMs;
   }
 
-  /** Ends for good. What was appended and not answered may or may not survive: its outcome is unknown. */
+  /** Ends for good. Uncommitted records may or may not survive, so their outcome is unknown. */
   close(why: string): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#why = why;
-    const message = `the write was under way in epoch ${this.epoch}: ${why}`;
+    const message = `the write was in flight in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
   }
 
-  /** The committed value. Throws `unavailable` while the slot does not serve, `damaged` when the value is. */
+  /**
+   * The committed entry. Throws `unavailable` while the slot is not served, and `damaged` if the entry is corrupt.
+   */
   read(key: string, hash: number): Entry | undefined {
     const found = this.#state === "serving" ? this.#engine.read(this.slot, key, hash) : undefined;
-    // After the value was taken: a promise that holds now held then.
+    // Checked after the read: a lease that holds now held then.
     if (!this.canAnswer) throw this.#unavailable();
     return found;
   }
 
-  /** Throws `unavailable` unless what was read of the committed state in this turn may be told. */
+  /** Throws `unavailable` unless committed state that was read in this turn may be returned. */
   checkAnswer(): void {
     if (!this.canAnswer) throw this.#unavailable();
   }
 
-  /** Whether a read may be answered only by way of {@link confirm}. */
+  /** Whether a read must go through {@link confirm}. */
   get mustConfirm(): boolean {
     return this.#parts.confirm !== undefined && this.inSync.leaseUntilMs < Infinity;
   }
 
   /**
-   * Answers when all copies that count have answered a heartbeat that was sent after this call. None of them had heard of
-   * a later owner by then. So the state here has all that was written before this call.
+   * Calls back when all in-sync followers have replied to a heartbeat sent after this call. None of them had heard
+   * of a later owner by then, so this state has every write that was acknowledged before the call.
    */
   confirm(asker: Pick<Waiter, "failed">, answer: () => void): void {
     if (!this.mustConfirm) return answer();
-    // A promise reaches so far beyond the time at which it was asked for.
+    // A lease reaches this far beyond the time of its heartbeat.
     const beyondMs = this.awaitedMs = this.#parts.clock.monotonicMs() + this.#leaseMs;
     const resume = () => this.inSync.leaseUntilMs > beyondMs ? answer() : asker.failed(this.#unavailable());
     this.#waiting.add({ resume, beyondMs });
@@ -300,12 +304,12 @@ export class SlotOwner implements Owner {
     this.appender.whenCommitted(pendingLsn, { done, failed: (error) => waiter.failed(error) });
   }
 
-  /** How long a value stays; 0: its time is over, and {@link expire} is to be called; Infinity: for ever. */
+  /** The remaining TTL; Infinity: none; 0: the value has expired, and must be deleted by {@link expire}. */
   ttlMs(dueMs: number): number {
     return dueMs === 0 ? Infinity : Math.max(0, dueMs - this.#parts.clocks.now(this.slot));
   }
 
-  /** In messages 0 is for ever. A value whose time is over is there until it is deleted. */
+  /** The remaining TTL for a message, where 0 means none. An expired value exists until it is deleted. */
   ttlToTell(dueMs: number): number {
     return dueMs === 0 ? 0 : Math.max(1, Math.round(this.ttlMs(dueMs)));
   }
@@ -317,7 +321,7 @@ export class SlotOwner implements Owner {
     else this.appender.expire(space, key, hash, waiter);
   }
 
-  /** Answers the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
+  /** Replies to the writes that are in sync. No read would see them yet, so {@link advance} must follow at once. */
   answer(): void {
     if (this.#state !== "serving") return;
     const throughLsn = this.#mayCommitLsn();
@@ -331,7 +335,7 @@ export class SlotOwner implements Owner {
     }
   }
 
-  /** Commits what is in sync, and answers it. To be called after each sync, acknowledgement, promise and ring. */
+  /** Commits what is in sync, and replies. Called after each fsync, acknowledgement, heartbeat and ring. */
   advance(): void {
     if (this.#state === "closed" || (this.#state === "starting" && !this.#begin())) return;
     const throughLsn = this.#mayCommitLsn();
@@ -347,14 +351,14 @@ export class SlotOwner implements Owner {
     }
   }
 
-  /** The log could not take the records from `fromLsn` on: they are as if they had never been appended. */
+  /** The log has lost its records from `fromLsn` on: they are as if never appended. */
   rejected(fromLsn: number, error: KvError): void {
     if (fromLsn <= this.#startLsn) this.#startLsn = 0;
     for (const follower of this.inSync.followers) follower.rejected(fromLsn);
     this.appender.fail(fromLsn, error);
   }
 
-  // The log, for those who copy it.
+  // The log, for the followers.
 
   get #log(): SlotView {
     return this.#engine.slot(this.slot);
@@ -390,16 +394,16 @@ export class SlotOwner implements Owner {
     return lsn === committedLsn ? committedEpoch : this.recordAt(lsn)?.epoch;
   }
 
-  // The start of the epoch, and what may be answered.
+  // Starting the epoch, and leases.
 
-  /** Begins to serve when all members have the log as the epoch found it, and nobody else can answer. */
+  /** Begins to serve once all members have the epoch's first record, and no former owner has a lease. */
   #begin(): boolean {
     if (this.isUnconfirmed && !this.#mayLead()) return false;
     if (this.#startLsn === 0 && !this.#startEpoch()) return false;
-    const { clock, promises } = this.#parts;
+    const { clock, leases } = this.#parts;
     if (this.#inSyncLsn() < this.#startLsn || !this.#leaseHolds()) return false;
-    if (clock.monotonicMs() < promises.notBeforeMs(this.slot)) return false;
-    promises.entitle(this.slot, this.epoch);
+    if (clock.monotonicMs() < leases.notBeforeMs(this.slot)) return false;
+    leases.entitle(this.slot, this.epoch);
     this.#state = "serving";
     this.#why = "";
     // Even below minInSync: it may have been acknowledged in an earlier epoch.
@@ -409,23 +413,23 @@ export class SlotOwner implements Owner {
     return true;
   }
 
-  /** Whether no copy is more complete, as far as the others can be asked. */
+  /** Whether no reachable follower has a more complete log. */
   #mayLead(): boolean {
     const { effective } = this.inSync;
     const unknown = effective.find(({ isKnown, downSinceMs }) => !isKnown && downSinceMs === undefined);
     const ahead = effective.find(({ phase }) => phase === "ahead");
-    if (ahead !== undefined) this.#why = "another copy is more complete, and takes over";
-    // Without an answer it begins only when the ring knows that it does: a restart would forget that.
+    if (ahead !== undefined) this.#why = "another replica is more complete, and takes over";
+    // Without any reply it starts only once the ring records that: a restart would forget it.
     else if (
       unknown !== undefined || effective.length > 0 && !effective.some(({ isKnown }) => isKnown) ||
-      this.isUntold
+      this.isUnrecorded
     ) {
-      this.#why = "it waits for the other copies of the slot, to see which is the most complete";
+      this.#why = "it waits for the other replicas of the slot, to see which is the most complete";
     } else return true;
     return false;
   }
 
-  /** Appends the first record of the epoch: the logs of two owners always part at such a record. */
+  /** Appends the first record of the epoch. The logs of two owners always fork at such a record. */
   #startEpoch(): boolean {
     const lsn = this.lastLsn + 1;
     const { loneStart } = this;
@@ -445,7 +449,7 @@ export class SlotOwner implements Owner {
     return this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
   }
 
-  /** Through which LSN everything is on stable storage on all members. */
+  /** The LSN that all members have fsynced. */
   #inSyncLsn(): number {
     return Math.min(this.#log.durableLsn, this.inSync.ackedLsn());
   }
@@ -454,13 +458,13 @@ export class SlotOwner implements Owner {
     const records = this.#engine.commit(this.slot, throughLsn);
     const { followers } = this.inSync;
     const { recent, recentOfCopied } = this.#parts;
-    const kept = followers.some(({ isCopied }) => isCopied) ? recentOfCopied : recent;
+    const kept = followers.some(({ isSnapshotting }) => isSnapshotting) ? recentOfCopied : recent;
     const isWatched = this.#parts.committed(this.slot, records);
     if (isWatched || followers.length > 0) kept.add(this.slot, records);
   }
 
   get #leaseMs(): number {
-    return LEASE_SHARE * this.#parts.promises.promiseMs;
+    return LEASE_SHARE * this.#parts.leases.promiseMs;
   }
 
   #leaseHolds(knownNowMs?: number): boolean {
@@ -469,8 +473,8 @@ export class SlotOwner implements Owner {
     const { clock } = this.#parts;
     const nowMs = knownNowMs ?? clock.monotonicMs();
     const wallMs = clock.wallMs();
-    // The wall clock too: a machine that was suspended has a monotonic clock that stood still. And if somebody has set
-    // the wall clock since the promises were given, it does not tell for how long.
+    // The wall clock counts too, because the monotonic one stands still during a suspend. If the wall clock has
+    // been stepped since the lease began, it says nothing about the length of a suspend, so the lease is void.
     const apartMs = (wallMs - nowMs) - (leaseUntilWallMs - leaseUntilMs);
     return nowMs < leaseUntilMs && wallMs < leaseUntilWallMs && Math.abs(apartMs) <= CLOCKS_APART_MS;
   }
@@ -481,7 +485,7 @@ export class SlotOwner implements Owner {
     const { ringMembers } = this.inSync;
     const { minInSync } = this.#parts;
     if (ringMembers >= minInSync) return undefined;
-    return this.#notNow(`${ringMembers} of its copies are in sync, and minInSync asks for ${minInSync}`);
+    return this.#notNow(`${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`);
   }
 
   #memoryRefusal(): KvError | undefined {
@@ -492,9 +496,9 @@ export class SlotOwner implements Owner {
   #unavailable(): KvError {
     if (this.#state !== "serving") return this.#notNow(this.#why);
     const { effective, leaseUntilMs } = this.inSync;
-    this.#parts.promises.lapses++;
-    const missing = effective.find(({ promisedUntilMs }) => promisedUntilMs === leaseUntilMs);
-    return this.#notNow(`it waits for the copy on node ${missing?.ref.id ?? "?"}`);
+    this.#parts.leases.lapses++;
+    const missing = effective.find((follower) => follower.leaseUntilMs === leaseUntilMs);
+    return this.#notNow(`it waits for a lease from node ${missing?.ref.id ?? "?"}`);
   }
 
   #notNow(why: string): KvError {
@@ -505,11 +509,11 @@ export class SlotOwner implements Owner {
     return this.#refusal;
   }
 
-  // Operations that wait until the slot is served, and answers that wait to be confirmed.
+  // Operations that wait for the slot to be served.
 
   /**
-   * Has a refused operation tried once more when there is a chance for it. Returns false if there will be
-   * none soon. After a refusal its client would ask again and again, and hear late that the slot is served.
+   * Retries a refused operation once, when it has a chance. Returns false if there will be none soon. A client that
+   * was refused would poll, and learn late that the slot is served.
    */
   defer(again: () => void): boolean {
     if (!this.#mayDefer) return false;

@@ -1,4 +1,4 @@
-/** Sends whole slots over a link, gently: requests and other slots go on meanwhile. */
+/** Sends snapshots over a link, throttled so that requests and other slots go on. */
 
 import { known } from "../platform/assert.ts";
 import { ByteWriter } from "../platform/bytes.ts";
@@ -12,24 +12,24 @@ import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
 interface Pace {
   readonly partBytes: number;
-  /** Making a part holds requests up for about this long at most. */
+  /** Building a part blocks the event loop for about this long at most. */
   readonly partMs: number;
-  /** Parts that are not acknowledged yet, at most: the records of other slots wait for them at the follower. */
+  /** The limit on unacknowledged parts: at the follower, records of other slots queue behind them. */
   readonly partsMax: number;
 }
 
-/** While nobody writes. */
+/** While no client writes. */
 const SWIFT: Pace = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
-/** While clients write: what a part holds up, here and at the follower, is as short as their writes. */
+/** While clients write: a part delays them, at either end, by no more than a write takes. */
 const GENTLE: Pace = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
-/** After a write it counts for so long as if clients were writing: ten a second are no load yet. */
+/** Clients count as writing for this long after a write, so ten per second are no load yet. */
 const WRITING_MS = 100;
 const RECORDS_PER_LOOK = 16;
 const REST_MS_MAX = 100;
 
 /** Bounds what a node sends in snapshots, over all its links together. */
 export class TransferBudget {
-  /** The next part may go then. */
+  /** The earliest time for the next part. */
   notBeforeMs = 0;
 
   constructor(private readonly bytesPerSecond: number) {}
@@ -42,7 +42,7 @@ export class TransferBudget {
 interface SnapshotListener {
   /** Sends a part. `since` comes with the first one, `end` with the last. */
   send(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void;
-  /** The slot's copy cannot be read now, or is damaged, as the engine tells too: the rest of the snapshot does not come. */
+  /** The replica is unreadable or corrupt, so the rest of the snapshot will not come. */
   unreadable(progress: Progress): void;
 }
 
@@ -58,40 +58,40 @@ interface Sending {
   readonly snapshot: OutgoingSnapshot;
   /** Until the first part was sent. */
   since: number | undefined;
-  /** The next part, as far as it is made. */
+  /** The next part, as far as it is built. */
   part: ByteWriter;
 }
 
 /**
- * Slots of about so much are read together, since their records lie side by side on the disk. With more of them, their
- * logs would have to be kept for longer.
+ * Slots of about this total size are read together, since their records are interleaved on the disk. With more,
+ * their recent records would have to be kept for longer.
  */
 const GROUP_BYTES = 16 << 20;
 
 /**
- * Sends some slots at a time, in small parts, at a limited rate, and slower while there is other work. Each part wakes both
- * ends, so parts are larger while nobody has to wait for them.
+ * Sends a few slots at a time, in small parts, at a limited rate, and slower while clients write. Each part wakes
+ * both ends, so parts are larger while no client waits.
  */
 export class SnapshotSender {
-  /** With the LSN `since` which the follower lacks something. */
+  /** Each with the LSN after which the follower lacks changes. */
   readonly #waiting = new Map<Progress, number>();
   /** The slots that are read together. */
   readonly #group = new Map<Progress, Sending>();
-  /** How much of further slots the group may take before it is read. */
-  #roomBytes = GROUP_BYTES;
-  /** The one that is read now. */
+  /** How many more bytes of slots the group may take. */
+  #freeBytes = GROUP_BYTES;
+  /** The one that is being read. */
   #current: Sending | undefined;
   /** The stretch of the disk that it is read from. */
   #stretch = 0;
   readonly #unacked: Part[] = [];
-  /** When a part was acknowledged the last time. */
+  /** When a part was last acknowledged. */
   #ackedMs = 0;
-  /** The quickest acknowledgement of a part while clients wrote, since there was nothing to send the last time. */
+  /** The lowest latency of a part while clients wrote, since the sender was last idle. */
   #quickestMs = Infinity;
   #writtenMs = -Infinity;
-  /** It leaves the processors to requests until then. */
-  #restsUntilMs = 0;
-  /** The start of the snapshots that were sent without a rest between them. */
+  /** The sender is throttled until then. */
+  #throttledUntilMs = 0;
+  /** When the current series of snapshots began. */
   sinceMs = 0;
   #bytesSent = 0;
   #timer: Cancel | undefined;
@@ -103,7 +103,7 @@ export class SnapshotSender {
     private readonly listener: SnapshotListener,
   ) {}
 
-  /** Sends the slot in its turn; what the follower has of the state at `since` is left out. */
+  /** Queues the slot. Entries that the follower has as of `since` go without their values. */
   add(progress: Progress, since: number): void {
     if (!this.isBusy) {
       this.sinceMs = this.clock.monotonicMs();
@@ -114,7 +114,7 @@ export class SnapshotSender {
     this.#pump();
   }
 
-  /** A client has written to one of the slots that the follower copies. */
+  /** A client has written to one of this follower's slots. */
   clientWrote(): void {
     this.#writtenMs = this.clock.monotonicMs();
   }
@@ -138,7 +138,7 @@ export class SnapshotSender {
     return this.#slots > 0;
   }
 
-  /** Undefined while nothing is on its way. */
+  /** Undefined while no snapshot is in progress. */
   get progress(): TransferStatus | undefined {
     const slots = this.#slots;
     if (slots === 0) return undefined;
@@ -150,25 +150,25 @@ export class SnapshotSender {
     return { slots, bytesSent: this.#bytesSent, bytesLeft, bytesPerSecond };
   }
 
-  /** The follower has so many more parts on stable storage. */
+  /** The follower has fsynced this many more parts. */
   acked(parts: number): void {
     const nowMs = this.clock.monotonicMs();
     const acked = this.#unacked.splice(0, parts);
     if (acked.length > 0) {
-      // The time that a part waited for the one before it says nothing.
+      // The time that a part queued behind the previous one does not count.
       const tookMs = (nowMs - Math.max(acked[0]!.startMs, this.#ackedMs)) / acked.length;
-      const restMs = Math.min(REST_MS_MAX, this.#restMs(acked, tookMs));
-      this.#restsUntilMs = nowMs + restMs;
+      const pauseMs = Math.min(REST_MS_MAX, this.#pauseMs(acked, tookMs));
+      this.#throttledUntilMs = nowMs + pauseMs;
       this.#ackedMs = nowMs;
     }
     this.#pump();
   }
 
   /**
-   * While clients write, a part that takes longer than the quickest shows that one of the two ends is busy. Then the sender
-   * rests for the difference, and leaves the processor to requests.
+   * While clients write, a latency above the lowest shows that one end is busy. The sender then pauses for the
+   * difference, which leaves the CPU to requests.
    */
-  #restMs(acked: readonly Part[], tookMs: number): number {
+  #pauseMs(acked: readonly Part[], tookMs: number): number {
     if (acked[0]!.pace === SWIFT) return 0;
     const laterMs = Math.max(0, tookMs - this.#quickestMs);
     if (!acked.some(({ last }) => last)) this.#quickestMs = Math.min(this.#quickestMs, tookMs);
@@ -183,13 +183,13 @@ export class SnapshotSender {
     return this.clock.monotonicMs() - this.#writtenMs >= WRITING_MS ? SWIFT : GENTLE;
   }
 
-  /** Sends the next part when it may go, one in a turn. */
+  /** Sends the next part when it is due, one per turn. */
   #pump(): void {
     if (this.#timer !== undefined || this.#unacked.length >= this.#pace.partsMax) return;
     if (!this.isBusy) return;
-    const waitMs = Math.max(this.#restsUntilMs, this.budget.notBeforeMs) - this.clock.monotonicMs();
+    const waitMs = Math.max(this.#throttledUntilMs, this.budget.notBeforeMs) - this.clock.monotonicMs();
     if (waitMs > 0) return this.#pumpAfter(waitMs);
-    if (this.#roomBytes > 0 && this.#waiting.size > 0) this.#take();
+    if (this.#freeBytes > 0 && this.#waiting.size > 0) this.#take();
     else this.#sendPart();
     this.#pumpAfter(0);
   }
@@ -201,12 +201,12 @@ export class SnapshotSender {
     });
   }
 
-  /** Has the next slot join the group. */
+  /** Adds the next slot to the group. */
   #take(): void {
     const [progress, since] = known(this.#waiting.entries().next().value, "a slot that waits for its turn");
     this.#waiting.delete(progress);
-    progress.isCopied = true;
-    this.#roomBytes -= this.engine.slot(progress.slot).bytes;
+    progress.isSnapshotting = true;
+    this.#freeBytes -= this.engine.slot(progress.slot).bytes;
     const snapshot = this.engine.outgoingSnapshot(progress.slot, since);
     this.#group.set(progress, { progress, snapshot, since, part: new ByteWriter() });
   }
@@ -215,15 +215,15 @@ export class SnapshotSender {
   #leave(progress: Progress): boolean {
     if (this.#current?.progress === progress) this.#current = undefined;
     const wasThere = this.#group.delete(progress);
-    if (this.#group.size === 0) this.#roomBytes = GROUP_BYTES;
+    if (this.#group.size === 0) this.#freeBytes = GROUP_BYTES;
     return wasThere;
   }
 
-  /** Reads on, and sends the part that is full then, if one is. */
+  /** Reads on, and sends a part if one is full. */
   #sendPart(): void {
     const startMs = this.clock.monotonicMs();
     const pace = this.#pace;
-    this.#roomBytes = 0;
+    this.#freeBytes = 0;
     const made = this.#read(pace, startMs + pace.partMs);
     if (made === undefined) return;
     const { sending: { progress, snapshot, since, part }, last } = made;
@@ -238,7 +238,7 @@ export class SnapshotSender {
     this.listener.send(progress, records, since, last ? { lsn, epoch, newestLsn } : undefined);
   }
 
-  /** Reads until a part is full or a slot is at its end. Undefined: others have their turn first. */
+  /** Reads until a part is full or a slot ends. Undefined: it is time to yield. */
   #read(
     { partBytes }: Pace,
     untilMs: number,
@@ -261,7 +261,7 @@ export class SnapshotSender {
     return undefined;
   }
 
-  /** The slot whose next record stands first on the disk. If several do, the same one as long as that is so. */
+  /** The slot whose next record comes first on the disk. On a tie it stays with the current one. */
   #nearest(): Sending {
     if (this.#current !== undefined && this.#current.snapshot.stretch === this.#stretch) return this.#current;
     let nearest: Sending | undefined;

@@ -46,7 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
       replace: "fork === owner.lastLsn",
     }, {
       file: "core/replication/replica.ts",
-      find: 'if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its copy as in sync";',
+      find: 'if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its replica as in sync";',
       replace: "void isr;",
     }],
     why: "an in-sync follower drops records that it has acknowledged",
@@ -264,7 +264,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a new owner ignores granted leases",
     file: "core/replication/slot_owner.ts",
-    find: "if (clock.monotonicMs() < promises.notBeforeMs(this.slot)) return false;",
+    find: "if (clock.monotonicMs() < leases.notBeforeMs(this.slot)) return false;",
     replace: "",
     why: "it replies while the former owner still may",
   },
@@ -348,8 +348,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a lease counts from the heartbeat's reply",
     file: "core/replication/link.ts",
-    find: "owner.promised(progress, heartbeat.sentMs, heartbeat.sentWallMs);",
-    replace: "owner.promised(progress, this.parts.clock.monotonicMs(), this.parts.clock.wallMs());",
+    find: "owner.leaseRenewed(progress, heartbeat.sentMs, heartbeat.sentWallMs);",
+    replace: "owner.leaseRenewed(progress, this.parts.clock.monotonicMs(), this.parts.clock.wallMs());",
     why: "after a delayed reply or a pause, the owner's lease outlasts the follower's",
   },
   {
@@ -357,7 +357,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "core/replication/link.ts",
     find: "        progress.acked(lsn, nowMs);",
     replace: "        progress.acked(lsn, nowMs);\n" +
-      "        progress.owner.promised(progress, nowMs, this.parts.clock.wallMs());",
+      "        progress.owner.leaseRenewed(progress, nowMs, this.parts.clock.wallMs());",
     why: "an acknowledgement grants no lease, and may be late",
   },
   {
@@ -472,7 +472,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "an incomplete replica becomes the owner",
     file: "core/replication/slot_owner.ts",
-    find: "return this.#startLsn === 0 && !this.#parts.promises.isConfirmed(this.slot);",
+    find: "return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);",
     replace: "return this.#startLsn < 0;",
     why: "the complete replicas are truncated to match it",
   },

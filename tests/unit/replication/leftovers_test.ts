@@ -24,7 +24,7 @@ import { SimProcess } from "../../sim/world/scheduler.ts";
 import { ringOf, World } from "../client/world.ts";
 import { part } from "../storage/script.ts";
 import { nextGroup, openOn, put, seeded, SETTINGS, TestClock } from "../storage/world.ts";
-import { NO_PROMISES, unheard } from "./world.ts";
+import { NO_LEASES, unheard } from "./world.ts";
 
 const SLOT = 1;
 const ASKER: NodeRef = { id: "asker", incarnation: 3 };
@@ -44,7 +44,7 @@ async function owning(lineage = 0) {
     engine,
     clock,
     ...bounds,
-    promises: NO_PROMISES,
+    leases: NO_LEASES,
     recent,
     recentOfCopied: recent,
     ...unheard(clock),
@@ -92,8 +92,8 @@ Deno.test("old copies: an owner refuses what it does not serve just so, and whom
   const ask = (copy: SlotPosition | undefined, isrSeq = ISR_SEQ) =>
     whyKept(owner, ASKER, { position: copy, isrSeq, aside: false });
   assertEquals(ask(GOOD), undefined);
-  assertEquals(ask(undefined), "it is not said what it has");
-  assertEquals(ask({ ...GOOD, runEpochs: [], runLsns: [] }), "it is not said what it has");
+  assertEquals(ask(undefined), "the request lacks its position");
+  assertEquals(ask({ ...GOOD, runEpochs: [], runLsns: [] }), "the request lacks its position");
   const unserved = "the slot is not served here in that epoch";
   assertEquals(whyKept(undefined, ASKER, { position: GOOD, isrSeq: ISR_SEQ, aside: false }), unserved);
   for (const epoch of [3, 5]) assertEquals(ask({ ...GOOD, epoch }), unserved);
@@ -106,7 +106,7 @@ Deno.test("old copies: an owner refuses what it does not serve just so, and whom
   owner.inSync.propose(owner.inSync.followers.find(({ ref }) => ref.id === ASKER.id)!);
   adopt(ISR_SEQ, []);
   assertEquals(ask(GOOD), unserved, "without its promise nothing is served");
-  owner.inSync.promised(owner.inSync.followers[0]!, 1e9, 1e9);
+  owner.inSync.leaseRenewed(owner.inSync.followers[0]!, 1e9, 1e9);
   assertEquals(ask(GOOD), followed, "proposed, and no ring has decided");
   adopt(ISR_SEQ + 1, []);
   assertEquals(ask(GOOD, ISR_SEQ + 1), undefined, "proposed in vain");
@@ -123,7 +123,7 @@ Deno.test("old copies: an owner refuses while one that is to have a copy has non
   assertEquals(ask(GOOD), "others are to have it first");
   assertEquals(ask(position(0, [0], [0])), undefined, "nothing is lost with an empty one");
   owner.inSync.propose(owner.inSync.followers[0]!);
-  owner.inSync.promised(owner.inSync.followers[0]!, 1e9, 1e9);
+  owner.inSync.leaseRenewed(owner.inSync.followers[0]!, 1e9, 1e9);
   assertEquals(ask(GOOD), "others are to have it first", "the master may refuse it");
   adopt(ISR_SEQ, [OTHER], [OTHER]);
   assertEquals(ask(GOOD), undefined);
@@ -141,7 +141,7 @@ Deno.test("old copies: an owner refuses a copy with records that its history lac
   assertEquals(ask(position(1, [2, 3], [2, 3])), unknown, "not in memory any more");
   assertEquals(ask(position(2, [2, 4], [3, 5])), unknown, "more than we have");
   assertEquals(ask(position(9, [2], [9])), unknown, "more committed than we have");
-  assertEquals(ask({ ...GOOD, damaged: true }), "it is damaged: nobody knows what it had");
+  assertEquals(ask({ ...GOOD, damaged: true }), "it is corrupt, so its content is unknown");
   put(engine, SLOT, "a", "not committed yet");
   assertEquals(ask(position(2, [2, 4], [3, 5])), unknown);
   await engine.close();
@@ -322,7 +322,7 @@ Deno.test("leftovers: a node that has left keeps what others are to have first, 
   for (const { rings } of [a, b]) rings.offer(left);
   await world.run(a.copies.leftovers.settle(3000));
   assertEquals(held().length, SETTINGS.msn);
-  const said = `copies stay in the folder, because their owners still need them or did not answer 0..${
+  const said = `replicas stay in the directory, because their owners still need them or did not reply 0..${
     SETTINGS.msn - 1
   }`;
   assertEquals(world.logged.filter((line) => line === said).length, 1);

@@ -132,7 +132,7 @@ Deno.test("ownership: a damaged copy ends its owner, and clients hear why", asyn
   const { engine, ownership, ring, refusal } = await owning();
   engine.distrust(SLOT, "unlike the others");
   await Promise.resolve();
-  assertEquals([refusal(), ownership.why(SLOT)], ["damaged", "its copy is damaged: unlike the others"]);
+  assertEquals([refusal(), ownership.why(SLOT)], ["damaged", "its replica is corrupt: unlike the others"]);
   ownership.adopt(ring(4, 3));
   assertEquals(refusal(), "damaged");
   await engine.close();
@@ -146,7 +146,7 @@ Deno.test("ownership: a start begins with a promise for every slot, and one slot
   const notBefore = () => [SLOT, SLOT + 1].map((slot) => ownership.notBeforeMs(slot) - startMs);
   assertEquals(notBefore(), [promiseMs, promiseMs]);
   clock.advance(100);
-  ownership.promise(SLOT + 1, clock.monotonicMs());
+  ownership.grantLease(SLOT + 1, clock.monotonicMs());
   ownership.release(SLOT);
   assertEquals(notBefore(), [-startMs, promiseMs + 100]);
   await engine.close();

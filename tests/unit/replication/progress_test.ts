@@ -15,7 +15,7 @@ import { ProposalKind, type SlotPosition } from "../../../proto/gen/kv/v1/cluste
 import { SimDisk } from "../../sim/world/disk.ts";
 import { fieldsOf, nextGroup, openOn, put, seeded, TestClock } from "../storage/world.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { NO_PROMISES, unheard } from "./world.ts";
+import { NO_LEASES, unheard } from "./world.ts";
 
 const SELF: NodeRef = { id: "self", incarnation: 1 };
 const A: NodeRef = { id: "a", incarnation: 1 };
@@ -123,7 +123,7 @@ Deno.test("in sync: a proposed follower that the ring does not want any more cou
 Deno.test("in sync: a member that was restarted has promised nothing and acknowledged nothing", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A], 0);
-  set.promised(set.followers[0]!, 100, 100);
+  set.leaseRenewed(set.followers[0]!, 100, 100);
   set.followers[0]!.ackedLsn = 7;
   assertEquals([set.leaseUntilMs, set.ackedLsn()], [100, 7]);
   const again = { ...A, incarnation: 2 };
@@ -137,10 +137,10 @@ Deno.test("progress: a more complete copy is asked again when its owner has begu
   progress.inRing = true;
   progress.ask(0);
   assertEquals(progress.catchUp(position([1], 0), 0), { kind: "ahead" });
-  progress.lookAgain();
+  progress.recheck();
   assertEquals(progress.ask(0), false, "it is to take over");
   owner.isUnconfirmed = false;
-  progress.lookAgain();
+  progress.recheck();
   assertEquals(progress.ask(0), true);
 });
 
@@ -174,7 +174,7 @@ Deno.test("due: what was there so long ago, by the marks; time that this process
 function slotOf(inSync: InSyncSet, soonLsn: number, lateLsn: number, state: Owner["state"] = "serving") {
   const due = new DueMarks();
   due.through = (_, agoMs) => agoMs === LIMITS.lagMsMax ? lateLsn : soonLsn;
-  return { inSync, due, neededLsn: 4, state, waitsForCopies: false, isUntold: false };
+  return { inSync, due, neededLsn: 4, state, waitsForCopies: false, isUnrecorded: false };
 }
 
 Deno.test("changes: broken members leave first, followers that caught up enter, the successor takes over last", () => {
@@ -186,7 +186,7 @@ Deno.test("changes: broken members leave first, followers that caught up enter, 
   const [a, b] = set.followers;
   assertEquals(change(0, 100), undefined, "there was no time to connect yet");
   assertEquals(change(0, 300), { kind: ProposalKind.REMOVE, follower: a!, reason: "it cannot be reached" });
-  const alive = { downSinceMs: undefined, askedMs: undefined, promisedUntilMs: 900, phase: "streaming" };
+  const alive = { downSinceMs: undefined, askedMs: undefined, leaseUntilMs: 900, phase: "streaming" };
   for (const follower of [a!, b!]) Object.assign(follower, alive);
   assertEquals(change(0, 400), undefined, "b has not caught up");
   b!.ackedLsn = 4;
@@ -197,18 +197,18 @@ Deno.test("changes: broken members leave first, followers that caught up enter, 
   const stalled = { kind: ProposalKind.REMOVE, follower: a!, reason: "it acknowledges nothing" };
   const slow = { kind: ProposalKind.REMOVE, follower: a!, reason: "it is too slow" };
   assertEquals([change(0, 899, 1)?.kind, change(1, 899)], [ProposalKind.HAND_OVER, slow]);
-  a!.promisedUntilMs = b!.promisedUntilMs = 2000;
+  a!.leaseUntilMs = b!.leaseUntilMs = 2000;
   assertEquals(change(0, 1000, 1), stalled);
   a!.ackedMs = 1;
   assertEquals(change(0, 1000, 1)?.kind, ProposalKind.HAND_OVER);
   a!.askedMs = 400;
-  const silent = { kind: ProposalKind.REMOVE, follower: a!, reason: "it answers no heartbeat" };
+  const silent = { kind: ProposalKind.REMOVE, follower: a!, reason: "it replies to no heartbeat" };
   assertEquals(change(0, 1000), silent);
 });
 
 Deno.test("changes: a node that gets whole copies enters when it has all, or if the owner is alone", () => {
   const set = new InSyncSet(OWNER, SELF);
-  const alive = { downSinceMs: undefined, promisedUntilMs: 900, phase: "streaming", ackedLsn: 4 };
+  const alive = { downSinceMs: undefined, leaseUntilMs: 900, phase: "streaming", ackedLsn: 4 };
   const change = (fetching: NodeRef[]) =>
     nextChange(slotOf(set, 4, 4), { owner: SELF, superfluous: [], fetching }, LIMITS, 100)?.follower.ref;
   set.adopt(entry(5, A), [A, B], 0);
@@ -221,7 +221,7 @@ Deno.test("changes: a node that gets whole copies enters when it has all, or if 
 Deno.test("changes: the owner before stays in sync until the new one serves", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A], 0);
-  const alive = { downSinceMs: undefined, promisedUntilMs: 900, phase: "streaming", ackedLsn: 4 };
+  const alive = { downSinceMs: undefined, leaseUntilMs: 900, phase: "streaming", ackedLsn: 4 };
   Object.assign(set.followers[0]!, alive);
   const change = (state: Owner["state"]) =>
     nextChange(slotOf(set, 4, 4, state), { owner: SELF, superfluous: [A] }, LIMITS, 100);
@@ -232,7 +232,7 @@ Deno.test("changes: the owner before stays in sync until the new one serves", ()
 Deno.test("changes: a node that leaves does not wait for a dead one, if a second copy stays", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A, B), [A, B, C], 0);
-  const alive = { downSinceMs: undefined, promisedUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
+  const alive = { downSinceMs: undefined, leaseUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
   const [a, b, c] = set.followers;
   for (const follower of [a!, b!]) Object.assign(follower, alive);
   const removed = (superfluous: NodeRef[], leaving: NodeRef[]) =>
@@ -246,7 +246,7 @@ Deno.test("changes: a node that leaves does not wait for a dead one, if a second
 Deno.test("changes: a copy that is refused, or not wanted any more, is removed, and holds up no other", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A, B, C], 0);
-  const alive = { downSinceMs: undefined, promisedUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
+  const alive = { downSinceMs: undefined, leaseUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
   for (const follower of set.followers) Object.assign(follower, alive);
   const [a, b, c] = set.followers;
   const change = (nowMs: number, superfluous: NodeRef[] = []) => {
@@ -320,7 +320,7 @@ Deno.test("progress: who lacks only what is in memory gets that, though its own 
     clientsMax: 1,
     minInSync: 1,
     waitForCopiesMs: 0,
-    promises: NO_PROMISES,
+    leases: NO_LEASES,
   };
   const owner = new SlotOwner(
     { ...parts, recent, recentOfCopied: recent, uncommitted: new Uncommitted(1 << 20), ...unheard(clock) },
@@ -375,7 +375,7 @@ Deno.test("progress: what the full disk takes back from the owner's log is asked
     clientsMax: 1,
     minInSync: 1,
     waitForCopiesMs: 0,
-    promises: NO_PROMISES,
+    leases: NO_LEASES,
   };
   const memory = {
     recent: new RecentRecords(1 << 20),
@@ -405,7 +405,7 @@ async function world() {
   const self = { id: engine.nodeId, incarnation: engine.incarnation };
   const parts = {
     ...{ self, engine, clock, clientsMax: 10, minInSync: 1, waitForCopiesMs: 0, ...unheard(clock) },
-    promises: NO_PROMISES,
+    leases: NO_LEASES,
     recent: new RecentRecords(1000),
     recentOfCopied: new RecentRecords(1000),
     uncommitted: new Uncommitted(1 << 20),

@@ -378,6 +378,6 @@ Deno.test("catching up: sums up what all owners send, tells now and then, and wh
   assertEquals(lines, [
     ["catching up", { slotsLeft: 11, bytes: 600, bytesLeft: 900, secondsToGo: 4.5 }],
     ["catching up", { slotsLeft: 1, bytes: 1000, bytesLeft: 100, secondsToGo: 1 }],
-    ["caught up: the log alone is followed now", { bytes: 1000, seconds: 4 }],
+    ["caught up; streaming the log now", { bytes: 1000, seconds: 4 }],
   ]);
 });

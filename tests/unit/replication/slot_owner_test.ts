@@ -11,7 +11,7 @@ import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { nextGroup, openOn, seeded, TestClock } from "../storage/world.ts";
-import { collect, NO_PROMISES, put, unheard } from "./world.ts";
+import { collect, NO_LEASES, put, unheard } from "./world.ts";
 
 const SLOT = 1;
 
@@ -26,7 +26,7 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
     self,
     engine,
     clock,
-    promises: NO_PROMISES,
+    leases: NO_LEASES,
     recent,
     recentOfCopied: recent,
     uncommitted,
@@ -306,14 +306,14 @@ Deno.test("slot owner: after the machine was suspended no promise counts, wherev
   const other = { id: "other", incarnation: 1 };
   owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
   const [follower] = owner.inSync.followers;
-  owner.promised(follower!, clock.monotonicMs(), clock.wallMs());
+  owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
   assertEquals(owner.canAnswer, true);
   clock.wallAheadMs = 5000;
   assertEquals(owner.canAnswer, false);
   clock.wallAheadMs = -200;
   assertEquals(owner.canAnswer, false, "it is not known for how long it was suspended");
-  owner.inSync.voidPromises();
-  owner.promised(follower!, clock.monotonicMs(), clock.wallMs());
+  owner.inSync.voidLeases();
+  owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
   assertEquals(owner.canAnswer, true);
   await engine.close();
 });
@@ -329,7 +329,7 @@ Deno.test("slot owner: an answer to be confirmed waits for heartbeats of all oth
   owner.adopt({ owner: self, epoch: 1, isr: [self, ...others], isrSeq: 2 }, others);
   const [a, b] = owner.inSync.followers;
   const promised = async (sentMs: number, ...followers: (typeof a)[]) => {
-    for (const follower of followers) owner.promised(follower!, sentMs, sentMs);
+    for (const follower of followers) owner.leaseRenewed(follower!, sentMs, sentMs);
     await Promise.resolve();
     return answers.splice(0);
   };

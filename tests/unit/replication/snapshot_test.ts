@@ -9,7 +9,7 @@ import { CLIENT_ID_BYTES, type SavedClient } from "../../../core/storage/entries
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { openOn, put, seeded, TestClock, written } from "../storage/world.ts";
-import { NO_PROMISES, unheard } from "./world.ts";
+import { NO_LEASES, unheard } from "./world.ts";
 
 function newProgress(engine: Engine, clock: TestClock, slot: number): Progress {
   const parts = {
@@ -25,7 +25,7 @@ function newProgress(engine: Engine, clock: TestClock, slot: number): Progress {
     recentOfCopied: new RecentRecords(1),
     uncommitted: new Uncommitted(1),
   };
-  const owner = new SlotOwner({ ...parts, ...memory, promises: NO_PROMISES, ...unheard(clock) }, slot, 1);
+  const owner = new SlotOwner({ ...parts, ...memory, leases: NO_LEASES, ...unheard(clock) }, slot, 1);
   return new Progress(owner, { id: "b", incarnation: 1 }, 0);
 }
 

@@ -4,12 +4,12 @@ import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { SlotClocks } from "../../../core/replication/slot_clocks.ts";
-import type { GivenPromises, OwnerParts } from "../../../core/replication/slot_owner.ts";
+import type { GrantedLeases, OwnerParts } from "../../../core/replication/slot_owner.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { seeded } from "../storage/world.ts";
 
 /** This process has promised nothing to anybody. */
-export const NO_PROMISES: GivenPromises = {
+export const NO_LEASES: GrantedLeases = {
   lapses: 0,
   promiseMs: 600,
   notBeforeMs: () => 0,
