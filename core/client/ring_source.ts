@@ -12,13 +12,13 @@ import { known } from "../platform/assert.ts";
 import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import { isBlank, membersOf, type Ring } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import type { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
 
 const PING_PERIOD_MS = 300;
-const CALL_TIMEOUT_MS = 1000;
 /** The stream has a keepalive every 10 s. A busy server may be late, and pings would delay it further. */
 const SILENT_MS = 25_000;
 /** While operations need a new ring, the server that should bring it is pinged after this silence. */
@@ -130,7 +130,7 @@ export class RingSource {
   }
 
   /** Fetches the ring from `address`, or from the followed server, and notifies the listener. Never rejects. */
-  async ask(address = this.#followed?.address, timeoutMs = CALL_TIMEOUT_MS): Promise<void> {
+  async ask(address = this.#followed?.address, timeoutMs = RPC_TIMEOUT_MS): Promise<void> {
     if (address === undefined || this.#closed) return;
     const asking = this.#asking.get(address) ?? this.#fetch(address, timeoutMs);
     this.#asking.set(address, asking);
@@ -242,26 +242,26 @@ export class RingSource {
     const { transport, random } = this.options;
     const servers = this.#servers();
     const address = servers[random.below(servers.length)]!;
-    const reply = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS).catch(() => undefined);
+    const reply = await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => undefined);
     if ((reply?.ringVersion ?? 0) > (this.#current?.version ?? 0)) await this.ask(address);
   }
 
   async #ping(followed: Followed): Promise<void> {
     const { clock, transport } = this.options;
     const { address } = followed;
-    const { role, ringVersion } = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS);
+    const { role, ringVersion } = await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS);
     followed.heardMs = clock.monotonicMs();
     followed.isMaster = role === "master";
     if (ringVersion === 0 || ringVersion === this.#current?.version || this.#followed !== followed) return;
     // The stream should have brought a newer one already, but it may have been lost. A lower one may be of another cluster.
-    this.#offer(await transport.call(address, routing.getRing, {}, CALL_TIMEOUT_MS), address);
+    this.#offer(await transport.call(address, routing.getRing, {}, RPC_TIMEOUT_MS), address);
   }
 
   /** Goes back to the first given address where a master answers. */
   async #findMaster(followed: Followed): Promise<void> {
     for (const address of this.options.masters) {
       if (address === followed.address) continue;
-      const reply = await this.options.transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS)
+      const reply = await this.options.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS)
         .catch(() => undefined);
       if (this.#followed !== followed) return;
       if (reply?.role !== "master") continue;

@@ -35,6 +35,7 @@ import { type Config, replicationFactor } from "../platform/config.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { OwnTime } from "../platform/own_time.ts";
 import type { Address, World } from "../platform/ports.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { contradiction, ringToMessage, tooLarge } from "../ring/document.ts";
 import { rebalanced, withoutMember } from "../ring/placement.ts";
 import {
@@ -50,9 +51,6 @@ import { withUserChange } from "../ring/users.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { ChangeUserRequest, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { ProposeRequest, RefusedProposal, SuspectRequest } from "../../proto/gen/kv/v1/cluster.ts";
-
-/** The timeout for sending a ring to a node. */
-const CALL_TIMEOUT_MS = 1000;
 
 interface LeaderOptions {
   readonly world: World;
@@ -372,7 +370,7 @@ export class Leader {
     this.#follow(this.#registered);
     const message = ringToMessage(ring);
     for (const { address } of [...ring.nodes, ...ring.standbys]) {
-      transport.call(address, cluster.offerRing, message, CALL_TIMEOUT_MS)
+      transport.call(address, cluster.offerRing, message, RPC_TIMEOUT_MS)
         .catch((error) =>
           log("debug", "could not send the ring to a node", { address, error: messageOf(error) })
         );

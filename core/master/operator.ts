@@ -8,6 +8,7 @@ import { answerOf, type Inspections, isLost, newestById, type RingChange, type V
 import { known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Transport, World } from "../platform/ports.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import {
   addressOf,
@@ -28,7 +29,6 @@ import { admin, routing } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 
-const CALL_TIMEOUT_MS = 1000;
 const NEW_OWNER = "the new owner";
 
 /** How the master reaches the nodes. */
@@ -121,7 +121,7 @@ async function checkNotEmpty(view: View, request: ForceOwnerRequest, transport: 
   const node = known(request.node, NEW_OWNER);
   const slots = request.slots.map(({ slot }) => slot);
   const address = known(addressOf(view.ring, node), "the new owner's address");
-  const { copies } = await transport.call(address, admin.copies, { node, slots }, CALL_TIMEOUT_MS);
+  const { copies } = await transport.call(address, admin.copies, { node, slots }, RPC_TIMEOUT_MS);
   const empty = copies.filter(({ lastLsn, keys, unusable }) =>
     lastLsn === 0 && keys === 0 && unusable === ""
   );
@@ -173,7 +173,7 @@ async function stopOwner(
 ): Promise<string | undefined> {
   const request = { node, slots: own.map(({ slot }) => slot), epochs: own.map(({ epoch }) => epoch + 1) };
   try {
-    await transport.call(address, cluster.giveUp, request, CALL_TIMEOUT_MS);
+    await transport.call(address, cluster.giveUp, request, RPC_TIMEOUT_MS);
     return undefined;
   } catch (error) {
     return messageOf(error);
@@ -215,7 +215,7 @@ export async function ringToAccept(
 ): Promise<Ring> {
   const answers = await Promise.all(met.map(async ({ ref, address }) => {
     try {
-      const ring = ringFromMessage(await transport.call(address, routing.getRing, {}, CALL_TIMEOUT_MS));
+      const ring = ringFromMessage(await transport.call(address, routing.getRing, {}, RPC_TIMEOUT_MS));
       const fits = ring.clusterId === before.clusterId || isBlank(before);
       return fits && !isBlank(ring) ? [{ ref, address, ring }] : [];
     } catch {

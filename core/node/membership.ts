@@ -16,6 +16,7 @@ import { LockRequest } from "../coordination/lock.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Address, Transport } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { ringFromMessage } from "../ring/document.ts";
 import { LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
@@ -243,8 +244,6 @@ export function holdings({ nodes, standbys, slots }: Ring, self: NodeRef): Holdi
   return { owned, copied: members - owned, unlisted: isEarlier && members > 0, released };
 }
 
-const CALL_TIMEOUT_MS = 1000;
-
 /** The calls of a node to the active master, which is the one that wrote the newest ring known. */
 export class MasterCalls {
   constructor(
@@ -272,7 +271,7 @@ export class MasterCalls {
    */
   async propose(proposals: Proposal[]): Promise<readonly RefusedProposal[]> {
     const request = { owner: this.self, proposals };
-    const reply = await this.transport.call(this.#master, cluster.propose, request, CALL_TIMEOUT_MS);
+    const reply = await this.transport.call(this.#master, cluster.propose, request, RPC_TIMEOUT_MS);
     if (reply.ring !== undefined) this.offer(reply.ring);
     return reply.refused;
   }
@@ -280,7 +279,7 @@ export class MasterCalls {
   /** Whether the master replies. Without it, no slot can change owners. */
   async answers(): Promise<boolean> {
     try {
-      const { active } = await this.transport.call(this.#master, routing.ping, {}, CALL_TIMEOUT_MS);
+      const { active } = await this.transport.call(this.#master, routing.ping, {}, RPC_TIMEOUT_MS);
       return active;
     } catch {
       return false;
@@ -289,13 +288,13 @@ export class MasterCalls {
 
   /** Reports a silent node. It is only a hint, and never throws. */
   suspect(suspect: NodeRef): void {
-    this.transport.call(this.#master, cluster.suspect, { suspect }, CALL_TIMEOUT_MS).catch(() => {});
+    this.transport.call(this.#master, cluster.suspect, { suspect }, RPC_TIMEOUT_MS).catch(() => {});
   }
 
   /** Asks to replace this node everywhere. Rejects with `refused` and the reason when the master will not. */
   async leave(): Promise<void> {
     const request = { node: this.self };
-    this.offer(await this.transport.call(this.#master, cluster.leave, request, CALL_TIMEOUT_MS));
+    this.offer(await this.transport.call(this.#master, cluster.leave, request, RPC_TIMEOUT_MS));
   }
 
   get #master(): Address {

@@ -2,6 +2,7 @@
 
 import { KvError, messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
+import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "./ownership.ts";
 import { forkOf } from "./progress.ts";
 import type { Replica } from "./replica.ts";
@@ -23,7 +24,6 @@ import type { MayDeleteReply, MayDeleteRequest, OldCopy } from "../../proto/gen/
 
 const SCAN_PERIOD_MS = 3000;
 const ASK_AGAIN_MS = 200;
-const CALL_TIMEOUT_MS = 1000;
 /** Each costs an fsync, and the time to remove its keys from memory. */
 const DELETED_PER_SCAN_MAX = 32;
 
@@ -153,7 +153,7 @@ export class Leftovers {
     ));
     const request = { from: self, to, copies };
     try {
-      const { slots } = await transport.call(address, cluster.mayDelete, request, CALL_TIMEOUT_MS);
+      const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
       return leftovers.filter(({ slot }) => slots.includes(slot));
     } catch (error) {
       const fields = { node: to.id, error: messageOf(error) };

@@ -4,6 +4,7 @@ import { known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
 import { Histogram } from "../platform/metrics.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
+import { HEARTBEATS_PER_LEASE, HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { Comparison } from "./comparison.ts";
 import { Link, type LinkParts } from "./link.ts";
 import type { Limits, Progress } from "./progress.ts";
@@ -27,7 +28,6 @@ import {
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, MismatchStatus } from "../../proto/gen/kv/v1/kv.ts";
 
-const HEARTBEATS_PER_LEASE = 4;
 /**
  * A node that has been receiving snapshots for longer than this may join the in-sync sets of the slots that it has.
  */
@@ -429,10 +429,6 @@ export function nextChange(
 
 /** The interval between rounds. Each ring costs every process some work, and the coordinator an fsync. */
 const ROUND_MS = 500;
-/** How long writes to a slot are held off for its hand-over. */
-const HOLD_MS = 100;
-/** How long a round waits for successors that lag. The holds of the other slots must not run out meanwhile. */
-const COMPLETE_WITHIN_MS = 80;
 
 /**
  * Batches changes that are not urgent, so that many slots cost one write of the ring: hand-overs, removals of
@@ -461,7 +457,7 @@ export class Rounds {
     if (urgent.length === changes.length) this.#openUntilMs = undefined;
     const mayBegin = this.isAnswered && nowMs >= this.#nextMs;
     if (urgent.length === changes.length || !(this.open || mayBegin)) return urgent;
-    this.#openUntilMs ??= nowMs + COMPLETE_WITHIN_MS;
+    this.#openUntilMs ??= nowMs + SUCCESSOR_WAIT_MS;
     const handOvers = changes.filter(({ kind }) => kind === ProposalKind.HAND_OVER);
     for (const { owner } of handOvers) if (!owner.held) owner.hold(HOLD_MS);
     const late = handOvers.filter(({ owner, follower }) => !isComplete(owner, follower));

@@ -2,6 +2,7 @@
 
 import { KvError } from "../platform/errors.ts";
 import type { Clock } from "../platform/ports.ts";
+import { LEASE_SHARE } from "../platform/timing.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
@@ -19,8 +20,6 @@ import type { Entry } from "../storage/entries/entries.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 
-/** The share of a lease that the owner relies on, because clocks may run at different rates. */
-const LEASE_SHARE = 0.8;
 /** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
 export const CLOCKS_APART_MS = 50;
 /** At most this many operations wait for a slot to be served. */

@@ -1,9 +1,7 @@
 /** Operations that wait briefly at an owner: for its slot to be served, or for its followers to confirm a reply. */
 
 import type { Cancel, Clock } from "../platform/ports.ts";
-
-/** Longer than a slot usually takes to change owners, and far shorter than a client's timeout. */
-const WAIT_MS = 250;
+import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 
 export interface Waiting {
   readonly resume: () => void;
@@ -11,7 +9,7 @@ export interface Waiting {
   readonly beyondMs: number | undefined;
 }
 
-/** Resumes each entry exactly once: when its owner releases it, or after {@link WAIT_MS}. */
+/** Resumes each entry exactly once: when its owner releases it, or after {@link UNSERVED_WAIT_MS}. */
 export class WaitQueue {
   #waiting: Waiting[] = [];
   #cancelTimeout: Cancel | undefined;
@@ -24,7 +22,7 @@ export class WaitQueue {
 
   add(waiting: Waiting): void {
     this.#waiting.push(waiting);
-    this.#cancelTimeout ??= this.clock.after(WAIT_MS, () => this.release());
+    this.#cancelTimeout ??= this.clock.after(UNSERVED_WAIT_MS, () => this.release());
   }
 
   /** Resumes the entries that are ready, in a microtask: the owner's current state change completes first. */

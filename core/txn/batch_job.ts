@@ -2,6 +2,7 @@
 
 import { type Effect, type RowName, RowType, Space } from "../keyspace/rows.ts";
 import { KvError } from "../platform/errors.ts";
+import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { Stamp } from "../replication/appender.ts";
 import type { Waiter } from "../replication/write.ts";
 import { asKvError, errorFromDetail } from "../rpc/errors.ts";
@@ -23,8 +24,6 @@ const WAIT_MS = 20;
 const RESERVED_MS = 100;
 /** The keys that a transaction reads after a conflict stay pinned this long, for its commit. */
 const READ_RESERVED_MS = 50;
-/** A batch waits this long for a slot that takes no writes: longer than a hand-over. */
-const UNSERVED_MS = 250;
 /** A transaction waits at its slot this long at most. Then its client sends it again. */
 const TRANSACTION_WAIT_MS = 5000;
 /** A front end can inquire about its last batch for this long. */
@@ -82,7 +81,7 @@ export class BatchJob implements Waiting {
     const refusal = batch.kind === "read" || batch.kind === "reserve"
       ? owner.readRefusal()
       : owner.writeRefusal();
-    if (refusal !== undefined) return this.#waitUnless(waitedMs >= UNSERVED_MS, refusal);
+    if (refusal !== undefined) return this.#waitUnless(waitedMs >= UNSERVED_WAIT_MS, refusal);
     // Before each run: an inquiry, or another attempt, may have settled the ID meanwhile.
     if (hasId && owner.appender.answerRetry(batch.identity, this.#hash, this.#replayer())) return true;
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
@@ -106,7 +105,9 @@ export class BatchJob implements Waiting {
     const effects = run.rows.overlay.bySlot();
     if (run.hasEffects) {
       const refusal = owner.writeRefusal();
-      if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_MS, refusal);
+      if (refusal !== undefined) {
+        return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
+      }
       if (effects.get(batch.slot)?.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
     }
     const outcome = this.#outcomeOf(run.results);

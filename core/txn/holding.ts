@@ -3,6 +3,7 @@
 import type { ClockReading } from "../keyspace/context.ts";
 import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { CLOCK_DRIFT } from "../platform/timing.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { isGroup, type Name, overlapping } from "./names.ts";
 import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "./slot.ts";
@@ -22,8 +23,6 @@ const BACKLOG_BYTES_MAX = 1 << 20;
 export const NAME_BYTES_MAX = 256 << 10;
 /** A reading of the grantor's clock is used for this long. Its error grows by 20 % of its age. */
 const CLOCK_AGE_MS_MAX = 250;
-/** Clocks run at rates that differ by no more than this. */
-const DRIFT = 0.1;
 
 /** The effects of one record of the holder on one grantor's rows. */
 export interface Unsent {
@@ -114,8 +113,8 @@ export class Holding {
     if (this.#reply === undefined || nowMs - this.#reply.atMs > CLOCK_AGE_MS_MAX) return void this.hurry();
     const { message, atMs } = this.#reply;
     return {
-      earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - DRIFT) * (nowMs - atMs)),
-      latestMs: Math.ceil(message.dueMs - message.offsetMs + (1 + DRIFT) * (nowMs - message.sentMs)),
+      earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - atMs)),
+      latestMs: Math.ceil(message.dueMs - message.offsetMs + (1 + CLOCK_DRIFT) * (nowMs - message.sentMs)),
     };
   }
 

@@ -41,8 +41,8 @@ const TOO_SOON_MS = 1000;
 /** Server messages that the simulation reacts to. A unit test checks that each still occurs in the source. */
 export const MESSAGES = {
   /** No fault may make a server log this: replicas differ only if a test makes them differ. */
-  falseAlarm: /copies of a slot are not the same|live records are missing from the data files/,
-  compared: /copies of a slot are the same/,
+  falseAlarm: /replicas of a slot differ|live records are missing from the data files/,
+  compared: /replicas of a slot are equal/,
   rejected: /does not add this node/,
 } as const;
 

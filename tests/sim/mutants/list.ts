@@ -82,7 +82,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "an orphaned replica is deleted without asking the owner",
     file: "core/replication/leftovers.ts",
-    find: "const { slots } = await transport.call(address, cluster.mayDelete, request, CALL_TIMEOUT_MS);",
+    find: "const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
     replace: "const slots = request.copies.map(({ position }) => position!.slot);",
     why: "it may hold the only copy of a record, or be in sync in a newer ring",
   },

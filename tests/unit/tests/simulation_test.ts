@@ -176,7 +176,7 @@ async function mismatches(stage: Stage): Promise<MismatchStatus[]> {
 
 function endOf(stage: Stage, said: readonly string[]): void {
   assertEquals(stage.cluster.violations.filter((text) => !EXPECTED.test(text)), []);
-  assert(said.some((text) => /copies of a slot are not the same/.test(text)), said.join("\n"));
+  assert(said.some((text) => /replicas of a slot differ/.test(text)), said.join("\n"));
 }
 
 /**

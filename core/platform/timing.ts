@@ -1,0 +1,25 @@
+/** Times that several subsystems rely on together, and the relations between them. */
+
+import { assert } from "./assert.ts";
+
+/** The timeout of a small call between servers, or from a client for the ring. */
+export const RPC_TIMEOUT_MS = 1000;
+
+/** An owner sends this many heartbeats per lease. */
+export const HEARTBEATS_PER_LEASE = 4;
+/** The clocks of two machines run at rates that differ by no more than this. */
+export const CLOCK_DRIFT = 0.1;
+/** The share of a lease that the owner relies on. */
+export const LEASE_SHARE = 0.8;
+
+/** How long writes to a slot are held off for its hand-over. */
+export const HOLD_MS = 100;
+/** How long a round of hand-overs waits for successors that lag. */
+export const SUCCESSOR_WAIT_MS = 80;
+/** How long an operation waits at a node for its slot to be served, before its client is told to retry. */
+export const UNSERVED_WAIT_MS = 250;
+
+assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease ends before its follower's");
+assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
+assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
+assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
