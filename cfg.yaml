@@ -62,7 +62,8 @@
 # --- Replication ---
 
 # The replication factor: the number of nodes that store each key, including its owner. Placement
-# prefers other zones, then standbys, then other data nodes. The active master's value applies.
+# prefers other zones, then standbys, then other data nodes. The active master's value applies. If
+# it is not set, it rises to minInSync.
 # Integer from 1 to 100. Default 3. For master, up.
 #copies: 3
 

@@ -118,10 +118,15 @@ function withFittedTimes(config: Config, given: Given): Config {
   return { ...config, ...Object.fromEntries(free) };
 }
 
-/** Turns `replicas: N` into `copies: N + 1`. For `replicas: 0`, see {@link replicationFactor}. */
+/**
+ * Turns `replicas: N` into `copies: N + 1`. For `replicas: 0`, see {@link replicationFactor}. If neither setting names a
+ * factor, it is at least `minInSync`: a lower one would refuse every write.
+ */
 function withReplicas(config: Config, given: Given): Config {
-  const { replicas, copies } = config;
-  if (replicas === "off" || replicas === 0) return config;
+  const { replicas, copies, minInSync } = config;
+  if (replicas === "off" || replicas === 0) {
+    return given.has("copies") ? config : { ...config, copies: Math.max(copies, minInSync) };
+  }
   if (!given.has("copies") || copies === replicas + 1) return { ...config, copies: replicas + 1 };
   const place = given.get("copies")!.place;
   throw new ConfigError([

@@ -128,7 +128,8 @@ export const SETTINGS = {
     commands: MASTERS,
     about:
       "The replication factor: the number of nodes that store each key, including its owner. Placement " +
-      "prefers other zones, then standbys, then other data nodes. The active master's value applies.",
+      "prefers other zones, then standbys, then other data nodes. The active master's value applies. " +
+      "If it is not set, it rises to minInSync.",
   }, { default: 3, min: 1, max: 100 }),
   replicas: orOff(integer({
     ...replication,

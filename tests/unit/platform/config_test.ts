@@ -73,6 +73,12 @@ Deno.test("config: replicas counts followers, and 0 makes room for every standby
   for (const command of ["master", "up"]) assert(settingFlags(command).includes("replicas"));
 });
 
+Deno.test("config: a replication factor that is not set rises to minInSync", () => {
+  const factor = (text: string) => replicationFactor(parseConfig(text, "cfg.yaml"), 1);
+  assertEquals(["minInSync: 2", "minInSync: 4", "minInSync: 4\nreplicas: 0"].map(factor), [3, 4, 4]);
+  assertEquals(["minInSync: 4\ncopies: 2", "minInSync: 4\nreplicas: 1"].map(factor), [2, 2]);
+});
+
 Deno.test("config: values may have units, quotes and any case, in the file and in flags", () => {
   const cases: [name: keyof Config, typed: string, value: unknown][] = [
     ["timeoutMs", "8000", 8000],
