@@ -31,7 +31,7 @@ Deno.test("a cluster with TLS admits only its users, and only to their keys", as
   await t.step("a stranger hears at once what is missing", async () => {
     const { code, err } = await runKv(["get", "a", "--addr", addr]);
     assertEquals(code, 3);
-    assertMatch(err, /If it uses TLS, set KV_TLS/);
+    assertMatch(err, /because it uses TLS: set KV_TLS/);
   });
   await t.step("a user may do what an admin has allowed, on every server at once", async () => {
     assertMatch((await as(`${certs}/alice`, "get", "a/1")).err, /there is no user alice/);

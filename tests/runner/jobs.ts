@@ -45,7 +45,9 @@ export function stages(): Stage[] {
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
   const [unit, e2e] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e", "servers")];
   const check = [DENO, "check", "--quiet", "--frozen"];
-  const fuzzed = unit.filter(({ name }) => /\bfuzz\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`)));
+  const fuzzed = unit.filter(({ name }) =>
+    /\b(fuzz|byTier)\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`))
+  );
   const env = { KV_FUZZ_SECONDS: Deno.env.get("KV_FUZZ_SECONDS") ?? FUZZ_SECONDS };
   return [
     stage("format", "default", "deno fmt", [command("all files", DENO, "fmt", "--check")]),

@@ -7,6 +7,11 @@
 
 import { SeededRandom } from "../sim/world/random.ts";
 
+/** The size of a test that is too slow for the default tier: `long` if KV_FUZZ_SECONDS is set, as in the long tier. */
+export function byTier<T>(sizes: { readonly default: T; readonly long: T }): T {
+  return Deno.env.get("KV_FUZZ_SECONDS") ? sizes.long : sizes.default;
+}
+
 /** Calls `check` once per case, each time with another seed. Choose `cases` so that they take about a second. */
 export async function fuzz(cases: number, check: (random: SeededRandom) => unknown): Promise<void> {
   for (const seed of seeds(cases)) {

@@ -106,6 +106,17 @@ Deno.test("ZooKeeper: during a CA rotation it accepts the certificates of both C
   }
 });
 
+Deno.test("ZooKeeper: a server that never completes the TLS handshake times out", async () => {
+  using ca = await TestAuthority.make();
+  using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const coordinator = zookeeperCoordinator({
+    ...options(`127.0.0.1:${silent.addr.port}`),
+    callTimeoutMs: 200,
+    certificates: ca.open("node"),
+  });
+  await assertRejects(() => coordinator.open(), CoordinatorError, "no reply within");
+});
+
 Deno.test("ZooKeeper: one that requires a login is refused by name", async () => {
   Deno.env.set(
     "JAVA_TOOL_OPTIONS",

@@ -151,3 +151,14 @@ Deno.test("import: URLs are read as people write them, and no error shows a pass
     assertEquals(err.includes("sesame"), false);
   }
 });
+
+Deno.test("import: a source that accepts the connection but never completes the TLS handshake times out", async () => {
+  // The kernel completes the TCP handshake, as it does for a frozen server.
+  using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  for (const scheme of ["rediss", "etcds"]) {
+    const url = `${scheme}://127.0.0.1:${silent.addr.port}`;
+    const { code, err } = await new MemoryCluster().kv(["import", url, "--timeout-ms", "200"]);
+    assertEquals(code, 3, err);
+    assertStringIncludes(err, "does not answer: no reply for 200 ms (--timeout-ms)");
+  }
+});

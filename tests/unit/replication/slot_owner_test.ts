@@ -110,6 +110,17 @@ Deno.test("slot owner: another write under the id of a former one is refused and
   await fromCheckpoint.close();
 });
 
+Deno.test("slot owner: a migrated result has no request hash, and still answers the retry of its write", async () => {
+  const { engine, owner } = await newOwner();
+  const retry = put(3, { retry: true });
+  const result = { lsn: 1, epoch: 1, outcome: Outcome.Updated, requestHash: 0, sum: 0 };
+  engine.sessions(SLOT).replace({ forgotten: "", clients: [[retry.clientId, 1, [[3, result]]]] });
+  const answers: string[] = [];
+  owner.write(retry, collect(answers));
+  assertEquals([answers, engine.slot(SLOT).lastLsn], [[`${Outcome.Updated} 1`], 1]);
+  await engine.close();
+});
+
 Deno.test("slot owner: conditions are decided on what was appended, and answered when that is committed", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];

@@ -2,6 +2,7 @@ import { assert } from "@std/assert";
 import { RecordKind } from "../../../core/storage/engine.ts";
 import { ClientSessions, sessionsToBytes } from "../../../core/storage/entries/sessions.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
+import { byTier } from "../fuzz.ts";
 import {
   checkAfter,
   epochStart,
@@ -17,25 +18,34 @@ import { bytesOf, seeded, TestClock } from "./world.ts";
 /** All groups sync in the thread pool, so that the power can fail during a sync while other records are appended. */
 const ASIDE = { syncNowBytesMax: 0 };
 
+/** One power loss may leave thousands of states. The default tier checks so many, and a sample of the others. */
+const STATES_PER_LOSS = byTier({ default: 16, long: Infinity });
+
 /**
- * Runs the steps with a power loss in every disk write, and checks every state that the disk may be left in. Returns
- * the number of states. Sectors are small because the records are.
+ * Runs the steps with a power loss in every disk write, and checks the states that the disk may be left in. Returns
+ * the number of checked states. Sectors are small because the records are.
  */
 async function everyPowerLoss(
   steps: readonly Step[],
   limits: Record<string, number>,
   sectorBytes = 128,
+  statesPerLoss = STATES_PER_LOSS,
 ): Promise<number> {
+  const random = seeded(1);
   let states = 0;
   for (let changes = 0;; changes++) {
     const disk = new SimDisk(new TestClock(), seeded(1));
     Object.assign(disk.faults, { changesLeft: changes, sectorBytes });
     const run = await play(disk, steps, limits);
     const every = new EveryChoice();
-    do {
+    for (let nth = 1, hasNext = true; hasNext; nth++) {
+      const after = disk.afterPowerLoss(every.choose);
+      hasNext = every.next();
+      // The last state is the one in which every write has reached the disk.
+      if (hasNext && random.below(nth) >= statesPerLoss) continue;
       states++;
-      await checkAfter(disk.afterPowerLoss(every.choose), run, limits);
-    } while (every.next());
+      await checkAfter(after, run, limits);
+    }
     if (!disk.dead) return states;
   }
 }
@@ -49,7 +59,8 @@ const small: readonly Step[] = [
 ];
 
 Deno.test("storage: survives a power loss after every disk call, with every combination of unsynced writes", async () => {
-  const states = await everyPowerLoss(small, {}, 64) + await everyPowerLoss(small, ASIDE, 64);
+  const states = await everyPowerLoss(small, {}, 64, Infinity) +
+    await everyPowerLoss(small, ASIDE, 64, Infinity);
   assert(states > 250, `only ${states} states were looked at`);
 });
 
@@ -206,7 +217,8 @@ Deno.test("storage: power loss at every step of a checkpoint while client sessio
 
 Deno.test("storage: long runs with repeated power losses, also during recovery", async () => {
   let losses = 0;
-  for (let seed = 1; seed <= 150; seed++) {
+  const runs = byTier({ default: 30, long: 150 });
+  for (let seed = 1; seed <= runs; seed++) {
     const random = seeded(seed);
     const limits = { syncNowBytesMax: random.below(2) * 1000, checkpointBytes: 1000 + random.below(5000) };
     let disk = new SimDisk(new TestClock(), random);
@@ -223,5 +235,5 @@ Deno.test("storage: long runs with repeated power losses, also during recovery",
     const engine = await checkAfter(disk.crash(), run, limits);
     await engine.close();
   }
-  assert(losses > 100);
+  assert(losses > runs * 2 / 3);
 });

@@ -144,12 +144,23 @@ async function inFolder(test: (folder: string) => Promise<void>): Promise<void> 
 
 Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not the 1 of a missing key", () =>
   inFolder(async (folder) => {
-    const env = { DENO_DIR: folder, NPM_CONFIG_REGISTRY: "http://127.0.0.1:1/", KV_DENO: Deno.execPath() };
-    const { code, out, err } = await run(
-      "kv",
-      ["master", "--addr", "127.0.0.1:", "--zk", "127.0.0.1:1"],
-      env,
-    );
+    let requests = 0;
+    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, () => {
+      requests++;
+      return new Response(null, { status: 404 });
+    });
+    const address = `127.0.0.1:${server.addr.port}`;
+    // The server is also the proxy, so no request leaves the machine, whichever registry Deno picks for a locked package.
+    const urls = ["NPM_CONFIG_REGISTRY", "HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"];
+    const env = {
+      ...Object.fromEntries(urls.map((name) => [name, `http://${address}/`])),
+      NO_PROXY: "",
+      no_proxy: "",
+      DENO_DIR: folder,
+      KV_DENO: Deno.execPath(),
+    };
+    const { code, out, err } = await run("kv", ["master", "--addr", "127.0.0.1:", "--zk", address], env);
+    assert(requests > 0, err);
     assertEquals([code, out], [6, ""], err);
     assertMatch(err, /^kv: .*npm/);
   }));
