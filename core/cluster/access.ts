@@ -13,6 +13,7 @@ import { UnauthenticatedError } from "../rpc/errors.ts";
 const AUDIENCES: Readonly<Record<string, "anybody" | "users" | "admins">> = {
   "grpc.health.v1.Health": "anybody",
   "kv.v1.KV": "users",
+  "kv.v1.Redis": "users",
   "kv.v1.Routing": "users",
   "kv.v1.Databases": "users",
   "kv.v1.Admin": "admins",

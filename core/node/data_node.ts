@@ -12,6 +12,7 @@ import type { Settle } from "./settle.ts";
 import { Watches } from "./watches.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream, Senders } from "./operate_stream.ts";
+import { RedisService } from "./redis/service.ts";
 import { UnaryCalls } from "./unary_calls.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
@@ -469,6 +470,7 @@ export class Copies {
   readonly watches: Watches;
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
+  readonly redis: RedisService;
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
 
@@ -488,7 +490,10 @@ export class Copies {
     };
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
-    const committed: OwnerParts["committed"] = (...what) => this.watches.committed(...what);
+    const committed: OwnerParts["committed"] = (slot, records) => {
+      this.redis.committed(slot, records);
+      return this.watches.committed(slot, records);
+    };
     const onBegan: OwnerParts["began"] = (owner) => {
       this.transactions.began(owner);
       began();
@@ -509,6 +514,8 @@ export class Copies {
       config,
       commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
     });
+    const { transactions, senders: { metrics } } = this;
+    this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
   }
 
   metrics(): Metric[] {
@@ -549,6 +556,7 @@ export class Copies {
   bind(services: Services): void {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
+    this.redis.bind(services);
     services.unary(cluster.mayDelete, (request) => this.leftovers.answer(request));
   }
 

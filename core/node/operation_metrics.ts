@@ -7,10 +7,19 @@ import { ErrorCode, Outcome, type Reply, type Traffic } from "../../proto/gen/kv
 /** The part of a reply that is counted. */
 export type Counted = Pick<Reply, "error" | "outcome" | "found">;
 
-/** One more than the highest code of a command. Code 0 stands for unknown commands. */
-const CODES = Math.max(...Object.values(COMMANDS).map(({ code }) => code)) + 1;
+/** The units of Redis front ends are counted under the two codes after those of the native commands. */
+const REDIS_READ = Math.max(...Object.values(COMMANDS).map(({ code }) => code)) + 1;
+const REDIS_WRITE = REDIS_READ + 1;
+/** Code 0 stands for unknown commands. */
+const CODES = REDIS_WRITE + 1;
+const NAMES: ReadonlyMap<number, string> = new Map([
+  ...Object.values(COMMANDS).map(({ code, name }) => [code, name] as const),
+  [REDIS_READ, "redis-read"],
+  [REDIS_WRITE, "redis-write"],
+]);
 
 // A command's counters: the outcomes of writes by their number, then these.
+const DONE = 13;
 const FOUND = 14;
 const NOT_FOUND = 15;
 const FIRST_ERROR = 16;
@@ -41,12 +50,7 @@ export class OperationMetrics {
     cameAtMs: number,
     nowMs: number,
   ): void {
-    const ms = nowMs - cameAtMs;
-    const step = this.#stepAt(nowMs);
     const isRead = commandOf(code)?.access === "read";
-    if (isRead) step.reads++;
-    else step.writes++;
-    step.times.observe(ms);
     const place = error !== undefined
       ? FIRST_ERROR + error.code
       : !isRead
@@ -54,6 +58,26 @@ export class OperationMetrics {
       : found
       ? FOUND
       : NOT_FOUND;
+    this.#count(code, isRead, place, nowMs - cameAtMs, nowMs);
+  }
+
+  /** A Redis command, script or MULTI. An error reply of the command itself counts as done. */
+  addRedis(access: "read" | "write", error: Counted["error"], cameAtMs: number, nowMs: number): void {
+    const place = error === undefined ? DONE : FIRST_ERROR + error.code;
+    this.#count(
+      access === "read" ? REDIS_READ : REDIS_WRITE,
+      access === "read",
+      place,
+      nowMs - cameAtMs,
+      nowMs,
+    );
+  }
+
+  #count(code: number, isRead: boolean, place: number, ms: number, nowMs: number): void {
+    const step = this.#stepAt(nowMs);
+    if (isRead) step.reads++;
+    else step.writes++;
+    step.times.observe(ms);
     this.#counts[code * PLACES + place]!++;
     this.#times[code]!.observe(ms);
   }
@@ -82,14 +106,12 @@ export class OperationMetrics {
 
   metrics(): Metric[] {
     const counted = Array.from(this.#counts, (count, at) => ({ count, at })).filter(({ count }) => count > 0);
-    const times = Object.values(COMMANDS).map(({ name, code }) =>
-      [{ operation: name }, this.#times[code]!] as const
-    );
+    const times = [...NAMES].map(([code, name]) => [{ operation: name }, this.#times[code]!] as const);
     return [
       {
         ...{ name: "kv_operations_total", kind: "counter", help: "Completed operations." },
         values: counted.map(({ count, at }) => {
-          const [operation, outcome] = [commandOf(Math.floor(at / PLACES))?.name ?? "", nameOf(at % PLACES)];
+          const [operation, outcome] = [NAMES.get(Math.floor(at / PLACES)) ?? "", nameOf(at % PLACES)];
           return [{ operation, outcome }, count];
         }),
       },
@@ -103,6 +125,7 @@ export class OperationMetrics {
 }
 
 function nameOf(place: number): string {
+  if (place === DONE) return "done";
   if (place === FOUND) return "found";
   if (place === NOT_FOUND) return "not-found";
   const name = place >= FIRST_ERROR ? ErrorCode[place - FIRST_ERROR] : Outcome[place];

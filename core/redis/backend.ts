@@ -51,8 +51,16 @@ export interface Lane {
   close(): void;
 }
 
+/** Without either field: all subscriptions. */
+export interface CensusFilter {
+  readonly names?: readonly string[] | undefined;
+  readonly pattern?: string | undefined;
+}
+
 /** The cluster, with the rights of one user. */
 export interface Backend {
   open(listener: LaneListener): Lane;
+  /** The number of connections of all front ends for each subscribed name. Rejects with a `CommandError`. */
+  census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>>;
   close(): void;
 }

@@ -6,6 +6,7 @@ import { SESSION_COMMANDS } from "./commands/connection.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
+import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
 import { LOCAL_COMMANDS } from "./commands/table.ts";
 import { TRANSACTION_COMMANDS } from "./commands/transactions.ts";
@@ -17,6 +18,7 @@ const OF_SESSION = [
   ...SESSION_COMMANDS,
   ...TRANSACTION_COMMANDS,
   ...SUBSCRIPTION_COMMANDS,
+  PUBSUB_COMMAND,
   ...SERVER_COMMANDS,
   CLIENT_COMMAND,
   COMMAND_COMMAND,

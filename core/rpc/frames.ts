@@ -6,7 +6,11 @@
 import { MESSAGE_BYTES_MAX } from "./messages.ts";
 
 /** The methods on the hot path. Other streams may number thousands, so they share a gRPC connection. */
-export const DIRECT_PATHS: ReadonlySet<string> = new Set(["/kv.v1.KV/Operate", "/kv.v1.Cluster/Replicate"]);
+export const DIRECT_PATHS: ReadonlySet<string> = new Set([
+  "/kv.v1.KV/Operate",
+  "/kv.v1.Cluster/Replicate",
+  "/kv.v1.Redis/Run",
+]);
 
 /** The first byte of a frame. Neither HTTP nor TLS begins with one of these. */
 export const Frame = { Open: 0xf1, Message: 0xf2, Beat: 0xf3, End: 0xf4 } as const;

@@ -1,8 +1,10 @@
-/** The remote methods that only servers use. They are apart so that clients and commands do not load them. */
+/** The remote methods that only servers and Redis front ends use. They are apart so that clients and commands do not load them. */
 
 import { methodsOf } from "./messages.ts";
 import { HealthDefinition } from "../../proto/gen/grpc/health/v1/health.ts";
 import { ClusterDefinition } from "../../proto/gen/kv/v1/cluster.ts";
+import { RedisDefinition } from "../../proto/gen/kv/v1/redis.ts";
 
 export const cluster = methodsOf(ClusterDefinition);
+export const redis = methodsOf(RedisDefinition);
 export const health = methodsOf(HealthDefinition);

@@ -17,8 +17,12 @@ export interface Atomic {
   readonly age: number;
   /** It runs at this slot, and is never redirected. */
   readonly stay: boolean;
-  /** Returns its result for the client. It may be called several times; see {@link Context}. */
-  run(context: Context): Uint8Array;
+  /**
+   * Returns its result for the client. It may be called several times; see {@link Context}.
+   *
+   * @param touched the keys that this call has accessed so far
+   */
+  run(context: Context, touched?: () => IteratorObject<RowName>): Uint8Array;
 }
 
 /**
@@ -59,15 +63,18 @@ export interface BatchReply {
 /** Exactly one of the two is called, once. */
 export interface BatchWaiter {
   done(reply: BatchReply): void;
-  /** Only after `outcome-unknown` may this attempt have had an effect. */
+  /**
+   * Only after `outcome-unknown` may this attempt have had an effect. An inquiry fails with `client-forgotten` if the batch's
+   * result is no longer kept.
+   */
   failed(error: KvError): void;
 }
 
 /** Where published messages go. */
 export interface Subscribers {
   /** The number of subscriptions that a message on this channel would reach. */
-  count(channel: string): number;
-  publish(channel: string, message: string): void;
+  count(channel: string, isSharded?: boolean): number;
+  publish(channel: string, message: string, isSharded?: boolean): void;
   /** Whether any keyspace notification of this class is wanted. */
   wants(kind: string): boolean;
   notify(kind: string, event: string, db: number, key: string): void;

@@ -1,27 +1,16 @@
 /** The names that a slot can delegate: a key, or its keys of a group. */
 
-import type { RowName } from "../keyspace/rows.ts";
+import { GROUP_BIT, groupOf } from "../keyspace/groups.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 
-/** A key's {@link RowName}, or a group: the same with {@link GROUP_BIT} in the space, and the group's prefix for the key. */
-export type Name = string;
+export { groupOf };
 
-const GROUP_BIT = 0x80;
+/** A key's `RowName`, or a group: the same with {@link GROUP_BIT} in the space, and the group's prefix for the key. */
+export type Name = string;
 
 /** Whether the name stands for a group, not for one key. */
 export function isGroup(name: Name): boolean {
   return name.charCodeAt(0) >= GROUP_BIT;
-}
-
-/** The group of a key: its prefix through the second `:`, or the first `}` after a `{`, whichever comes first. */
-export function groupOf(key: RowName): Name | undefined {
-  const [colon, brace] = [key.indexOf(":", 1), key.indexOf("{", 1)];
-  const afterColon = colon < 0 ? 0 : key.indexOf(":", colon + 1) + 1;
-  const afterBrace = brace < 0 ? 0 : key.indexOf("}", brace + 1) + 1;
-  const end = Math.min(afterColon || Infinity, afterBrace || Infinity);
-  return end === Infinity
-    ? undefined
-    : String.fromCharCode(key.charCodeAt(0) | GROUP_BIT) + key.slice(1, end);
 }
 
 /** The database of a key or group. */

@@ -5,12 +5,14 @@ import { REFUSED_IN_SCRIPTS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
+import { PUBLISH_COMMANDS } from "./publish.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
   REFUSED_IN_SCRIPTS,
   CONNECTION_COMMANDS,
+  PUBLISH_COMMANDS,
   KEY_COMMANDS,
   EXPIRY_COMMANDS,
   STRING_COMMANDS,

@@ -6,9 +6,115 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
+import { ErrorDetail } from "./kv.ts";
+import { BatchResults } from "./txn.ts";
+
+export enum BatchKind {
+  BATCH_KIND_UNSPECIFIED = 0,
+  /** READ_BATCH - It has no id, and may be sent any number of times. */
+  READ_BATCH = 1,
+  /** WRITE_BATCH - It is sent once. One is in flight for each slot and client id. */
+  WRITE_BATCH = 2,
+  /** INQUIRY - It has the id and hash of a write whose reply was lost, and no units. */
+  INQUIRY = 3,
+}
+
+export enum Topic {
+  TOPIC_UNSPECIFIED = 0,
+  CHANNEL = 1,
+  PATTERN = 2,
+  SHARD = 3,
+}
+
+export interface RedisRequests {
+  requests: RedisRequest[];
+}
+
+export interface RedisRequest {
+  /** Chosen by the front end, and repeated in the reply. */
+  id: number;
+  body?:
+    | { $case: "batch"; batch: RedisBatch }
+    | { $case: "wait"; wait: KeyPosition }
+    | { $case: "endWait"; endWait: boolean }
+    | { $case: "subscribe"; subscribe: Subscriptions }
+    | { $case: "census"; census: Census }
+    | undefined;
+}
+
+export interface RedisEvents {
+  /** Only in the first message, which the node sends unasked. */
+  nodeId: string;
+  events: RedisEvent[];
+  /** A large RedisEvent is encoded, and sent in parts, in consecutive messages. */
+  part: Uint8Array;
+  isLastPart: boolean;
+}
+
+export interface RedisEvent {
+  /** That of the request; 0 for `published` and `gap`. */
+  id: number;
+  body?:
+    | { $case: "error"; error: ErrorDetail }
+    | { $case: "results"; results: BatchResults }
+    | { $case: "neverRuns"; neverRuns: boolean }
+    | { $case: "changed"; changed: number }
+    | { $case: "refused"; refused: Subscriptions }
+    | { $case: "census"; census: Subscriptions }
+    | { $case: "published"; published: Published }
+    | { $case: "gap"; gap: boolean }
+    | undefined;
+}
+
+/** Units that run at one slot, and make at most one log record. */
+export interface RedisBatch {
+  slot: number;
+  kind: BatchKind;
+  /** At most 256. */
+  units: RedisUnit[];
+  /** A UUID version 7. */
+  clientId: Uint8Array;
+  /** From 1. */
+  sequence: number;
+  /** Tells the batch from another one under the same id. Not 0. */
+  requestHash: number;
+}
+
+export interface Subscriptions {
+  /** In a request at most 256. Those that are left out stay as they are. */
+  subscriptions: Subscription[];
+  /** The letters of Redis' notify-keyspace-events, with "A" spelled out. */
+  keyspaceEvents: string;
+}
+
+export interface Subscription {
+  topic: Topic;
+  name: Uint8Array;
+  /** The number of subscribed connections; 0 ends the subscription. */
+  count: number;
+  /** Why it is refused. */
+  error: ErrorDetail | undefined;
+}
+
+/** Asks for the subscriptions of all front ends. */
+export interface Census {
+  topic: Topic;
+  /** Empty: all. */
+  names: Uint8Array[];
+  pattern?: Uint8Array | undefined;
+}
+
+/** A message, once for each matching subscription. */
+export interface Published {
+  topic: Topic;
+  name: Uint8Array;
+  channel: Uint8Array;
+  payload: Uint8Array;
+}
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
 export interface RedisUnit {
+  /** Without calls and `multi`, the unit returns the present positions of its `watched` keys, as KeyPositions. */
   calls: RedisCall[];
   /** The calls are those of a MULTI: none of them blocks. */
   multi: boolean;
@@ -25,6 +131,8 @@ export interface RedisUnit {
   age: number;
   /** Run it at this slot, even if another one would be faster. */
   stay: boolean;
+  /** The client is blocked on these keys. Those that have another type by now count as absent. */
+  awaited?: BlockedOn | undefined;
 }
 
 export interface RedisCall {
@@ -38,6 +146,10 @@ export interface KeyPosition {
   position: number;
 }
 
+export interface KeyPositions {
+  keys: KeyPosition[];
+}
+
 /** What a unit that has run returns. */
 export interface Completion {
   /** In RESP, one for each call. */
@@ -45,7 +157,11 @@ export interface Completion {
   /** A watched key has changed, and no call has run. */
   aborted: boolean;
   /** The command has found nothing, and `replies` has its reply for a timeout. */
-  blocked: BlockedOn | undefined;
+  blocked:
+    | BlockedOn
+    | undefined;
+  /** The unit declares one key, and has touched no other. */
+  confined?: boolean | undefined;
 }
 
 export interface BlockedOn {
@@ -57,8 +173,629 @@ export interface BlockedOn {
   retry: Uint8Array[];
 }
 
+function createBaseRedisRequests(): RedisRequests {
+  return { requests: [] };
+}
+
+export const RedisRequests = {
+  encode(message: RedisRequests, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.requests) {
+      RedisRequest.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RedisRequests): RedisRequests {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRedisRequests();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.requests.push(RedisRequest.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRedisRequest(): RedisRequest {
+  return { id: 0, body: undefined };
+}
+
+export const RedisRequest = {
+  encode(message: RedisRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.body?.$case) {
+      case "batch":
+        RedisBatch.encode(message.body.batch, writer.uint32(18).fork()).ldelim();
+        break;
+      case "wait":
+        KeyPosition.encode(message.body.wait, writer.uint32(26).fork()).ldelim();
+        break;
+      case "endWait":
+        writer.uint32(32).bool(message.body.endWait);
+        break;
+      case "subscribe":
+        Subscriptions.encode(message.body.subscribe, writer.uint32(42).fork()).ldelim();
+        break;
+      case "census":
+        Census.encode(message.body.census, writer.uint32(50).fork()).ldelim();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RedisRequest): RedisRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRedisRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.body = { $case: "batch", batch: RedisBatch.decode(reader, reader.uint32(), message.body?.$case === "batch" ? message.body.batch : undefined) };
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.body = { $case: "wait", wait: KeyPosition.decode(reader, reader.uint32(), message.body?.$case === "wait" ? message.body.wait : undefined) };
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.body = { $case: "endWait", endWait: reader.bool() };
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.body = { $case: "subscribe", subscribe: Subscriptions.decode(reader, reader.uint32(), message.body?.$case === "subscribe" ? message.body.subscribe : undefined) };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.body = { $case: "census", census: Census.decode(reader, reader.uint32(), message.body?.$case === "census" ? message.body.census : undefined) };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRedisEvents(): RedisEvents {
+  return { nodeId: "", events: [], part: _m0.EMPTY_BYTES, isLastPart: false };
+}
+
+export const RedisEvents = {
+  encode(message: RedisEvents, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    for (const v of message.events) {
+      RedisEvent.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    if (message.part.length !== 0) {
+      writer.uint32(26).bytes(message.part);
+    }
+    if (message.isLastPart !== false) {
+      writer.uint32(32).bool(message.isLastPart);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RedisEvents): RedisEvents {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRedisEvents();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.nodeId = reader.string();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.events.push(RedisEvent.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.part = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isLastPart = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRedisEvent(): RedisEvent {
+  return { id: 0, body: undefined };
+}
+
+export const RedisEvent = {
+  encode(message: RedisEvent, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.body?.$case) {
+      case "error":
+        ErrorDetail.encode(message.body.error, writer.uint32(18).fork()).ldelim();
+        break;
+      case "results":
+        BatchResults.encode(message.body.results, writer.uint32(26).fork()).ldelim();
+        break;
+      case "neverRuns":
+        writer.uint32(32).bool(message.body.neverRuns);
+        break;
+      case "changed":
+        writer.uint32(40).uint64(message.body.changed);
+        break;
+      case "refused":
+        Subscriptions.encode(message.body.refused, writer.uint32(50).fork()).ldelim();
+        break;
+      case "census":
+        Subscriptions.encode(message.body.census, writer.uint32(58).fork()).ldelim();
+        break;
+      case "published":
+        Published.encode(message.body.published, writer.uint32(66).fork()).ldelim();
+        break;
+      case "gap":
+        writer.uint32(72).bool(message.body.gap);
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RedisEvent): RedisEvent {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRedisEvent();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.body = { $case: "error", error: ErrorDetail.decode(reader, reader.uint32(), message.body?.$case === "error" ? message.body.error : undefined) };
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.body = { $case: "results", results: BatchResults.decode(reader, reader.uint32(), message.body?.$case === "results" ? message.body.results : undefined) };
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.body = { $case: "neverRuns", neverRuns: reader.bool() };
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.body = { $case: "changed", changed: reader.uint64() };
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.body = { $case: "refused", refused: Subscriptions.decode(reader, reader.uint32(), message.body?.$case === "refused" ? message.body.refused : undefined) };
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.body = { $case: "census", census: Subscriptions.decode(reader, reader.uint32(), message.body?.$case === "census" ? message.body.census : undefined) };
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.body = { $case: "published", published: Published.decode(reader, reader.uint32(), message.body?.$case === "published" ? message.body.published : undefined) };
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.body = { $case: "gap", gap: reader.bool() };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseRedisBatch(): RedisBatch {
+  return { slot: 0, kind: 0, units: [], clientId: _m0.EMPTY_BYTES, sequence: 0, requestHash: 0 };
+}
+
+export const RedisBatch = {
+  encode(message: RedisBatch, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.kind !== 0) {
+      writer.uint32(16).int32(message.kind);
+    }
+    for (const v of message.units) {
+      RedisUnit.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.clientId.length !== 0) {
+      writer.uint32(34).bytes(message.clientId);
+    }
+    if (message.sequence !== 0) {
+      writer.uint32(40).uint64(message.sequence);
+    }
+    if (message.requestHash !== 0) {
+      writer.uint32(48).uint32(message.requestHash);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: RedisBatch): RedisBatch {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseRedisBatch();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.kind = reader.int32() as any;
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.units.push(RedisUnit.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.clientId = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.sequence = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.requestHash = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSubscriptions(): Subscriptions {
+  return { subscriptions: [], keyspaceEvents: "" };
+}
+
+export const Subscriptions = {
+  encode(message: Subscriptions, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.subscriptions) {
+      Subscription.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.keyspaceEvents !== "") {
+      writer.uint32(18).string(message.keyspaceEvents);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Subscriptions): Subscriptions {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSubscriptions();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.subscriptions.push(Subscription.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.keyspaceEvents = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSubscription(): Subscription {
+  return { topic: 0, name: _m0.EMPTY_BYTES, count: 0, error: undefined };
+}
+
+export const Subscription = {
+  encode(message: Subscription, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.topic !== 0) {
+      writer.uint32(8).int32(message.topic);
+    }
+    if (message.name.length !== 0) {
+      writer.uint32(18).bytes(message.name);
+    }
+    if (message.count !== 0) {
+      writer.uint32(24).uint32(message.count);
+    }
+    if (message.error !== undefined) {
+      ErrorDetail.encode(message.error, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Subscription): Subscription {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSubscription();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.topic = reader.int32() as any;
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.name = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.count = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.error = ErrorDetail.decode(reader, reader.uint32(), message.error);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseCensus(): Census {
+  return { topic: 0, names: [], pattern: undefined };
+}
+
+export const Census = {
+  encode(message: Census, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.topic !== 0) {
+      writer.uint32(8).int32(message.topic);
+    }
+    for (const v of message.names) {
+      writer.uint32(18).bytes(v!);
+    }
+    if (message.pattern !== undefined) {
+      writer.uint32(26).bytes(message.pattern);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Census): Census {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseCensus();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.topic = reader.int32() as any;
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.names.push(reader.bytes());
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.pattern = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePublished(): Published {
+  return { topic: 0, name: _m0.EMPTY_BYTES, channel: _m0.EMPTY_BYTES, payload: _m0.EMPTY_BYTES };
+}
+
+export const Published = {
+  encode(message: Published, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.topic !== 0) {
+      writer.uint32(8).int32(message.topic);
+    }
+    if (message.name.length !== 0) {
+      writer.uint32(18).bytes(message.name);
+    }
+    if (message.channel.length !== 0) {
+      writer.uint32(26).bytes(message.channel);
+    }
+    if (message.payload.length !== 0) {
+      writer.uint32(34).bytes(message.payload);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Published): Published {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePublished();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.topic = reader.int32() as any;
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.name = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.channel = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.payload = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseRedisUnit(): RedisUnit {
-  return { calls: [], multi: false, db: 0, protocol: 0, watched: [], scripts: [], connection: 0, age: 0, stay: false };
+  return {
+    calls: [],
+    multi: false,
+    db: 0,
+    protocol: 0,
+    watched: [],
+    scripts: [],
+    connection: 0,
+    age: 0,
+    stay: false,
+    awaited: undefined,
+  };
 }
 
 export const RedisUnit = {
@@ -89,6 +826,9 @@ export const RedisUnit = {
     }
     if (message.stay !== false) {
       writer.uint32(72).bool(message.stay);
+    }
+    if (message.awaited !== undefined) {
+      BlockedOn.encode(message.awaited, writer.uint32(82).fork()).ldelim();
     }
     return writer;
   },
@@ -162,6 +902,13 @@ export const RedisUnit = {
           }
 
           message.stay = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 82) {
+            break;
+          }
+
+          message.awaited = BlockedOn.decode(reader, reader.uint32(), message.awaited);
           continue;
       }
       reader.skip(tag);
@@ -259,8 +1006,42 @@ export const KeyPosition = {
   },
 };
 
+function createBaseKeyPositions(): KeyPositions {
+  return { keys: [] };
+}
+
+export const KeyPositions = {
+  encode(message: KeyPositions, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.keys) {
+      KeyPosition.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: KeyPositions): KeyPositions {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKeyPositions();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.keys.push(KeyPosition.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseCompletion(): Completion {
-  return { replies: [], aborted: false, blocked: undefined };
+  return { replies: [], aborted: false, blocked: undefined, confined: undefined };
 }
 
 export const Completion = {
@@ -273,6 +1054,9 @@ export const Completion = {
     }
     if (message.blocked !== undefined) {
       BlockedOn.encode(message.blocked, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.confined !== undefined) {
+      writer.uint32(32).bool(message.confined);
     }
     return writer;
   },
@@ -304,6 +1088,13 @@ export const Completion = {
           }
 
           message.blocked = BlockedOn.decode(reader, reader.uint32(), message.blocked);
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.confined = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -366,3 +1157,21 @@ export const BlockedOn = {
     return message;
   },
 };
+
+/** Between a Redis front end and the data nodes. Applications speak RESP to the front end instead. */
+export type RedisDefinition = typeof RedisDefinition;
+export const RedisDefinition = {
+  name: "Redis",
+  fullName: "kv.v1.Redis",
+  methods: {
+    /** One for each user of a front end. Requests start in order. Waits and subscriptions end with the stream. */
+    run: {
+      name: "Run",
+      requestType: RedisRequests,
+      requestStream: true,
+      responseType: RedisEvents,
+      responseStream: true,
+      options: {},
+    },
+  },
+} as const;

@@ -1,0 +1,27 @@
+/** What the front end and the owner both derive from a unit, and its limits. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import { DATABASES, type RowName, rowName } from "../rows.ts";
+import { type Args, keysOf } from "./command.ts";
+import { REDIS_COMMANDS } from "./table.ts";
+import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** The largest unit, with its scripts: 3 MiB of arguments and their framing. It fits into one message. */
+export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
+/** The most units in a batch. */
+export const UNITS_MAX = 256;
+
+/** The keys that the calls declare, then the watched ones, each once. */
+export function declaredKeys(db: number, calls: readonly Args[], watched: readonly KeyPosition[]): RowName[] {
+  const keys: RowName[] = [];
+  for (const args of calls) {
+    const name = args[0]?.toLowerCase() ?? "";
+    if (name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES) {
+      db = Number(args[1]);
+    }
+    const command = REDIS_COMMANDS.get(name);
+    if (command !== undefined) { for (const key of keysOf(command, args)) keys.push(rowName(db, key)); }
+  }
+  for (const { db, key } of watched) keys.push(rowName(db, readBinary(key)));
+  return keys.length > 1 ? [...new Set(keys)] : keys;
+}

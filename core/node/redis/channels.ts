@@ -1,0 +1,178 @@
+/** The subscriptions of all front ends, as one node knows them, and the delivery of what its slots publish. */
+
+import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import type { Caller } from "../../platform/ports.ts";
+import type { Subscribers } from "../../txn/batch.ts";
+import { type Published, Topic } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** What the subscriptions of one front end and user may take. Each counts its name and {@link ENTRY_BYTES}. */
+const CHANNEL_BYTES_MAX = 32 << 20;
+/** The same for patterns, which are matched against every message. */
+const PATTERN_BYTES_MAX = 256 << 10;
+const ENTRY_BYTES = 128;
+/** A channel of keyspace notifications. The rest of its name is a key or an event. */
+const NOTIFICATION_CHANNEL = /^__key(space|event)@\d+__:/;
+
+/** The subscribers of one front end and user. */
+export class Audience {
+  /** The letters of `notify-keyspace-events`. */
+  keyspaceEvents = "";
+  readonly names = new Map<Topic, Set<string>>();
+  channelBytes = 0;
+  patternBytes = 0;
+
+  constructor(readonly caller: Caller, readonly send: (message: Published) => void) {}
+}
+
+/** For each channel or pattern, the number of connections in each audience. No inner map is empty. */
+type Table = Map<string, Map<Audience, number>>;
+
+/** A message reaches those who may read a key of the channel's name; a notification, those who may read its key. */
+export class Channels implements Subscribers {
+  readonly #tables = new Map<Topic, Table>(
+    [Topic.CHANNEL, Topic.PATTERN, Topic.SHARD].map((t) => [t, new Map()]),
+  );
+  /** The audiences that have subscriptions, and ask for notifications. */
+  readonly #notified = new Set<Audience>();
+
+  get wantsAny(): boolean {
+    return this.#notified.size > 0;
+  }
+
+  /** Sets the number of connections that are subscribed to the name. Returns why it is refused, if it is. */
+  set(audience: Audience, topic: Topic, name: string, count: number): KvError | undefined {
+    const table = this.#tables.get(topic);
+    if (table === undefined) return new KvError("invalid", `there is no topic ${topic}`);
+    const counts = table.get(name) ?? new Map<Audience, number>();
+    const change = Number(count > 0) - Number(counts.has(audience));
+    const refusal = change > 0 ? refusalOf(audience, topic, name) : undefined;
+    if (refusal !== undefined) return refusal;
+    const names = audience.names.get(topic) ?? audience.names.set(topic, new Set()).get(topic)!;
+    audience[topic === Topic.PATTERN ? "patternBytes" : "channelBytes"] += change *
+      (name.length + ENTRY_BYTES);
+    if (count > 0) {
+      names.add(name);
+      table.set(name, counts.set(audience, count));
+    } else if (names.delete(name) && counts.delete(audience) && counts.size === 0) table.delete(name);
+    return undefined;
+  }
+
+  /** To be called after the audience's subscriptions have changed, too. */
+  setKeyspaceEvents(audience: Audience, letters: string): void {
+    audience.keyspaceEvents = [...new Set(letters.slice(0, 32))].join("");
+    const isSubscribed = audience.channelBytes + audience.patternBytes > 0;
+    if (isSubscribed && /[KE]/.test(audience.keyspaceEvents)) this.#notified.add(audience);
+    else this.#notified.delete(audience);
+  }
+
+  remove(audience: Audience): void {
+    for (const [topic, names] of audience.names) for (const name of names) this.set(audience, topic, name, 0);
+    this.#notified.delete(audience);
+  }
+
+  /** The number of connections for the given names, or else for all that match. Leaves out what the caller may not read. */
+  census(
+    caller: Caller,
+    topic: Topic,
+    names: readonly string[],
+    pattern?: string,
+  ): [name: string, count: number][] {
+    const table = this.#tables.get(topic) ?? new Map() as Table;
+    return (names.length > 0 ? names : [...table.keys()])
+      .filter((name) => table.has(name) && (pattern === undefined || matchesGlob(pattern, name)))
+      .filter((name) => readRefusal(caller, name) === undefined)
+      .map((name) => [name, table.get(name)!.values().reduce((sum, count) => sum + count, 0)]);
+  }
+
+  count(channel: string, isSharded = false): number {
+    let sum = 0;
+    this.#forEachMatch(channel, isSharded, channel, (_audience, _topic, _name, count) => sum += count);
+    return sum;
+  }
+
+  publish(channel: string, message: string, isSharded = false): void {
+    this.#deliver(channel, message, isSharded, channel, () => true);
+  }
+
+  wants(kind: string): boolean {
+    return this.#notified.size > 0 &&
+      this.#notified.values().some((each) => each.keyspaceEvents.includes(kind));
+  }
+
+  notify(kind: string, event: string, db: number, key: string): void {
+    if (!this.wants(kind)) return;
+    const asksFor = (letter: string) => ({ keyspaceEvents }: Audience) =>
+      keyspaceEvents.includes(kind) && keyspaceEvents.includes(letter);
+    this.#deliver(`__keyspace@${db}__:${key}`, event, false, key, asksFor("K"));
+    this.#deliver(`__keyevent@${db}__:${event}`, key, false, key, asksFor("E"));
+  }
+
+  #deliver(
+    channel: string,
+    text: string,
+    isSharded: boolean,
+    key: string,
+    wants: (to: Audience) => boolean,
+  ): void {
+    let payload: Uint8Array | undefined;
+    this.#forEachMatch(channel, isSharded, key, (audience, topic, name) => {
+      if (!wants(audience)) return;
+      payload ??= bytesFromBinary(text);
+      audience.send({ topic, name: bytesFromBinary(name), channel: bytesFromBinary(channel), payload });
+    });
+  }
+
+  /** Visits the subscriptions to the channel whose users may read the key. */
+  #forEachMatch(
+    channel: string,
+    isSharded: boolean,
+    key: string,
+    visit: (audience: Audience, topic: Topic, name: string, count: number) => void,
+  ): void {
+    const visitAll = (topic: Topic, name: string) => {
+      for (const [audience, count] of this.#tables.get(topic)!.get(name) ?? []) {
+        const { caller } = audience;
+        if (caller.isAdmin || !caller.refusal("read", bytesFromBinary(key))) {
+          visit(audience, topic, name, count);
+        }
+      }
+    };
+    visitAll(isSharded ? Topic.SHARD : Topic.CHANNEL, channel);
+    if (isSharded) return;
+    for (const pattern of this.#tables.get(Topic.PATTERN)!.keys()) {
+      if (matchesGlob(pattern, channel)) visitAll(Topic.PATTERN, pattern);
+    }
+  }
+}
+
+function refusalOf(
+  { caller, channelBytes, patternBytes }: Audience,
+  topic: Topic,
+  name: string,
+): KvError | undefined {
+  if (name.length > KEY_BYTES_MAX) {
+    return new KvError("too-large", `the name has ${name.length} bytes, over the limit of ${KEY_BYTES_MAX}`);
+  }
+  const isPattern = topic === Topic.PATTERN;
+  const [used, limit] = isPattern ? [patternBytes, PATTERN_BYTES_MAX] : [channelBytes, CHANNEL_BYTES_MAX];
+  if (used + name.length + ENTRY_BYTES <= limit) return isPattern ? undefined : readRefusal(caller, name);
+  const what = `the ${isPattern ? "patterns" : "channels"} of this user and front end`;
+  return new KvError(
+    "too-large",
+    `${what} exceed the limit of ${limit} bytes; each counts ${ENTRY_BYTES} and its name`,
+  );
+}
+
+/** Anybody may subscribe to an event's channel: its messages are filtered by their keys. */
+function readRefusal(caller: Caller, channel: string): KvError | undefined {
+  if (caller.isAdmin) return undefined;
+  const [prefix = "", kind] = NOTIFICATION_CHANNEL.exec(channel) ?? [];
+  const refusal = kind === "event"
+    ? undefined
+    : caller.refusal("read", bytesFromBinary(channel.slice(prefix.length)));
+  return refusal &&
+    new KvError("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
+}

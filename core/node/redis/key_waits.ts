@@ -1,0 +1,74 @@
+/** The waits of blocked Redis clients, at the slots of their keys. They fire from committed effects. */
+
+import { type Effect, type RowName, rowName } from "../../keyspace/rows.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Cancel } from "../../platform/ports.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import type { Engine } from "../../storage/engine.ts";
+
+/** Gets a committed LSN at or after the key's change, or the reason why this node cannot tell. */
+export type OnChange = (result: number | KvError) => void;
+
+interface Wait {
+  readonly position: number;
+  readonly fire: OnChange;
+}
+
+/** A key that is delegated changes here with its write-back, so a wait need not follow it. */
+export class KeyWaits {
+  /** No map and no set in here is empty. */
+  readonly #slots = new Map<number, Map<RowName, Set<Wait>>>();
+
+  constructor(
+    private readonly engine: Pick<Engine, "changedLsn" | "slot">,
+    private readonly ownership: Pick<Ownership, "ownerOf" | "onEnd">,
+  ) {
+    ownership.onEnd((slot) => this.#end(slot));
+  }
+
+  has(slot: number): boolean {
+    return this.#slots.has(slot);
+  }
+
+  /**
+   * Fires once, when the key has been written after the position. Returns undefined if it has fired at once.
+   *
+   * @throws KvError if this node does not own the key's slot
+   */
+  add(db: number, key: string, position: number, fire: OnChange): Cancel | undefined {
+    const hash = fnv1a32Binary(key);
+    const { slot } = this.ownership.ownerOf(hash);
+    if (this.engine.changedLsn(slot, db, key, hash) > position) {
+      return void fire(this.engine.slot(slot).committedLsn);
+    }
+    const [name, wait] = [rowName(db, key), { position, fire }];
+    const keys = this.#slots.get(slot) ?? new Map<RowName, Set<Wait>>();
+    this.#slots.set(slot, keys.set(name, (keys.get(name) ?? new Set<Wait>()).add(wait)));
+    return () => this.#remove(slot, name, wait);
+  }
+
+  committed(slot: number, lsn: number, { space, key }: Effect): void {
+    const name = rowName(space, key);
+    for (const wait of this.#slots.get(slot)?.get(name) ?? []) {
+      if (lsn <= wait.position) continue;
+      this.#remove(slot, name, wait);
+      wait.fire(lsn);
+    }
+  }
+
+  #remove(slot: number, name: RowName, wait: Wait): void {
+    const keys = this.#slots.get(slot);
+    const waits = keys?.get(name);
+    if (waits?.delete(wait) && waits.size === 0) keys!.delete(name);
+    if (keys?.size === 0) this.#slots.delete(slot);
+  }
+
+  #end(slot: number): void {
+    const keys = this.#slots.get(slot);
+    if (keys === undefined) return;
+    this.#slots.delete(slot);
+    const error = new KvError("unavailable", `slot ${slot} is no longer served here`, { slot });
+    for (const waits of keys.values()) for (const { fire } of waits) fire(error);
+  }
+}

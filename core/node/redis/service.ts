@@ -1,0 +1,66 @@
+/** The node's end of the service `Redis`: what the streams of all front ends share, and what committed records cause. */
+
+import { DATABASES, type Effect } from "../../keyspace/rows.ts";
+import type { Clock, Services } from "../../platform/ports.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import { redis } from "../../rpc/server_messages.ts";
+import type { Engine } from "../../storage/engine.ts";
+import { effectsOf } from "../../storage/log/effects.ts";
+import { type LogRecord, Outcome } from "../../storage/log/record.ts";
+import type { Transactions } from "../../txn/transactions.ts";
+import type { OperationMetrics } from "../operation_metrics.ts";
+import { WriteIdValidator } from "../write_ids.ts";
+import { Channels } from "./channels.ts";
+import { KeyWaits } from "./key_waits.ts";
+import { RedisStream } from "./stream.ts";
+
+interface ServiceParts {
+  readonly nodeId: string;
+  readonly msn: number;
+  readonly clock: Clock;
+  readonly engine: Engine;
+  readonly ownership: Ownership;
+  readonly transactions: Transactions;
+  readonly metrics: OperationMetrics;
+}
+
+/** A node without blocked clients and notifications pays one lookup per commit. */
+export class RedisService {
+  readonly #channels = new Channels();
+  readonly #waits: KeyWaits;
+
+  constructor(private readonly parts: ServiceParts) {
+    this.#waits = new KeyWaits(parts.engine, parts.ownership);
+    parts.transactions.subscribers = this.#channels;
+  }
+
+  bind(services: Services): void {
+    const validator = new WriteIdValidator(this.parts.clock);
+    const parts = { ...this.parts, validator, channels: this.#channels, waits: this.#waits };
+    services.stream(redis.run, (replies, caller) => new RedisStream(parts, replies, caller));
+  }
+
+  /** This node has committed the records as the slot's owner. */
+  committed(slot: number, records: readonly LogRecord[]): void {
+    if (!this.#waits.has(slot) && !this.#channels.wantsAny) return;
+    for (const record of records) {
+      for (const effect of effectsOf(record)) {
+        if (effect.space >= DATABASES) continue;
+        this.#waits.committed(slot, record.lsn, effect);
+        if (this.#channels.wantsAny) this.#notify(record.outcome, effect);
+      }
+    }
+  }
+
+  /** Notifies of expiries and native writes. Commands do so themselves: their effects do not say what happened. */
+  #notify(outcome: number, { space, key, row, expired }: Effect): void {
+    const notify = (kind: string, event: string) => this.#channels.notify(kind, event, space, key);
+    if (expired) return notify("x", "expired");
+    if (outcome === Outcome.Deleted) return notify("g", "del");
+    if (outcome === Outcome.Added) return notify("$", "incrby");
+    if (outcome !== Outcome.Created && outcome !== Outcome.Updated) return;
+    if (outcome === Outcome.Created) notify("n", "new");
+    notify("$", "set");
+    if (row?.expiresAtMs) notify("g", "expire");
+  }
+}

@@ -1,0 +1,328 @@
+/** The stream of one Redis front end and user. Any user may open it, so it trusts no field and bounds all that it keeps. */
+
+import { UNITS_MAX } from "../../keyspace/redis/unit.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../../platform/limits.ts";
+import type { Caller, Cancel, Clock, Incoming, Replies } from "../../platform/ports.ts";
+import { NO_IDENTITY, type WriteIdentity } from "../../replication/write.ts";
+import { checkSlots } from "../../ring/keys.ts";
+import { asKvError, errorToDetail } from "../../rpc/errors.ts";
+import { Outcome } from "../../storage/log/record.ts";
+import type { Batch, BatchReply } from "../../txn/batch.ts";
+import type { Transactions } from "../../txn/transactions.ts";
+import type { OperationMetrics } from "../operation_metrics.ts";
+import type { WriteIdValidator } from "../write_ids.ts";
+import { atomicOf, checkDatabase } from "./atomic.ts";
+import { Audience, type Channels } from "./channels.ts";
+import type { KeyWaits } from "./key_waits.ts";
+import { Outbox } from "./outbox.ts";
+import {
+  BatchKind,
+  type Census,
+  type KeyPosition,
+  type Published,
+  type RedisBatch,
+  type RedisEvents,
+  type RedisRequest,
+  type RedisRequests,
+  type RedisUnit,
+  type Subscription,
+  type Subscriptions,
+} from "../../../proto/gen/kv/v1/redis.ts";
+import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** With this many batches or bytes in flight, further requests wait. A front end has a write batch for each slot at most. */
+const BATCHES_MAX = 2048;
+const BATCH_BYTES_MAX = 32 << 20;
+/** With this much unsent, results and messages are dropped. The front end asks again, or reports a gap. */
+const UNSENT_BYTES_MAX = 32 << 20;
+/** What the waits of a stream may take. Each counts its key and {@link WAIT_BYTES}. */
+const WAIT_BYTES_MAX = 32 << 20;
+const WAIT_BYTES = 256;
+/** After this much work a stream lets the event loop turn. The timer is set earlier, because it takes up to 2 ms. */
+const TURN_MS = 10;
+const UNTIMED_MS = 3;
+
+const KINDS: ReadonlyMap<BatchKind, Batch["kind"]> = new Map([
+  [BatchKind.READ_BATCH, "read"],
+  [BatchKind.WRITE_BATCH, "write"],
+  [BatchKind.INQUIRY, "inquiry"],
+]);
+const UNREAD = new KvError("outcome-unknown", "the front end has not read its earlier replies");
+
+/** The same for all streams of a node. */
+export interface StreamParts {
+  readonly nodeId: string;
+  readonly msn: number;
+  readonly clock: Clock;
+  readonly transactions: Pick<Transactions, "run">;
+  readonly validator: WriteIdValidator;
+  readonly metrics: Pick<OperationMetrics, "addRedis">;
+  readonly channels: Channels;
+  readonly waits: KeyWaits;
+}
+
+/** Requests start in order. While the front end does not read its replies, none starts and no message is read. */
+export class RedisStream implements Incoming<RedisRequests> {
+  readonly #outbox: Outbox;
+  readonly #audience: Audience;
+  /** Messages with requests that have not started: the first one's from `#next` on. */
+  #queue: { readonly requests: readonly RedisRequest[]; readonly cameAtMs: number }[] = [];
+  #next = 0;
+  #batches = 0;
+  #batchBytes = 0;
+  /** By request ID. */
+  readonly #waits = new Map<number, Cancel>();
+  #waitBytes = 0;
+  /** The time spent since the timer last fired. */
+  #busyMs = 0;
+  #cancelTurn: Cancel | undefined;
+  #hasGap = false;
+  #isPaused = false;
+  #isEnded = false;
+  #isClosed = false;
+
+  constructor(
+    private readonly parts: StreamParts,
+    private readonly outgoing: Replies<RedisEvents>,
+    private readonly caller: Caller,
+  ) {
+    this.#outbox = new Outbox(outgoing);
+    this.#audience = new Audience(caller, (message) => this.#publish(message));
+    outgoing.send({ nodeId: parts.nodeId, events: [], part: new Uint8Array(0), isLastPart: false });
+  }
+
+  message({ requests }: RedisRequests): void {
+    if (requests.length > 0) this.#queue.push({ requests, cameAtMs: this.parts.clock.monotonicMs() });
+    this.#advance();
+  }
+
+  drained(): void {
+    this.#outbox.drained();
+    this.#advance();
+  }
+
+  ended(): void {
+    this.#isEnded = true;
+    this.#advance();
+  }
+
+  closed(): void {
+    this.#isClosed = true;
+    this.#queue = [];
+    this.#cancelTurn?.();
+    this.#outbox.close();
+    for (const end of this.#waits.values()) end();
+    this.parts.channels.remove(this.#audience);
+  }
+
+  #advance(): void {
+    const { clock } = this.parts;
+    const startMs = clock.monotonicMs() - this.#busyMs;
+    while (this.#queue.length > 0 && this.#mayStart) {
+      const { requests, cameAtMs } = this.#queue[0]!;
+      const request = requests[this.#next++]!;
+      if (this.#next === requests.length) [this.#next, this.#queue] = [0, this.#queue.slice(1)];
+      try {
+        this.#start(request, cameAtMs);
+      } catch (error) {
+        this.#fail(request.id, asKvError(error));
+      }
+      this.#busyMs = clock.monotonicMs() - startMs;
+    }
+    if (this.#isClosed) return;
+    if (this.#busyMs >= UNTIMED_MS) this.#cancelTurn ??= clock.after(0, () => this.#nextTurn());
+    const hasRest = this.#queue.length > 0;
+    if (hasRest !== this.#isPaused) this.outgoing[hasRest ? "pause" : "resume"]();
+    this.#isPaused = hasRest;
+    if (!this.#isEnded || hasRest || this.#batches > 0) return;
+    this.#outbox.flush();
+    if (this.#outbox.bytes === 0) this.outgoing.end();
+  }
+
+  get #mayStart(): boolean {
+    return !this.#outbox.isBlocked && this.#batches < BATCHES_MAX && this.#batchBytes < BATCH_BYTES_MAX &&
+      this.#busyMs < TURN_MS;
+  }
+
+  #nextTurn(): void {
+    this.#cancelTurn = undefined;
+    this.#busyMs = 0;
+    this.#advance();
+  }
+
+  #start({ id, body }: RedisRequest, cameAtMs: number): void {
+    switch (body?.$case) {
+      case "batch":
+        return this.#run(id, body.batch, cameAtMs);
+      case "wait":
+        return this.#wait(id, body.wait);
+      case "endWait":
+        return this.#waits.get(id)?.();
+      case "subscribe":
+        return this.#subscribe(id, body.subscribe);
+      case "census":
+        return this.#census(id, body.census);
+      default:
+        throw new KvError("invalid", "this server does not know the request");
+    }
+  }
+
+  #run(id: number, request: RedisBatch, cameAtMs: number): void {
+    const batch = this.#validated(request);
+    const bytes = request.units.reduce((sum, unit) => sum + bytesOfUnit(unit), 0);
+    const finish = (reply: BatchReply | KvError) => {
+      this.#batches--;
+      this.#batchBytes -= bytes;
+      this.#count(batch, reply, cameAtMs);
+      if (reply instanceof KvError) this.#fail(id, reply);
+      else this.#reply(id, reply);
+      // Commits call back in the middle of the owner's bookkeeping.
+      if (this.#isPaused || this.#isEnded) queueMicrotask(() => this.#advance());
+    };
+    this.#batches++;
+    this.#batchBytes += bytes;
+    this.parts.transactions.run(batch, { done: finish, failed: finish });
+  }
+
+  #validated({ slot, kind: wireKind, units, clientId, sequence, requestHash }: RedisBatch): Batch {
+    const kind = KINDS.get(wireKind);
+    checkSlots([slot], this.parts.msn);
+    if (kind === undefined) {
+      throw new KvError("invalid", `this server does not know the batch kind ${wireKind}`);
+    }
+    if (units.length > UNITS_MAX || (units.length === 0) !== (kind === "inquiry")) {
+      throw new KvError("invalid", `a batch has 1 to ${UNITS_MAX} units, and an inquiry has none`);
+    }
+    let identity: WriteIdentity = NO_IDENTITY;
+    if (kind !== "read") {
+      // Without the retry flag, a slot that has forgotten the client says so, which an inquiry must tell from other failures.
+      identity = { clientId: readBinary(clientId), sequence, lowestUnfinished: sequence, retry: false };
+      if (sequence === 0 || requestHash === 0) {
+        throw new KvError("invalid", "a write needs a sequence and a hash");
+      }
+      const fault = this.parts.validator.fault(identity);
+      if (fault !== undefined) throw fault;
+    }
+    const [{ caller }, commands, isAbandoned] = [this.#audience, units.map(atomicOf), () => this.#isClosed];
+    return { kind, slot, caller, commands, identity, requestHash, untilMs: Infinity, isAbandoned };
+  }
+
+  #reply(id: number, { outcome, results }: BatchReply): void {
+    if (outcome === Outcome.NotDone) return this.#outbox.add(id, { $case: "neverRuns", neverRuns: true });
+    if (this.#outbox.bytes >= UNSENT_BYTES_MAX) return this.#fail(id, UNREAD);
+    const bytes = results.reduce((sum, result) => sum + bytesOfResult(result), 0);
+    this.#outbox.add(id, { $case: "results", results: { results: [...results] } }, bytes);
+  }
+
+  #fail(id: number, error: KvError): void {
+    this.#outbox.add(id, { $case: "error", error: errorToDetail(error) }, 3 * error.message.length);
+  }
+
+  /** A unit that is not done is counted when it runs. */
+  #count({ kind, commands }: Batch, reply: BatchReply | KvError, cameAtMs: number): void {
+    const { metrics, clock } = this.parts;
+    const [access, nowMs] = [kind === "read" ? "read" : "write", clock.monotonicMs()] as const;
+    if (reply instanceof KvError) {
+      const error = errorToDetail(reply);
+      return commands.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));
+    }
+    for (const { result } of kind === "inquiry" ? [] : reply.results) {
+      if (result?.$case === "notDone") continue;
+      metrics.addRedis(access, result?.$case === "refused" ? result.refused : undefined, cameAtMs, nowMs);
+    }
+  }
+
+  #wait(id: number, { db, key, position }: KeyPosition): void {
+    checkDatabase(db);
+    const refusal = this.caller.refusal("read", key);
+    if (refusal !== undefined) throw refusal;
+    this.#waits.get(id)?.();
+    // Such a key never exists, so its wait never fires.
+    if (key.length === 0 || key.length > KEY_BYTES_MAX) return;
+    const bytes = key.length + WAIT_BYTES;
+    if (this.#waitBytes + bytes > WAIT_BYTES_MAX) {
+      const limit = `the limit of ${WAIT_BYTES_MAX} bytes; each counts ${WAIT_BYTES} and its name`;
+      throw new KvError("too-large", `the keys that this user's clients are blocked on exceed ${limit}`);
+    }
+    const cancel = this.parts.waits.add(db, readBinary(key), position, (result) => {
+      this.#waits.get(id)?.();
+      if (result instanceof KvError) this.#fail(id, result);
+      else this.#outbox.add(id, { $case: "changed", changed: result });
+    });
+    if (cancel === undefined) return;
+    this.#waitBytes += bytes;
+    this.#waits.set(id, () => {
+      cancel();
+      this.#waits.delete(id);
+      this.#waitBytes -= bytes;
+    });
+  }
+
+  #subscribe(id: number, { subscriptions, keyspaceEvents }: Subscriptions): void {
+    if (subscriptions.length > UNITS_MAX) {
+      throw new KvError("invalid", `a request has at most ${UNITS_MAX} names`);
+    }
+    const { channels } = this.parts;
+    const refused = subscriptions.flatMap((each) => {
+      const error = channels.set(this.#audience, each.topic, readBinary(each.name), each.count);
+      return error === undefined ? [] : [{ ...each, error: errorToDetail(error) }];
+    });
+    channels.setKeyspaceEvents(this.#audience, keyspaceEvents);
+    this.#outbox.add(
+      id,
+      { $case: "refused", refused: { subscriptions: refused, keyspaceEvents: "" } },
+      bytesOfAll(refused),
+    );
+  }
+
+  #census(id: number, { topic, names, pattern }: Census): void {
+    if ((pattern?.length ?? 0) > KEY_BYTES_MAX) {
+      throw new KvError("too-large", `the pattern is over the limit of ${KEY_BYTES_MAX} bytes`);
+    }
+    const given = [...new Set(names.map((name) => readBinary(name)))];
+    const subscriptions = this.parts.channels.census(
+      this.caller,
+      topic,
+      given,
+      pattern && readBinary(pattern),
+    )
+      .map(([name, count]) => ({ topic, name: bytesFromBinary(name), count, error: undefined }));
+    this.#outbox.add(
+      id,
+      { $case: "census", census: { subscriptions, keyspaceEvents: "" } },
+      bytesOfAll(subscriptions),
+    );
+  }
+
+  #publish(published: Published): void {
+    const isFull = this.#outbox.bytes >= UNSENT_BYTES_MAX;
+    const { name, channel, payload } = published;
+    if (!isFull) {
+      this.#outbox.add(0, { $case: "published", published }, name.length + channel.length + payload.length);
+    } else if (!this.#hasGap) this.#outbox.add(0, { $case: "gap", gap: true });
+    this.#hasGap = isFull;
+  }
+}
+
+/** About the memory that a decoded unit takes. */
+function bytesOfUnit({ calls, watched, scripts }: RedisUnit): number {
+  let bytes = 256;
+  for (const { args } of calls) for (const arg of args) bytes += arg.length + 64;
+  for (const { key } of watched) bytes += key.length + 64;
+  for (const text of scripts) bytes += text.length + 64;
+  return bytes + 64 * calls.length;
+}
+
+function bytesOfResult({ result }: CommandResult): number {
+  if (result?.$case === "done") return result.done.length + 16;
+  return 48 + (result?.$case === "refused" ? 3 * result.refused.message.length : 0);
+}
+
+function bytesOfAll(subscriptions: readonly Subscription[]): number {
+  return subscriptions.reduce(
+    (sum, { name, error }) => sum + name.length + 3 * (error?.message.length ?? 0) + 48,
+    0,
+  );
+}
