@@ -35,6 +35,15 @@ export default {
     (d) => [d.pick(["incr", "decr"]), d.key("counter")],
     (d) => [d.pick(["incrby", "decrby"]), d.key("counter"), d.int64(-50, 50)],
     (d) => ["incrbyfloat", d.key("counter"), d.float()],
+    (d) => ["set", d.key("string"), d.repeat(0, 20, () => d.pick(["a", "b", "c"])).join("")],
+    (
+      d,
+    ) => [
+      "lcs",
+      key(d),
+      key(d),
+      ...d.options(3, "idx", "IDX", "len", "withmatchlen", ["minmatchlen", d.integer(-1, 3)]),
+    ],
   ],
   inspect: (key) => [["get", key]],
 } satisfies Family;

@@ -1,0 +1,128 @@
+/** BITFIELD: integers of any width at any bit offset of a string. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { parseInt64 } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { bitAt, parseBitOffset, putBit } from "./bitmaps.ts";
+import { EMPTY, grownCopy, readString, updateString } from "./value.ts";
+
+interface Field {
+  readonly isSigned: boolean;
+  readonly bits: number;
+  readonly offset: number;
+}
+
+const OVERFLOWS = ["wrap", "sat", "fail"] as const;
+type Overflow = typeof OVERFLOWS[number];
+
+interface Operation {
+  readonly verb: "get" | "set" | "incrby";
+  readonly field: Field;
+  readonly operand: bigint;
+  readonly overflow: Overflow;
+}
+
+function parseField(type: string, offset: string): Field {
+  const isSigned = type[0] === "i";
+  const bits = /^[iu][1-9]\d?$/.test(type) ? Number(type.slice(1)) : Infinity;
+  if (bits > (isSigned ? 64 : 63)) {
+    throw new CommandError(
+      "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
+    );
+  }
+  return {
+    isSigned,
+    bits,
+    offset: offset[0] === "#" ? parseBitOffset(offset.slice(1), bits) : parseBitOffset(offset),
+  };
+}
+
+function parseOperations(args: Args): Operation[] {
+  const operations: Operation[] = [];
+  let overflow: Overflow = "wrap";
+  for (let at = 2; at < args.length;) {
+    const verb = args[at++]!.toLowerCase();
+    const left = args.length - at;
+    if (verb === "overflow" && left >= 1) {
+      const name = args[at++]!.toLowerCase();
+      const found = OVERFLOWS.find((each) => each === name);
+      if (found === undefined) throw new CommandError("ERR Invalid OVERFLOW type specified");
+      overflow = found;
+    } else if (verb === "get" && left >= 2 || (verb === "set" || verb === "incrby") && left >= 3) {
+      const field = parseField(args[at++]!, args[at++]!);
+      operations.push({ verb, field, operand: verb === "get" ? 0n : parseInt64(args[at++]!), overflow });
+    } else throw syntaxError();
+  }
+  return operations;
+}
+
+function wrapped({ isSigned, bits }: Field, number: bigint): bigint {
+  return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
+}
+
+function readField(value: Uint8Array, field: Field): bigint {
+  let number = 0n;
+  for (let i = 0; i < field.bits; i++) number = number << 1n | BigInt(bitAt(value, field.offset + i));
+  return wrapped(field, number);
+}
+
+function writeField(value: Uint8Array, { bits, offset }: Field, number: bigint): void {
+  for (let i = bits - 1; i >= 0; i--, number >>= 1n) putBit(value, offset + i, Number(number & 1n));
+}
+
+/** What the field is to hold; undefined if the operation fails. */
+function resultOf({ verb, field, operand, overflow }: Operation, old: bigint): bigint | undefined {
+  // Redis takes a negative operand of an unsigned SET for a huge one, so it saturates upwards.
+  const exact = verb === "incrby" ? old + operand : field.isSigned ? operand : BigInt.asUintN(64, operand);
+  const fitted = wrapped(field, exact);
+  if (fitted === exact || overflow === "wrap") return fitted;
+  if (overflow === "fail") return undefined;
+  const max = (1n << BigInt(field.bits - Number(field.isSigned))) - 1n;
+  return exact > max ? max : wrapped(field, max + 1n);
+}
+
+function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
+  const key = args[1]!;
+  const operations = parseOperations(args);
+  session.spend(5 * operations.length);
+  const writes = operations.filter(({ verb }) => verb !== "get");
+  if (writes.length > 0 && !mayWrite) {
+    throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
+  }
+  const stored = readString(session, key) ?? EMPTY;
+  const endBit = writes.reduce((end, { field }) => Math.max(end, field.offset + field.bits), 0);
+  const value = writes.length === 0 ? stored : grownCopy(session, stored, Math.ceil(endBit / 8));
+  const grew = value.length > stored.length;
+  let changed = false;
+  const replies = operations.map((operation) => {
+    const old = readField(value, operation.field);
+    if (operation.verb === "get") return old;
+    const result = resultOf(operation, old);
+    if (result === undefined) return null;
+    writeField(value, operation.field, result);
+    changed ||= grew || result !== old;
+    return operation.verb === "set" ? old : result;
+  });
+  // As in Redis, the string grows even if all operations fail.
+  if (changed || grew) updateString(session, key, value);
+  if (changed) session.notify("$", "setbit", session.db, key);
+  return replies;
+}
+
+const KEY = { arity: -2, keys: [1, 1, 1], group: "bitmap" } as const;
+
+export const BITFIELD_COMMANDS: readonly RedisCommand[] = [
+  {
+    name: "bitfield",
+    flags: ["write", "denyoom"],
+    ...KEY,
+    run: (session, args) => bitfield(session, args, true),
+  },
+  {
+    name: "bitfield_ro",
+    flags: ["readonly", "fast"],
+    ...KEY,
+    run: (session, args) => bitfield(session, args, false),
+  },
+];

@@ -1,0 +1,60 @@
+/** PFADD, PFCOUNT and PFMERGE. Unlike in Redis, PFCOUNT never writes: a cached count is not worth a commit. */
+
+import { RowType } from "../../rows.ts";
+import { ofType, readAll } from "../access.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { CommandError, OK, type Reply } from "../reply.ts";
+import { addElement, encodeSketch, estimate, isSketch, mergeSketch, REGISTERS } from "./sketch.ts";
+import { readString, updateString } from "./value.ts";
+
+/** The cost of one pass over all registers. */
+const PASS_UNITS = 30;
+
+/** The registers of the union of these keys. */
+function readUnion(session: Session, keys: Args): Uint8Array {
+  const registers = new Uint8Array(REGISTERS);
+  for (const row of readAll(session, keys)) {
+    const sketch = ofType(row, RowType.String)?.value;
+    if (sketch === undefined) continue;
+    if (!isSketch(sketch)) throw new CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.");
+    session.spend(Math.min(PASS_UNITS, sketch.length >> 7));
+    if (!mergeSketch(registers, sketch)) throw new CommandError("INVALIDOBJ Corrupted HLL object detected");
+  }
+  return registers;
+}
+
+function store(session: Session, key: string, registers: Uint8Array): void {
+  session.spend(PASS_UNITS);
+  updateString(session, key, encodeSketch(registers));
+  session.notify("$", "pfadd", session.db, key);
+}
+
+function pfadd(session: Session, args: Args): Reply {
+  const key = args[1]!;
+  const registers = readUnion(session, [key]);
+  let changed = readString(session, key) === undefined;
+  for (const element of args.slice(2)) {
+    session.spend(1 + (element.length >> 4));
+    if (addElement(registers, element)) changed = true;
+  }
+  if (changed) store(session, key, registers);
+  return Number(changed);
+}
+
+function pfcount(session: Session, args: Args): Reply {
+  session.spend(PASS_UNITS);
+  return estimate(readUnion(session, args.slice(1)));
+}
+
+function pfmerge(session: Session, args: Args): Reply {
+  store(session, args[1]!, readUnion(session, args.slice(1)));
+  return OK;
+}
+
+const group = "hyperloglog";
+
+export const HYPERLOGLOG_COMMANDS: readonly RedisCommand[] = [
+  { name: "pfadd", arity: -2, flags: ["write", "denyoom", "fast"], keys: [1, 1, 1], group, run: pfadd },
+  { name: "pfcount", arity: -2, flags: ["readonly"], keys: [1, -1, 1], group, run: pfcount },
+  { name: "pfmerge", arity: -2, flags: ["write", "denyoom"], keys: [1, -1, 1], group, run: pfmerge },
+];

@@ -1,0 +1,90 @@
+/** LCS: the longest common subsequence of two strings. */
+
+import { RowType } from "../../rows.ts";
+import { readAll } from "../access.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { EMPTY } from "./value.ts";
+
+/** Of the table. With a command's budget this also bounds its memory, at one bit a cell. */
+const CELLS_PER_UNIT = 128;
+
+/** A run of bytes that both strings have, by its first index in each. */
+interface Match {
+  inA: number;
+  inB: number;
+  length: number;
+}
+
+/** The runs of one longest subsequence, last first. Among equally long ones it picks the one that Redis does. */
+function findMatches(a: Uint8Array, b: Uint8Array): Match[] {
+  // Bit `i * b.length + j`: for the prefixes that end at a[i] and b[j], it is better to drop a[i] than b[j].
+  const dropsA = new Uint8Array(Math.ceil(a.length * b.length / 8));
+  const lengths = new Uint32Array(b.length);
+  for (let i = 0, cell = 0; i < a.length; i++) {
+    for (let j = 0, left = 0, diagonal = 0; j < b.length; j++, cell++) {
+      const above = lengths[j]!;
+      if (above > left) dropsA[cell >>> 3]! |= 1 << (cell & 7);
+      lengths[j] = left = a[i] === b[j] ? diagonal + 1 : Math.max(above, left);
+      diagonal = above;
+    }
+  }
+  const matches: Match[] = [];
+  for (let i = a.length - 1, j = b.length - 1; i >= 0 && j >= 0;) {
+    const [cell, last] = [i * b.length + j, matches.at(-1)];
+    if (a[i] !== b[j]) {
+      if (dropsA[cell >>> 3]! >> (cell & 7) & 1) i--;
+      else j--;
+    } else if (last?.inA === i + 1 && last.inB === j + 1) {
+      last.inA = i--;
+      last.inB = j--;
+      last.length++;
+    } else matches.push({ inA: i--, inB: j--, length: 1 });
+  }
+  return matches;
+}
+
+function parseOptions(args: Args): { flags: Set<string>; lengthMin: number } {
+  const flags = new Set<string>();
+  let lengthMin = 0;
+  for (let i = 3; i < args.length; i++) {
+    const name = args[i]!.toLowerCase();
+    if (name === "idx" || name === "len" || name === "withmatchlen") flags.add(name);
+    else if (name === "minmatchlen" && i + 1 < args.length) lengthMin = parseInteger(args[++i]!);
+    else throw syntaxError();
+  }
+  if (flags.has("len") && flags.has("idx")) {
+    throw new CommandError("ERR If you want both the length and indexes, please just use IDX.");
+  }
+  return { flags, lengthMin };
+}
+
+function lcs(session: Session, args: Args): Reply {
+  const [a = EMPTY, b = EMPTY] = readAll(session, args.slice(1, 3)).map((row) => {
+    if (row === undefined || row.type === RowType.String) return row?.value;
+    throw new CommandError("ERR The specified keys must contain string values");
+  });
+  const { flags, lengthMin } = parseOptions(args);
+  session.spend(Math.ceil((a.length + 1) * (b.length + 1) / CELLS_PER_UNIT));
+  const matches = findMatches(a, b);
+  const total = matches.reduce((sum, { length }) => sum + length, 0);
+  if (flags.has("len")) return total;
+  if (flags.has("idx")) {
+    const ranges = matches.filter(({ length }) => length >= lengthMin).map(({ inA, inB, length }) => [
+      [inA, inA + length - 1],
+      [inB, inB + length - 1],
+      ...flags.has("withmatchlen") ? [length] : [],
+    ]);
+    return { type: "map", items: ["matches", ranges, "len", total] };
+  }
+  const common = new Uint8Array(total);
+  let end = total;
+  for (const { inA, length } of matches) common.set(a.subarray(inA, inA + length), end -= length);
+  return common;
+}
+
+export const LCS_COMMANDS: readonly RedisCommand[] = [
+  { name: "lcs", arity: -3, flags: ["readonly"], keys: [1, 2, 1], group: "string", run: lcs },
+];

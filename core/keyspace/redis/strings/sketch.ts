@@ -1,0 +1,149 @@
+/**
+ * A HyperLogLog sketch in Redis' string format, with Redis' hash function and estimator, so that values pass between the
+ * two and give the same counts.
+ *
+ * The header has 16 bytes: `HYLL`, the encoding, three unused bytes, and a cached count. kv marks that count as stale, and
+ * never reads it. The dense encoding packs the registers at 6 bits each, lowest bits first. The sparse one is a list of runs:
+ *
+ *     00xxxxxx            x + 1 zeros
+ *     01xxxxxx yyyyyyyy   xy + 1 zeros
+ *     1vvvvvxx            x + 1 registers of value v + 1
+ */
+
+import { readBinary, writeBinary } from "../../../platform/bytes.ts";
+
+const INDEX_BITS = 14;
+export const REGISTERS = 1 << INDEX_BITS;
+/** The bits of a hash that remain for the rank. */
+const RANK_BITS = 64 - INDEX_BITS;
+
+const MAGIC = "HYLL";
+const HEADER_BYTES = 16;
+const [DENSE, SPARSE] = [0, 1];
+const DENSE_BYTES = HEADER_BYTES + REGISTERS * 6 / 8;
+/** Redis' default for `hll-sparse-max-bytes`. */
+const SPARSE_BYTES_MAX = 3000;
+const SPARSE_RANK_MAX = 32;
+
+/** Whether the header is valid, and for the dense encoding the length. */
+export function isSketch(value: Uint8Array): boolean {
+  if (value.length < HEADER_BYTES || readBinary(value, 0, MAGIC.length) !== MAGIC) return false;
+  return value[4] === SPARSE || value[4] === DENSE && value.length === DENSE_BYTES;
+}
+
+/** Raises each register to that of the sketch. Returns false if the sketch's runs do not cover exactly all registers. */
+export function mergeSketch(registers: Uint8Array, sketch: Uint8Array): boolean {
+  const raise = (index: number, rank: number) => registers[index] = Math.max(registers[index]!, rank);
+  let index = 0;
+  for (let at = HEADER_BYTES; at < sketch.length;) {
+    if (index >= REGISTERS) return false;
+    const byte = sketch[at++]!;
+    if (sketch[4] === DENSE) {
+      const four = byte | sketch[at++]! << 8 | sketch[at++]! << 16;
+      for (let shift = 0; shift < 24; shift += 6) raise(index++, four >> shift & 63);
+    } else if (byte >= 0x80) {
+      for (let left = byte & 3; left >= 0; left--) raise(index++, (byte >> 2 & 31) + 1);
+    } else if (byte < 0x40) index += byte + 1;
+    else if (at === sketch.length) return false;
+    else index += ((byte & 63) << 8 | sketch[at++]!) + 1;
+  }
+  return index === REGISTERS;
+}
+
+/** Sparse if that is possible and short enough. */
+export function encodeSketch(registers: Uint8Array): Uint8Array {
+  const sketch = new Uint8Array(DENSE_BYTES);
+  writeBinary(MAGIC, sketch, 0);
+  sketch[HEADER_BYTES - 1] = 0x80;
+  const sparseBytes = writeRuns(registers, sketch);
+  sketch[4] = sparseBytes === undefined ? DENSE : SPARSE;
+  if (sparseBytes !== undefined) return sketch.slice(0, sparseBytes);
+  for (let index = 0, at = HEADER_BYTES; index < REGISTERS;) {
+    let four = 0;
+    for (let shift = 0; shift < 24; shift += 6) four |= registers[index++]! << shift;
+    for (let shift = 0; shift < 24; shift += 8) sketch[at++] = four >> shift;
+  }
+  return sketch;
+}
+
+/** Returns the length of the sketch, or undefined if it must be dense. */
+function writeRuns(registers: Uint8Array, sketch: Uint8Array): number | undefined {
+  let at = HEADER_BYTES;
+  for (let index = 0; index < REGISTERS;) {
+    const [first, rank] = [index, registers[index]!];
+    const end = rank === 0 ? REGISTERS : Math.min(REGISTERS, first + 4);
+    while (index < end && registers[index] === rank) index++;
+    const more = index - first - 1;
+    if (rank > 0) sketch[at++] = 0x80 | rank - 1 << 2 | more;
+    else {
+      if (more >= 0x40) sketch[at++] = 0x40 | more >> 8;
+      sketch[at++] = more;
+    }
+    if (rank > SPARSE_RANK_MAX || at > SPARSE_BYTES_MAX) return undefined;
+  }
+  return at;
+}
+
+/** Adds a binary string. Returns whether a register has changed. */
+export function addElement(registers: Uint8Array, element: string): boolean {
+  const hash = murmur64(element);
+  const index = Number(hash & BigInt(REGISTERS - 1));
+  let rank = 1;
+  for (let rest = Number(hash >> BigInt(INDEX_BITS)); rank <= RANK_BITS && rest % 2 === 0; rest /= 2) rank++;
+  if (rank <= registers[index]!) return false;
+  registers[index] = rank;
+  return true;
+}
+
+/** MurmurHash64A, with Redis' seed. */
+function murmur64(text: string): bigint {
+  const multiply = (word: bigint) => BigInt.asUintN(64, word * 0xc6a4a7935bd1e995n);
+  const fold = (word: bigint) => word ^ word >> 47n;
+  // Behind the end `charCodeAt` gives NaN, which counts as 0.
+  const half = (at: number) =>
+    BigInt(
+      (text.charCodeAt(at) | text.charCodeAt(at + 1) << 8 | text.charCodeAt(at + 2) << 16 |
+        text.charCodeAt(at + 3) << 24) >>> 0,
+    );
+  let hash = 0xadc83b19n ^ multiply(BigInt(text.length));
+  for (let at = 0; at < text.length; at += 8) {
+    const word = half(at) | half(at + 4) << 32n;
+    hash = multiply(hash ^ (at + 8 <= text.length ? multiply(fold(multiply(word))) : word));
+  }
+  return fold(multiply(fold(hash)));
+}
+
+/** The number of distinct elements, by Otmar Ertl's improved estimator. Its standard error is 0.81 %. */
+export function estimate(registers: Uint8Array): number {
+  const counts = new Uint32Array(64);
+  for (let index = 0; index < REGISTERS; index++) counts[registers[index]!]!++;
+  let sum = REGISTERS * tau(1 - counts[RANK_BITS + 1]! / REGISTERS);
+  for (let rank = RANK_BITS; rank >= 1; rank--) sum = (sum + counts[rank]!) / 2;
+  sum += REGISTERS * sigma(counts[0]! / REGISTERS);
+  // Only a forged sketch reaches the bound.
+  return Math.min(Math.round(Math.LOG2E / 2 * REGISTERS * REGISTERS / sum), Number.MAX_SAFE_INTEGER);
+}
+
+/** The correction for the share of registers that are still 0. */
+function sigma(share: number): number {
+  if (share === 1) return Infinity;
+  let sum = share;
+  for (let power = share, weight = 1, last = NaN; sum !== last; weight *= 2) {
+    last = sum;
+    power *= power;
+    sum += power * weight;
+  }
+  return sum;
+}
+
+/** The correction for registers that are full; `share` is that of the others. */
+function tau(share: number): number {
+  if (share === 0 || share === 1) return 0;
+  let sum = 1 - share;
+  for (let root = share, weight = 0.5, last = NaN; sum !== last; weight /= 2) {
+    last = sum;
+    root = Math.sqrt(root);
+    sum -= (1 - root) ** 2 * weight;
+  }
+  return sum / 3;
+}

@@ -1,0 +1,17 @@
+/** HyperLogLogs. Their counts must be exactly Redis', in both encodings. */
+
+import type { Dice } from "../dice.ts";
+import type { Family } from "../family.ts";
+
+const key = (d: Dice) => d.key("hll");
+const source = (d: Dice) => d.chance(0.05) ? d.anyKey() : key(d);
+
+export default {
+  generators: [
+    (d) => ["pfadd", key(d), ...d.repeat(0, 4, () => d.text())],
+    (d) => ["pfadd", key(d), ...d.repeat(0, d.pick([10, 10, 400]), () => `${d.below(1e6)}`)],
+    (d) => ["pfcount", ...d.repeat(1, 3, () => source(d))],
+    (d) => ["pfmerge", key(d), ...d.repeat(0, 2, () => source(d))],
+    (d) => [d.chance(0.1) ? "del" : "pfcount", key(d)],
+  ],
+} satisfies Family;
