@@ -1,11 +1,19 @@
 /** Keys of any type, databases, and TTLs. */
 
-import { type Family, within } from "../family.ts";
+import type { Dice } from "../dice.ts";
+import { type Family, sameShape, within } from "../family.ts";
 import { expiryTime } from "../times.ts";
 
 const EXPIRES = [["expire", "ex"], ["pexpire", "px"], ["expireat", "exat"], ["pexpireat", "pxat"]] as const;
 /** By how much the two servers may differ in when they run a command. */
 const SKEW_SECONDS = 60;
+
+const database = (d: Dice) => d.chance(0.1) ? d.pick([-1, 16, "x", 2 ** 31]) : d.below(2);
+
+function twoOfAKind(d: Dice): string[] {
+  const key = d.anyKey();
+  return [key, key.replace(/\d$/, `${d.below(3)}`)];
+}
 
 export default {
   generators: [
@@ -17,6 +25,13 @@ export default {
       return [name, d.key("string"), expiryTime(d, form), ...d.options(2, "nx", "XX", "gt", "lt")];
     },
     (d) => ["expire", d.anyKey(), expiryTime(d, "ex")],
+    (d) => [d.pick(["rename", "renamenx"]), d.anyKey(), d.chance(0.5) ? d.anyKey() : d.key("string")],
+    (d) => ["rename", ...twoOfAKind(d)],
+    (d) => ["copy", ...twoOfAKind(d), ...d.options(2, "replace", "REPLACE", ["db", database(d)])],
+    (d) => ["move", d.anyKey(), database(d)],
+    (d) => ["select", d.chance(0.7) ? 0 : database(d)],
+    (d) => sameShape(["object", d.pick(["encoding", "refcount", "idletime", "freq"]), d.anyKey()]),
+    (d) => sameShape(["memory", "usage", d.anyKey(), ...d.options(1, ["samples", d.integer(-1, 5)])]),
     (d) => ["persist", d.anyKey()],
     (d) => within([d.pick(["ttl", "expiretime"]), d.key("string")], SKEW_SECONDS),
     (d) => within([d.pick(["pttl", "pexpiretime"]), d.key("string")], SKEW_SECONDS * 1000),

@@ -1,0 +1,92 @@
+/** RENAME, MOVE and COPY: commands that give a key's value, with its TTL, to another key. */
+
+import type { Row } from "../rows.ts";
+import { readAll, replaceKey } from "./access.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { parseDatabase } from "./connection.ts";
+import { noSuchKey, syntaxError } from "./errors.ts";
+import { CommandError, OK, type Reply } from "./reply.ts";
+
+const SAME_KEY = "ERR source and destination objects are the same";
+
+/** The row's expiry time by the clock of another key's slot. What remains of the TTL is never cut short. */
+function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toDb: number): number {
+  if (row.expiresAtMs === 0 || rows.shareSlot(from, to)) return row.expiresAtMs;
+  return row.expiresAtMs - rows.clock(db, from).earliestMs + rows.clock(toDb, to).latestMs;
+}
+
+/** Stores the row of `from`, with a copy of its pages, under another key. */
+function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
+  replaceKey(session, to, { ...row, expiresAtMs: expiryAt(session, row, from, to, toDb) }, toDb);
+}
+
+/** Moves the row of `from` to another key. Within a slot its pages stay where they are. */
+function transfer(session: Session, row: Row, from: string, to: string, toDb: number): void {
+  const { rows, db } = session;
+  if (rows.shareSlot(from, to)) replaceKey(session, to, row, toDb);
+  else duplicate(session, row, from, to, toDb);
+  rows.write(db, from, undefined);
+}
+
+/** Returns whether the key was renamed. */
+function rename(session: Session, args: Args, mayReplace: boolean): boolean {
+  const [from, to] = [args[1]!, args[2]!];
+  const [row, existing] = readAll(session, [from, to]);
+  if (row === undefined) throw noSuchKey();
+  if (from === to || existing !== undefined && !mayReplace) return false;
+  transfer(session, row, from, to, session.db);
+  session.notify("g", "rename_from", session.db, from);
+  session.notify("g", "rename_to", session.db, to);
+  return true;
+}
+
+function move(session: Session, args: Args): Reply {
+  const { rows, db } = session;
+  const [key, toDb] = [args[1]!, parseDatabase(args[2]!)];
+  if (toDb === db) throw new CommandError(SAME_KEY);
+  const [row, existing] = [rows.read(db, key), rows.read(toDb, key)];
+  if (row === undefined || existing !== undefined) return 0;
+  transfer(session, row, key, key, toDb);
+  session.notify("g", "move_from", db, key);
+  session.notify("g", "move_to", toDb, key);
+  return 1;
+}
+
+function copy(session: Session, args: Args): Reply {
+  const { rows, db } = session;
+  const [from, to] = [args[1]!, args[2]!];
+  let [toDb, mayReplace] = [db, false];
+  for (let i = 3; i < args.length; i++) {
+    const option = args[i]!.toLowerCase();
+    if (option === "replace") mayReplace = true;
+    else if (option === "db" && i + 1 < args.length) toDb = parseDatabase(args[++i]!);
+    else throw syntaxError();
+  }
+  if (toDb === db && from === to) throw new CommandError(SAME_KEY);
+  const [row, existing] = [rows.read(db, from), rows.read(toDb, to)];
+  if (row === undefined || existing !== undefined && !mayReplace) return 0;
+  duplicate(session, row, from, to, toDb);
+  session.notify("g", "copy_to", toDb, to);
+  return 1;
+}
+
+const TWO_KEYS = { keys: [1, 2, 1], group: "generic" } as const;
+
+export const RENAME_COMMANDS: readonly RedisCommand[] = [
+  {
+    name: "rename",
+    arity: 3,
+    flags: ["write"],
+    ...TWO_KEYS,
+    run: (session, args) => (rename(session, args, true), OK),
+  },
+  {
+    name: "renamenx",
+    arity: 3,
+    flags: ["write", "fast"],
+    ...TWO_KEYS,
+    run: (session, args) => Number(rename(session, args, false)),
+  },
+  { name: "copy", arity: -3, flags: ["write", "denyoom"], ...TWO_KEYS, run: copy },
+  { name: "move", arity: 3, flags: ["write", "fast"], keys: [1, 1, 1], group: "generic", run: move },
+];
