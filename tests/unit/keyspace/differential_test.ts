@@ -1,6 +1,6 @@
 /** The commands, on a keyspace in memory, against the installed Redis. */
 
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { type Args, Blocked, hasArity } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
@@ -55,5 +55,29 @@ Deno.test(
   async () => {
     await using stack = new AsyncDisposableStack();
     assert(await compareWithRedis(new MemoryTarget(), await startReferenceRedis(stack), 15_000) > 0);
+  },
+);
+
+Deno.test(
+  { name: "HyperLogLogs pass between kv and Redis, sparse and dense", ignore: !hasReferenceRedis() },
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const sides = [new MemoryTarget(), await startReferenceRedis(stack)];
+    for (const count of [0, 300, 20_000]) {
+      const add = ["pfadd", "own", ...Array.from({ length: count }, (_, i) => `element ${i}`)];
+      const made = await Promise.all(
+        sides.map((side) => side.send([add, ["pfcount", "own"], ["get", "own"]])),
+      );
+      for (const [i, side] of sides.entries()) {
+        const [, estimate, value] = made[1 - i]!;
+        const replies = await side.send([["set", "other", value!.text!], ["pfcount", "other"], [
+          "pfcount",
+          "own",
+          "other",
+        ]]);
+        assertEquals(replies.slice(1), [estimate, estimate]);
+        assertEquals(value!.text![4], count > 300 ? "\x00" : "\x01");
+      }
+    }
   },
 );

@@ -1,0 +1,114 @@
+/** Strings, keys and TTLs, where the comparison with Redis cannot look: kv's limits, its clocks, and trial runs. */
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { Refusal } from "../../../core/keyspace/context.ts";
+import { MemoryKeyspace } from "./memory.ts";
+
+Deno.test("strings: a value grows to the limit, and a write beyond it is refused", () => {
+  const redis = new MemoryKeyspace();
+  redis.limits.valueBytesMax = 16;
+  assertEquals([redis.call("setrange k 15 x"), redis.call("setbit k 127 1")], [16, 0]);
+  const before = redis.call("get k");
+  for (
+    const command of [
+      "append k x",
+      "setrange k 16 x",
+      "setrange k 9223372036854775807 x",
+      "setbit k 128 1",
+      "setbit k 4294967295 1",
+      "bitfield k set u8 0 1 incrby u2 127 1",
+    ]
+  ) assertThrows(() => redis.call(command), Refusal, "16 bytes");
+  assertEquals(redis.call("get k"), before);
+  assertEquals([redis.call("getbit k 4294967295"), redis.call("bitfield k get i64 4294967295")], [0, [0]]);
+});
+
+Deno.test("strings: LCS of long values is refused before its table is allocated", () => {
+  const redis = new MemoryKeyspace();
+  redis.call("setrange a 1000000 x");
+  assertThrows(() => redis.call("lcs a a"), Refusal);
+});
+
+Deno.test("expiry: a key lives until its TTL has elapsed, and writes in place keep the TTL", () => {
+  const redis = new MemoryKeyspace();
+  redis.call("set k 1 px 1500");
+  for (const command of ["incr k", "append k 0", "setbit k 15 1", "incrbyfloat k 1", "set k 5 keepttl"]) {
+    redis.call(command);
+  }
+  assertEquals([redis.call("pttl k"), redis.call("ttl k"), redis.call("pexpiretime k")], [
+    1500,
+    2,
+    redis.nowMs + 1500,
+  ]);
+  redis.nowMs += 1499;
+  assertEquals([redis.call("get k"), redis.call("ttl k")], ["5", 0]);
+  redis.nowMs += 1;
+  assertEquals([redis.call("get k"), redis.call("ttl k"), redis.call("incr k"), redis.call("ttl k")], [
+    null,
+    -2,
+    1,
+    -1,
+  ]);
+});
+
+Deno.test("expiry: with an uncertain clock no key expires early, and a TTL of 0 still deletes", () => {
+  const redis = new MemoryKeyspace();
+  redis.clockSpreadMs = 30;
+  const expiry = (key: string) => Number(redis.call("pexpiretime", key)) - redis.nowMs;
+  redis.call("set a 1 px 100");
+  assertEquals([expiry("a"), redis.call("pttl a")], [130, 100]);
+  assert(redis.slotOf("a") !== redis.slotOf("b"));
+  redis.call("rename a b");
+  assertEquals(expiry("b"), 160);
+  redis.call("pexpireat", "b", redis.nowMs + 10);
+  assertEquals([redis.call("exists b"), redis.call("pttl b")], [1, 0]);
+  assertEquals([redis.call("expire b 0"), redis.call("exists b")], [1, 0]);
+});
+
+Deno.test("keys: a command reads all its keys before it gives up, so one trial run finds all misses", () => {
+  for (
+    const command of [
+      "rename a b",
+      "renamenx a b",
+      "copy a b",
+      "msetnx a 1 b 2",
+      "bitop or a b",
+      "pfmerge a b",
+      "lcs a b",
+    ]
+  ) {
+    for (const setup of ["del a", "set a x"]) {
+      const redis = new MemoryKeyspace();
+      redis.call(setup);
+      const { rows } = redis.context;
+      const [read, seen] = [rows.read, new Set<string>()];
+      rows.read = (space, key) => (seen.add(key), read(space, key));
+      redis.call(command);
+      assertEquals([...seen].sort(), ["a", "b"], command);
+    }
+  }
+});
+
+Deno.test("HyperLogLog: a damaged value is an error, and stays as it is", () => {
+  const redis = new MemoryKeyspace();
+  redis.call("pfadd h a b c");
+  const sketch = redis.call("get h") as string;
+  const cases = {
+    INVALIDOBJ: [
+      `${sketch}\x80`,
+      sketch.slice(0, -1),
+      sketch.slice(0, 16),
+      sketch + "\x7f\xff".repeat(200_000),
+    ],
+    WRONGTYPE: ["", `h${sketch.slice(1)}`, sketch.replace("\x01", "\x00"), sketch.replace("\x01", "\x02")],
+  };
+  for (const [code, values] of Object.entries(cases)) {
+    for (const value of values) {
+      redis.call("set", "h", value);
+      for (const command of ["pfcount h", "pfadd h x", "pfmerge other h"]) {
+        assertEquals(String(redis.call(command)).split(" ")[0], `-${code}`);
+      }
+      assertEquals([redis.call("get h") === value, redis.call("exists other")], [true, 0]);
+    }
+  }
+});
