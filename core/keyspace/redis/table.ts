@@ -5,8 +5,14 @@ import { REFUSED_IN_SCRIPTS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
+import { OBJECT_COMMANDS } from "./object.ts";
+import { RENAME_COMMANDS } from "./rename.ts";
 import { PUBLISH_COMMANDS } from "./publish.ts";
+import { BITFIELD_COMMANDS } from "./strings/bitfield.ts";
+import { BITMAP_COMMANDS } from "./strings/bitmaps.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
+import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
+import { LCS_COMMANDS } from "./strings/lcs.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
@@ -14,9 +20,15 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   CONNECTION_COMMANDS,
   PUBLISH_COMMANDS,
   KEY_COMMANDS,
+  RENAME_COMMANDS,
+  OBJECT_COMMANDS,
   EXPIRY_COMMANDS,
   STRING_COMMANDS,
   COUNTER_COMMANDS,
+  LCS_COMMANDS,
+  BITMAP_COMMANDS,
+  BITFIELD_COMMANDS,
+  HYPERLOGLOG_COMMANDS,
 ];
 
 /** By name, in lower case. */
