@@ -1,5 +1,7 @@
 /** RENAME, MOVE and COPY: commands that give a key's value, with its TTL, to another key. */
 
+import { Refusal } from "../context.ts";
+import { garbageOf } from "../garbage.ts";
 import type { Row } from "../rows.ts";
 import { readAll, replaceKey } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
@@ -15,8 +17,10 @@ function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toD
   return row.expiresAtMs - rows.clock(db, from).earliestMs + rows.clock(toDb, to).latestMs;
 }
 
-/** Stores the row of `from`, with a copy of its pages, under another key. */
+/** Stores the row of `from` under another key. */
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
+  // A copy of the row alone would share the pages, or leave them behind in another slot.
+  if (garbageOf(row) !== undefined) throw new Refusal("invalid", "a collection with pages cannot be copied");
   replaceKey(session, to, { ...row, expiresAtMs: expiryAt(session, row, from, to, toDb) }, toDb);
 }
 
