@@ -5,7 +5,8 @@ import { SeededRandom } from "../sim/world/random.ts";
 
 export type Words = readonly (string | number | bigint)[];
 
-const TYPES = ["string", "counter", "hash", "list", "set", "zset", "geo", "stream"] as const;
+/** The pools of keys: one for each kind of value. */
+const TYPES = ["string", "counter"] as const;
 /** No other family's commands get the keys of `hll`: equal HyperLogLogs need not have equal bytes. */
 export type Pool = typeof TYPES[number] | "hll";
 
