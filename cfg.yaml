@@ -6,7 +6,7 @@
 # The directory with this process's certificates, as kv cert writes them. With it, all connections
 # use TLS, also those to ZooKeeper, and every client needs a certificate or a token.
 # Directory, or off. Default off. For master, data, standby, shell, bench, get, put, del, add, list,
-# count, watch, export, import, dump, status, explain, plan, admin, user, backup, restore.
+# count, watch, export, import, dump, status, explain, plan, admin, user, backup, restore, redis.
 #tls: off
 
 # --- Coordinator ---
@@ -182,19 +182,26 @@
 # address if there is no reply. If it is not set, it is at most half of timeoutMs.
 # Number of milliseconds from 10 to 60000, or a duration with a unit, such as 1.5s. Default 300. For
 # shell, bench, up, get, put, del, add, list, count, watch, export, import, dump, status, explain,
-# plan, admin, user, backup, restore.
+# plan, admin, user, backup, restore, redis.
 #pingPeriodMs: 300
 
 # The timeout of an operation, including its retries.
 # Number of milliseconds from 100 to 3600000, or a duration with a unit, such as 1.5s. Default 5000.
 # For shell, bench, up, get, put, del, add, list, count, watch, export, import, dump, status,
-# explain, plan, admin, user, backup, restore.
+# explain, plan, admin, user, backup, restore, redis.
 #timeoutMs: 5000
+
+# --- Redis front ends ---
+
+# Which commands of a pipeline keep their order. With keys, writes to different keys run in
+# parallel. With strict, every command waits for the one before it.
+# One of keys, strict. Default keys. For redis, data, standby, up.
+#redisOrder: keys
 
 # --- Logging to standard error ---
 
 # The lowest level of log messages that is written.
 # One of debug, info, warn, error. Default info. For master, data, standby, up, shell, bench, get,
 # put, del, add, list, count, watch, export, import, dump, status, explain, plan, admin, user,
-# backup, restore.
+# backup, restore, redis.
 #logLevel: info

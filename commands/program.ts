@@ -56,6 +56,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["master", async () => (await import("./servers.ts")).masterCommand],
   ["data", async () => (await import("./servers.ts")).dataCommand],
   ["standby", async () => (await import("./servers.ts")).standbyCommand],
+  ["redis", async () => (await import("./redis.ts")).redisCommand],
   ["completion", async () => (await import("./completion.ts")).completionCommand],
 ]);
 

@@ -14,6 +14,8 @@ import {
 import { type Io, stopSignal, unheeded } from "./framework/io.ts";
 import type { Monitor } from "./monitor/http.ts";
 import type { LocalServer, Monitored } from "./monitor/sources.ts";
+import { redisAddress } from "./redis/address.ts";
+import type { RedisPort } from "./redis/port.ts";
 import type { Coordinator } from "../core/coordination/coordinator.ts";
 import type { Master } from "../core/master/master.ts";
 import type { DataNode } from "../core/node/data_node.ts";
@@ -57,6 +59,10 @@ const nodeFlags: readonly Flag[] = [
     "the address of this server; HOST: takes a free port, :9701 is port 9701 of this machine",
     { default: "127.0.0.1:" },
   ),
+  flag(
+    "redis ADDR",
+    "also serve Redis clients at this address, for all keys of the cluster; see kv help redis",
+  ),
   ...serverFlags,
 ];
 
@@ -97,15 +103,45 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   const folder = context.flags.required("data");
   const { DataNode } = await import("../core/node/data_node.ts");
   const { Directories } = await import("./directories.ts");
+  const redis = await redisPortOf(context);
   const options = await serverOptions(context, role);
   const { world } = options;
   const node = new DataNode({ ...options, folder, role });
-  announceNode(node, unheeded(context.io));
-  return await serve(node, context, world, async () => {
+  const io = unheeded(context.io);
+  announceNode(node, io);
+  return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
+    await redis?.checkAddress();
     using directories = await Directories.check(world, context.config, [folder]);
     await directories.join(await zookeeper(context.config, world));
     await node.start();
+    if (redis === undefined) return;
+    await redis.open([node.address]);
+    io.out(`ready redis ${redis.address}\n`);
   });
+}
+
+/** The port that --redis asks for, not yet open. */
+async function redisPortOf({ flags, config }: Context): Promise<RedisPort | undefined> {
+  const text = flags.text("redis");
+  if (text === undefined) return undefined;
+  const address = redisAddress(text, flags, config.tls !== "off");
+  return new (await import("./redis/port.ts")).RedisPort({ address, config });
+}
+
+/** A node and its front end as one server. The front end stops first, while the node still answers it. */
+function withRedis(node: Server, redis: RedisPort): Server {
+  return {
+    get address() {
+      return node.address;
+    },
+    get isReady() {
+      return node.isReady;
+    },
+    access: node.access,
+    stopped: node.stopped,
+    metrics: () => [...node.metrics(), ...redis.metrics()],
+    stop: () => redis.close().then(() => node.stop()),
+  };
 }
 
 interface ServerWorld extends World {
@@ -177,7 +213,7 @@ interface Server extends LocalServer {
 
 /**
  * Runs the server until a signal, or until it ends by itself. Supervisors and reboots send signals too, so a signal never
- * removes data. With --end-with-stdin the end of standard input counts as a signal. `start` starts the server.
+ * removes data. `start` starts the server.
  * Resolves with the exit code, rejects when the server cannot start.
  */
 async function serve(
@@ -186,10 +222,9 @@ async function serve(
   { certificates }: ServerWorld,
   start: () => Promise<void>,
 ): Promise<number> {
-  const { io, flags } = context;
+  const { io } = context;
   const monitor = await openMonitor(context, [server], () => [server.address], certificates);
-  const signals = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
-  const signal = flags.boolean("end-with-stdin") ? Promise.race([signals, endOfInput(io)]) : signals;
+  const signal = stopRequest(context);
   const running = start().then(() => server.stopped);
   // Rejects when the start fails, but not when it fails because a signal came first.
   const ended = await Promise.race([signal, running]);
@@ -200,6 +235,12 @@ async function serve(
   if (error === undefined) return ExitCode.done;
   io.err(`kv: ${error.message}`);
   return exitCodeOf(error);
+}
+
+/** Resolves at a signal. With --end-with-stdin the end of standard input counts as one. */
+export function stopRequest({ io, flags }: Context): Promise<string> {
+  const signals = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
+  return flags.boolean("end-with-stdin") ? Promise.race([signals, endOfInput(io)]) : signals;
 }
 
 const HTTP_PORT = 9780;

@@ -13,6 +13,8 @@ import { stopSignal, unheeded } from "./framework/io.ts";
 import type { Monitored } from "./monitor/http.ts";
 import { openMonitor } from "./servers.ts";
 import { checkFlags, folderOf, holdFolder, howToReach, planOf, Started } from "./up/cluster.ts";
+import { checkRedis, openRedis } from "./up/redis.ts";
+import { REDIS_PORT } from "./redis/address.ts";
 import { Shell } from "./shell/lines.ts";
 import { pendingScript, runScript } from "./shell/script.ts";
 import type { Address } from "../core/platform/ports.ts";
@@ -29,7 +31,8 @@ export const upCommand: Command = {
   at a terminal      opens a shell on the cluster, and stops when you leave the shell
   commands on stdin  runs them as kv shell does, and stops at the end of the input
   otherwise          runs until SIGINT, SIGTERM or SIGHUP
-It starts every data node and standby in the directory, even if the flags ask for fewer.
+It starts every data node and standby in the directory, even if the flags ask for fewer. It also opens
+a port for Redis clients, and prints the line for redis-cli.
 
 All servers run in this process. With --zookeeper each has its own process, and ZooKeeper
 coordinates them, as on several machines. If no ZooKeeper is running, kv starts one in
@@ -53,12 +56,14 @@ scripts/zk stop --dir DIR/zookeeper stops it.`,
     flag("http ADDR", "address of the status page; if the default port is taken, a free one is used", {
       default: ":9780",
     }),
+    flag("redis ADDR", `the port for Redis clients, or off (default :${REDIS_PORT}, or the next free port)`),
     flag("tls", "use TLS everywhere; the certificates are created in DIR/certs"),
     insecureFlag,
     flag("auto-port", "if a port is taken, use the next free one"),
   ],
   async run(context) {
     checkFlags(context);
+    await checkRedis(context);
     const release = holdFolder(folderOf(context.flags));
     try {
       return await open(context);
@@ -93,7 +98,9 @@ async function open(context: Context): Promise<number> {
     const masters = await Promise.race([starting, signal, started.failed]);
     if (typeof masters === "string") return ExitCode.done;
     const running = { ...context, config: plan.config };
+    const redisLine = await openRedis(plan, flags, masters, started);
     started.add(await openPage(running, started.servers, masters));
+    if (redisLine !== undefined) io.err(redisLine);
     return await Promise.race([run(running, masters, signal, script), started.failed]);
   } finally {
     say(`stopping the cluster; its data stays in ${plan.folder}`);

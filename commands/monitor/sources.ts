@@ -23,7 +23,7 @@ export interface ChildServer {
   readonly url: string;
 }
 
-export type Monitored = LocalServer | ChildServer;
+export type Monitored = LocalServer | ChildServer | Source;
 
 /** What the HTTP port asks a server. Each result is undefined if the server does not respond. */
 export interface Source {
@@ -36,6 +36,7 @@ export interface Source {
 }
 
 export function sourceOf(server: Monitored, certificates: Certificates | undefined): Source {
+  if ("admits" in server) return server;
   return "url" in server ? childSource(server, certificates) : localSource(server);
 }
 

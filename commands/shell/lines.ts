@@ -6,7 +6,7 @@ import { findName, unknownCommand } from "../framework/names.ts";
 import { splitWords, type Word } from "./words.ts";
 
 /** These commands run servers, or need standard input or output for themselves. */
-const OUTSIDE_ONLY = ["up", "shell", "master", "data", "standby", "export", "import", "completion"];
+const OUTSIDE_ONLY = ["up", "shell", "master", "data", "standby", "redis", "export", "import", "completion"];
 /** The shell's own commands, with their usage and summary. */
 const BUILT_IN = {
   help: ["help [COMMAND]", "print this list, or the help of a command"],

@@ -272,6 +272,6 @@ function ownName(): string {
 }
 
 /** Quotes the text for sh, if it needs that. */
-function shellWord(text: string): string {
+export function shellWord(text: string): string {
   return /^[\w.,:/@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

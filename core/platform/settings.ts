@@ -39,6 +39,7 @@ const CLIENTS = [
   "user",
   "backup",
   "restore",
+  "redis",
 ];
 
 const KIB = 2 ** 10;
@@ -249,6 +250,14 @@ export const SETTINGS = {
     ...client,
     about: "The timeout of an operation, including its retries.",
   }, { default: 5000, min: 100, max: HOUR_MS, unit: "ms" }),
+
+  redisOrder: choice({
+    section: "Redis front ends",
+    commands: ["redis", ...NODES],
+    about:
+      "Which commands of a pipeline keep their order. With keys, writes to different keys run in parallel. " +
+      "With strict, every command waits for the one before it.",
+  }, { default: "keys", choices: ["keys", "strict"] }),
 
   logLevel: choice({
     section: "Logging to standard error",

@@ -245,8 +245,9 @@ export class Connection implements ByteReceiver, Link {
       counts.totalMs += tookMs;
       if (stats.countError(reply)) counts.failed++;
       if (!mayBlock) stats.latency.observe(tookMs);
-      // CLIENT REPLY ON is answered. Writing the reply resumes the connection.
-      const isHeard = !isSilent || wasOff && command.name !== "exec" && session.replies === "on";
+      // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
+      const isHeard = !isSilent || command.name.endsWith("subscribe") ||
+        wasOff && command.name !== "exec" && session.replies === "on";
       this.#output.fill(slot, isHeard ? reply : NO_BYTES);
       if (this.isEnded) this.resume();
     };

@@ -15,6 +15,8 @@ import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 /** A stopping front end waits this long for the commands in flight. */
 const DRAIN_MS = 1000;
 const DRAIN_POLL_MS = 10;
+/** A refused connection holds its file descriptor no longer than this. */
+const REFUSED_MS = 200;
 /** The longest delay of a timer. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
@@ -51,7 +53,8 @@ export class FrontEnd implements Server {
     this.limits = { ...LIMITS, ...world.limits };
     this.accounts = world.accounts;
     this.keyspaceEvents = world.keyspaceEvents;
-    this.process = world.process ?? { id: 0, version: "", memoryBytes: () => 0 };
+    this.process = world.process ??
+      { id: 0, version: "", memoryBytes: () => 0, cpuMicroseconds: () => ({ user: 0, system: 0 }) };
     this.startedMs = world.clock.monotonicMs();
     this.accounts.onRevoked((account) => {
       for (const session of this.sessions.values()) if (session.uses(account)) session.link.kill();
@@ -130,7 +133,7 @@ export class FrontEnd implements Server {
         stream.write(encodeError(`ERR max number of clients reached (limit: ${connections})`));
       }
       stream.end();
-      return { data() {}, closed() {} };
+      return { data() {}, closed: this.world.clock.after(REFUSED_MS, () => stream.destroy()) };
     }
     this.stats.accepted++;
     const connection = new Connection(++this.#lastId, this, stream);

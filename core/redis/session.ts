@@ -69,6 +69,7 @@ export interface ProcessFacts {
   readonly id: number;
   readonly version: string;
   memoryBytes(): number;
+  cpuMicroseconds(): { readonly user: number; readonly system: number };
 }
 
 /** The connection of a session. */

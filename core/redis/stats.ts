@@ -59,7 +59,11 @@ export class Stats {
         help: "Error replies to Redis clients, by their first word.",
         values: [...this.errors].map(([code, count]) => [{ code }, count]),
       },
-      histogram("kv_redis_command_seconds", "Latency of the Redis commands that cannot block.", this.latency),
+      histogram(
+        "kv_redis_command_duration_seconds",
+        "Latency of the Redis commands that cannot block.",
+        this.latency,
+      ),
       gauge("kv_redis_connections", "Open connections of Redis clients.", now.connections),
       gauge("kv_redis_blocked_connections", "Redis clients that wait in a blocking command.", now.blocked),
       gauge("kv_redis_subscribed_connections", "Redis clients with a subscription.", now.subscribers),

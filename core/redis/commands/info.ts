@@ -75,6 +75,11 @@ function statsFields({ server: { stats, sessions } }: ClientSession): Fields {
   };
 }
 
+function cpuFields({ server }: ClientSession): Fields {
+  const { user, system } = server.process.cpuMicroseconds();
+  return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
+}
+
 function commandFields({ server: { stats } }: ClientSession): Fields {
   return Object.fromEntries([...stats.commands].map(([name, { calls, totalMs, rejected, failed }]) => [
     `cmdstat_${name}`,
@@ -98,6 +103,7 @@ const SECTIONS: Readonly<Record<string, (session: ClientSession) => Fields | Pro
   Persistence: () => ({ loading: 0, async_loading: 0, rdb_bgsave_in_progress: 0, aof_enabled: 1 }),
   Stats: statsFields,
   Replication: () => ({ role: "master", connected_slaves: 0, master_repl_offset: 0 }),
+  CPU: cpuFields,
   Modules: () => ({}),
   Commandstats: commandFields,
   Errorstats: errorFields,

@@ -1,0 +1,65 @@
+/** `kv redis`: a Redis front end in a process of its own. */
+
+import {
+  clientFlags,
+  type Command,
+  ExitCode,
+  flag,
+  httpFlag,
+  insecureFlag,
+  serverFlags,
+} from "./framework/command.ts";
+import { unheeded } from "./framework/io.ts";
+import { REDIS_PORT, redisAddress } from "./redis/address.ts";
+import { openMonitor, stopRequest } from "./servers.ts";
+import { clusterAddresses } from "../core/platform/address.ts";
+
+export const redisCommand: Command = {
+  summary: "serve Redis clients",
+  usage: "redis [flags]",
+  description:
+    `Speaks Redis' protocol for all keys of a cluster. Run it beside an application, and give that its
+address. It prints "ready redis ADDR" when it listens. It keeps no data, and SIGINT, SIGTERM or SIGHUP
+stops it after the commands in flight.
+With --tls the port speaks TLS, and clients send the token of a user as their password. Without it,
+the environment variable KV_REDIS_PASSWORD can set a password.`,
+  examples: [
+    "kv redis --listen :6379 --addr :9666",
+    "kv redis --addr db1,db2 --tls certs/node --listen 0.0.0.0:6379",
+    "kv redis --addr db1,db2 --tls certs/app --plain",
+  ],
+  flags: [
+    flag(
+      "listen ADDR",
+      "the address for Redis clients; :6379 is port 6379 of this machine, HOST: takes a free port",
+      {
+        default: `:${REDIS_PORT}`,
+      },
+    ),
+    ...clientFlags,
+    flag(
+      "plain",
+      "no TLS between Redis clients and this process; then the directory of --tls needs only ca.crt",
+    ),
+    httpFlag,
+    insecureFlag,
+    ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
+  ],
+  async run(context) {
+    const { flags, config, io } = context;
+    const hasTls = config.tls !== "off", isPlain = flags.boolean("plain");
+    const address = redisAddress(flags.required("listen"), flags, hasTls && !isPlain);
+    const servers = clusterAddresses(flags.text("addr"), hasTls);
+    const { RedisPort } = await import("./redis/port.ts");
+    const port = new RedisPort({ address, config, isPlain });
+    await using cleanup = new AsyncDisposableStack();
+    cleanup.defer(() => port.close());
+    const stop = stopRequest(context);
+    await port.open(servers);
+    const monitor = await openMonitor(context, [port.source], () => servers, port.certificates);
+    cleanup.defer(async () => await monitor?.close());
+    unheeded(io).out(`ready redis ${port.address}\n`);
+    await stop;
+    return ExitCode.done;
+  },
+};

@@ -1,0 +1,140 @@
+/** The Redis port of a process, on the real network. Only a command that opens one loads this file. */
+
+import process from "node:process";
+import type { Source } from "../monitor/sources.ts";
+import { VERSION } from "../../core/cluster/rings.ts";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
+import type { Config } from "../../core/platform/config.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { type Metric, textOf } from "../../core/platform/metrics.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
+import { DEFAULT_USER } from "../../core/redis/accounts.ts";
+import type { FrontEnd } from "../../core/redis/front_end.ts";
+import { startFrontEnd } from "../../core/redis/start.ts";
+import { clientTransport } from "../../core/rpc/client.ts";
+import { tcpSockets } from "../../core/rpc/sockets.ts";
+
+/** The search for a free port gives up after this many. */
+const PORTS_TRIED_MAX = 1000;
+const READY_TIMEOUT_MS = 200;
+
+export interface PortOptions {
+  readonly address: Address;
+  readonly config: Config;
+  /** No TLS on this port, although the cluster has it. */
+  readonly isPlain?: boolean;
+  /** If the port is taken, use the next free one. */
+  readonly mayMove?: boolean;
+}
+
+/** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
+export class RedisPort {
+  readonly certificates: Certificates | undefined;
+  readonly #world;
+  readonly #sockets;
+  readonly #password = environment("KV_REDIS_PASSWORD") || undefined;
+  #frontEnd: Promise<FrontEnd> | undefined;
+  #listening: FrontEnd | undefined;
+  #isStopped = false;
+
+  /** @throws KvError `invalid` */
+  constructor(private readonly options: PortOptions) {
+    const { logLevel, tls } = options.config;
+    if (tls !== "off" && this.#password !== undefined) {
+      const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
+      throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
+    }
+    this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis") };
+    this.certificates = certificatesIn(tls, this.#world);
+    this.#sockets = tcpSockets({
+      ...this.#world,
+      certificates: options.isPlain ? undefined : this.certificates,
+    });
+  }
+
+  /** With the port that was really taken, once it is open. */
+  get address(): Address {
+    return this.#listening?.address ?? this.options.address;
+  }
+
+  /** Rejects as `open` would if the address cannot be bound. A node checks that before it joins the cluster. */
+  async checkAddress(): Promise<void> {
+    const listener = await this.#sockets.listen(this.address, () => ({ data() {}, closed() {} }));
+    await listener.close();
+  }
+
+  /** Listens, as a client of the cluster that these servers belong to. */
+  async open(servers: readonly Address[]): Promise<void> {
+    if (this.#isStopped) return;
+    this.#listening = await (this.#frontEnd = this.#start(servers));
+  }
+
+  metrics(): Metric[] {
+    return this.#listening?.metrics() ?? [];
+  }
+
+  /** For the HTTP port. */
+  get source(): Source {
+    const address = () => this.address,
+      accounts = () => this.#isStopped ? undefined : this.#listening?.accounts;
+    return {
+      get address() {
+        return address();
+      },
+      // With users, the front end cannot reach the cluster before one of them has authenticated.
+      isReady: async () =>
+        accounts() !== undefined &&
+        (await accounts()?.anonymous?.client.ring({ timeoutMs: READY_TIMEOUT_MS }).catch(() => false)) !==
+          false,
+      admits: async (token) =>
+        await accounts()?.login(DEFAULT_USER, token).then(
+          (account) => account !== undefined,
+          () => undefined,
+        ),
+      metrics: () => Promise.resolve(textOf(this.metrics())),
+    };
+  }
+
+  async close(): Promise<void> {
+    this.#isStopped = true;
+    await this.#frontEnd?.then((frontEnd) => frontEnd.stop(), () => {});
+    this.certificates?.close();
+  }
+
+  async #start(masters: readonly Address[]): Promise<FrontEnd> {
+    const { config: { timeoutMs, pingPeriodMs, redisOrder }, mayMove } = this.options;
+    const { certificates } = this, world = this.#world, sockets = this.#sockets;
+    const { host, port: first } = splitAddress(this.address);
+    const listen: typeof sockets.listen = async (_, accept) => {
+      for (let port = first;; port++) {
+        try {
+          return await sockets.listen(joinAddress({ host, port }), accept);
+        } catch (error) {
+          const isTaken = (error as { cause?: { code?: string } }).cause?.code === "EADDRINUSE";
+          if (!mayMove || !isTaken || port - first >= PORTS_TRIED_MAX) throw error;
+        }
+      }
+    };
+    return await startFrontEnd({
+      ...world,
+      sockets: { ...sockets, listen },
+      address: this.address,
+      masters,
+      timeoutMs,
+      pingPeriodMs,
+      order: redisOrder,
+      hasUsers: certificates !== undefined,
+      password: this.#password,
+      transportOf: (token) =>
+        clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
+      process: {
+        id: process.pid,
+        version: VERSION,
+        memoryBytes: () => process.memoryUsage().rss,
+        cpuMicroseconds: () => process.cpuUsage(),
+      },
+    });
+  }
+}

@@ -1,0 +1,54 @@
+/** The Redis port of `kv up`. */
+
+import { resolve } from "node:path";
+import { type Plan, shellWord, type Started } from "./cluster.ts";
+import type { Context, FlagValues } from "../framework/command.ts";
+import { REDIS_PORT, redisAddress } from "../redis/address.ts";
+import type { PortOptions } from "../redis/port.ts";
+import { isLoopback, splitAddress } from "../../core/platform/address.ts";
+import type { Address } from "../../core/platform/ports.ts";
+
+/** Undefined: no port. */
+function placeOf(
+  flags: FlagValues,
+  isEncrypted: boolean,
+): Pick<PortOptions, "address" | "mayMove"> | undefined {
+  const text = flags.text("redis");
+  if (text === "off") return undefined;
+  const address = redisAddress(text ?? `:${REDIS_PORT}`, flags, isEncrypted);
+  return { address, mayMove: text === undefined || flags.boolean("auto-port") };
+}
+
+/** Refuses a bad address, or one that is taken, before any server starts. */
+export async function checkRedis({ flags, config }: Context): Promise<void> {
+  const place = placeOf(flags, flags.boolean("tls") || config.tls !== "off");
+  if (place === undefined || place.mayMove) return;
+  const { RedisPort } = await import("../redis/port.ts");
+  await new RedisPort({ ...place, config: { ...config, tls: "off" } }).checkAddress();
+}
+
+/** Opens the port, and returns the line that tells how to reach it. */
+export async function openRedis(
+  { config, io }: Plan,
+  flags: FlagValues,
+  masters: readonly Address[],
+  started: Started,
+): Promise<string | undefined> {
+  const place = placeOf(flags, config.tls !== "off");
+  if (place === undefined) return undefined;
+  const { RedisPort } = await import("../redis/port.ts");
+  const port = new RedisPort({ ...place, config });
+  started.add(() => port.close());
+  await port.open(masters);
+  started.servers.push(port.source);
+  io.out(`ready redis ${port.address}\n`);
+  return redisCliLine(port.address, config.tls);
+}
+
+function redisCliLine(address: Address, tls: string): string {
+  const { host, port } = splitAddress(address);
+  const isDefaultHost = isLoopback(address) ? host === "127.0.0.1" : /^[0:.]+$/.test(host);
+  const line = `for Redis clients: redis-cli ${isDefaultHost ? "" : `-h ${host} `}-p ${port}`;
+  if (tls === "off") return line;
+  return `${line} --tls --cacert ${shellWord(resolve(tls, "ca.crt"))} --askpass  # a token from kv user add`;
+}
