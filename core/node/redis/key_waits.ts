@@ -21,7 +21,7 @@ export class KeyWaits {
   readonly #slots = new Map<number, Map<RowName, Set<Wait>>>();
 
   constructor(
-    private readonly engine: Pick<Engine, "changedLsn" | "slot">,
+    private readonly engine: Pick<Engine, "changedLsn">,
     private readonly ownership: Pick<Ownership, "ownerOf" | "onEnd">,
   ) {
     ownership.onEnd((slot) => this.#end(slot));
@@ -34,14 +34,16 @@ export class KeyWaits {
   /**
    * Fires once, when the key has been written after the position. Returns undefined if it has fired at once.
    *
-   * @throws KvError if this node does not own the key's slot
+   * @throws KvError if this node does not serve the key's slot
    */
   add(db: number, key: string, position: number, fire: OnChange): Cancel | undefined {
     const hash = fnv1a32Binary(key);
-    const { slot } = this.ownership.ownerOf(hash);
-    if (this.engine.changedLsn(slot, db, key, hash) > position) {
-      return void fire(this.engine.slot(slot).committedLsn);
-    }
+    const owner = this.ownership.ownerOf(hash);
+    // Until it serves, its log may end in records that never commit, and their LSNs would be used again.
+    if (owner.state !== "serving") throw owner.readRefusal();
+    const { slot, committedLsn } = owner;
+    const changedLsn = this.engine.changedLsn(slot, db, key, hash);
+    if (changedLsn > position) return void fire(Math.max(changedLsn, committedLsn));
     const [name, wait] = [rowName(db, key), { position, fire }];
     const keys = this.#slots.get(slot) ?? new Map<RowName, Set<Wait>>();
     this.#slots.set(slot, keys.set(name, (keys.get(name) ?? new Set<Wait>()).add(wait)));

@@ -60,7 +60,7 @@ export interface StreamParts {
   readonly validator: WriteIdValidator;
   readonly metrics: Pick<OperationMetrics, "addRedis">;
   readonly channels: Channels;
-  readonly waits: KeyWaits;
+  readonly waits: Pick<KeyWaits, "add">;
 }
 
 /** Requests start in order. While the front end does not read its replies, none starts and no message is read. */

@@ -172,9 +172,8 @@ export class Blocking {
   /** The first try has found nothing. Views of its message are copied, because the client may stay for long. */
   #block(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
     const args: Args = retry.length > 0 ? retry.map((arg) => readBinary(arg)) : blocker.unit.calls[0]!;
-    const group = REDIS_COMMANDS.get(args[0]!.toLowerCase())?.group;
     blocker.unit = { ...blocker.unit, calls: [args] };
-    blocker.kind = group === "list" || group === "sorted-set" ? group : JSON.stringify(args);
+    blocker.kind = kindOf(args);
     blocker.awaited = {
       keys: keys.map((each) => ({ ...each, key: copyOf(each.key) })),
       timeoutMs,
@@ -263,4 +262,11 @@ export class Blocking {
     list.wait.disarm();
     this.#lists.delete(list.key);
   }
+}
+
+/** All pops of one type find the same keys empty, and so do all consumers of one group of a stream. */
+function kindOf(args: Args): string {
+  const { name, group } = REDIS_COMMANDS.get(args[0]!.toLowerCase()) ?? {};
+  if (group === "list" || group === "sorted-set") return group;
+  return JSON.stringify(name === "xreadgroup" && args[1]?.toLowerCase() === "group" ? args[2] : args);
 }
