@@ -8,7 +8,7 @@ kv_permissions=(
   --allow-read
   --allow-write
   --allow-sys=statfs,setPriority
-  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_SELF,HOME,XDG_STATE_HOME
+  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,HOME,XDG_STATE_HOME
   --ignore-env
 )
 
