@@ -37,6 +37,8 @@ export interface Workload {
   readonly plan: Plan;
   readonly history: History;
   readonly programs: Programs;
+  /** Starts a client's transactions, in a run that has any. */
+  readonly beginTransactions: (client: WorkloadClient) => void;
   /** Calls back after so much true time. */
   readonly after: (delayMs: number, act: () => void) => void;
   readonly masters: readonly Address[];
@@ -73,6 +75,7 @@ export class WorkloadClient implements Program {
   start(): Promise<void> {
     for (let i = 0; i < this.workload.plan.clientConcurrency; i++) void this.#loop();
     this.workload.programs.begin(this);
+    this.workload.beginTransactions(this);
     return Promise.resolve();
   }
 

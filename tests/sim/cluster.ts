@@ -4,7 +4,8 @@ import { Buffer } from "node:buffer";
 import { type Paths, pathsBelow } from "../../core/cluster/registry.ts";
 import { Master } from "../../core/master/master.ts";
 import { DataNode } from "../../core/node/data_node.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import { Listeners as Emitter } from "../../core/platform/listeners.ts";
+import type { Address, World } from "../../core/platform/ports.ts";
 import { replaceFileNow } from "../../core/platform/replace_file.ts";
 import { ringToJson } from "../../core/ring/document.ts";
 import { fnv1a32, slotOf } from "../../core/ring/keys.ts";
@@ -23,14 +24,17 @@ import { newIdentity, writeIdentity } from "../../core/storage/identity.ts";
 import { hotKey, type Workload, WorkloadClient } from "./client.ts";
 import { History } from "./history.ts";
 import { Invariants } from "./invariants.ts";
+import { Delegations } from "./invariants/delegations.ts";
 import type { LiveNode } from "./invariants/owners.ts";
 import { RingTruth } from "./invariants/ring.ts";
 import { Machine, MachineDisk, type Program, type Surroundings } from "./machine.ts";
-import type { Plan } from "./plan.ts";
+import type { Plan, TransactionPlan } from "./plan.ts";
 import { Programs } from "./programs.ts";
+import { SimFrontEnd } from "./transactions/front_end.ts";
+import { TransactionLoad } from "./transactions/workload.ts";
 import { SimClock } from "./world/clock.ts";
 import { SimEnsemble } from "./world/ensemble.ts";
-import { CALM, SimNetwork } from "./world/network.ts";
+import { CALM, type Sent, SimNetwork } from "./world/network.ts";
 import type { SeededRandom } from "./world/random.ts";
 import { Scheduler, SimProcess } from "./world/scheduler.ts";
 import type { Listening } from "./world/transport.ts";
@@ -61,6 +65,11 @@ export class Cluster {
   readonly dataNodes: Machine<DataNode>[];
   readonly standbys: Machine<DataNode>[];
   readonly clients: Machine<WorkloadClient>[];
+  readonly frontEnds: Machine<Program>[] = [];
+  readonly transactions: TransactionLoad | undefined;
+  readonly delegations: Delegations;
+  /** In a run with transactions: every message that is sent. */
+  readonly sent = new Emitter<[Sent]>();
   readonly history = new History();
   readonly workload: Workload;
   /** The committed ring, of which servers may have stale versions. */
@@ -114,6 +123,7 @@ export class Cluster {
       plan,
       history: this.history,
       programs: new Programs(this.history, plan.habits),
+      beginTransactions: (client) => this.transactions?.begin(client),
       after: (delayMs, act) => this.scheduler.after(delayMs, act),
       masters: this.masters.map((_, i) => `10.0.1.${i + 1}:9666`),
       left: plan.operations,
@@ -125,10 +135,36 @@ export class Cluster {
       trace: onTrace && this.trace,
     };
     this.clients = range(plan.clients).map((i) => this.#client(`client${i}`));
+    this.delegations = new Delegations(plan.config.msn);
+    this.transactions = plan.transactions && this.#transactions(plan.transactions);
+  }
+
+  #transactions(shape: TransactionPlan): TransactionLoad {
+    this.network.onMessage = (sent) => this.sent.tell(sent);
+    const addresses = range(shape.frontEnds).map((i) => `10.0.5.${i}:6379`);
+    this.frontEnds.push(...addresses.map((address, i) => this.#frontEnd(`frontend${i + 1}`, address)));
+    return new TransactionLoad(shape, {
+      plan: this.plan,
+      frontEnds: addresses,
+      nowMs: () => this.scheduler.nowMs,
+      mayHaveLost: () =>
+        this.slots.some((slot) => this.invariants.truth(slot).lineage > 0 || this.isParted(slot)),
+      count: (what) => this.count(what),
+    });
+  }
+
+  get slots(): number[] {
+    return range(this.plan.config.msn).map((i) => i - 1);
+  }
+
+  /** Whether the slot's owner has continued without some of its writes, after an unclean election. */
+  isParted(slot: number): boolean {
+    const { parted, mayHaveParted } = this.invariants.truth(slot);
+    return parted !== undefined || this.invariants.mayPart && mayHaveParted;
   }
 
   get machines(): Machine<Program>[] {
-    return [...this.masters, ...this.nodes, ...this.clients];
+    return [...this.masters, ...this.nodes, ...this.clients, ...this.frontEnds];
   }
 
   /** Data nodes and standbys, by their initial role. The roles change during a run. */
@@ -351,6 +387,11 @@ export class Cluster {
     });
   }
 
+  #frontEnd(name: string, address: Address): Machine<Program> {
+    const make = (world: World) => new SimFrontEnd(world, address, this.workload.masters);
+    return new Machine(this.#surroundings(), name, this.random.fork(name), undefined, make);
+  }
+
   #surroundings(): Surroundings {
     const { scheduler, network, ensemble, trace } = this;
     const count = (what: string) => this.count(what);
@@ -408,6 +449,8 @@ export class Cluster {
     const isNew = !this.#ids.has(machine) && !machine.borrows && live.node.replica(0) !== undefined;
     if (isNew) this.#ids.set(machine, live.node.self.id);
     this.invariants.look(live);
+    if (this.transactions === undefined) return;
+    for (const shared of this.delegations.sharedKeys(machine.program!)) this.violated(shared);
   }
 
   #dying(name: string): void {

@@ -11,6 +11,7 @@ import { NETWORK_FAULTS } from "./faults/network.ts";
 import { PEOPLE_FAULTS, RESTORE } from "./faults/people.ts";
 import { HIDDEN_PAUSES, PROCESS_FAULTS, SEEN_PAUSES } from "./faults/process.ts";
 import { LATE_FAULTS, RETURN_FAULTS } from "./faults/returns.ts";
+import { TRANSACTION_FAULTS } from "./faults/transactions.ts";
 import type { SeededRandom } from "./world/random.ts";
 
 /** Every kind of fault that a run may have. */
@@ -30,6 +31,7 @@ export const FAULTS: readonly Fault[] = [
   ...LATE_FAULTS,
   ...DISK_SPACE_FAULTS,
   RESTORE,
+  ...TRANSACTION_FAULTS,
 ];
 
 /** Injects the faults of the plan until it is stopped. */

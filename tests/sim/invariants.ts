@@ -23,6 +23,9 @@
  * 13  After the faults, slots with an intact in-sync replica accept writes, and their replicas converge. (run.ts)
  * 14  Durable records survive a restart, and are intact unless the disk was corrupted. (logs.ts)
  * 15  A lineage starts above all earlier versions. (truth.ts)
+ * 16  A key is delegated to at most one holder. (delegations.ts)
+ * 17  After the faults every transaction completes, and 15 s later no grant and no outbox row is left. (run.ts)
+ * 18  Transactions, Redis commands and native calls together are strictly serializable. (core/check)
  */
 
 import { Copy } from "./invariants/copy.ts";

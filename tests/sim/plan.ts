@@ -1,5 +1,7 @@
 /** Draws from the seed what a run consists of: topology, settings, workload and faults. */
 
+import type { NATIVE_WAYS } from "../../commands/bench/transactions/native.ts";
+import type { REDIS_WAYS } from "../../commands/bench/transactions/redis.ts";
 import { type Config, defaultConfig } from "../../core/platform/config.ts";
 import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";
@@ -8,6 +10,29 @@ import type { SeededRandom } from "./world/random.ts";
 /** Features that a run's clients may use besides gets and puts. "deadlines" means TTLs. */
 const HABITS = ["adds", "deadlines", "lists", "watches", "locks"] as const;
 export type Habit = typeof HABITS[number];
+
+export type WayName = keyof typeof NATIVE_WAYS | keyof typeof REDIS_WAYS;
+
+const WAYS: readonly WayName[] = ["MULTI", "WATCH", "MGET", "command", "get and put", "list"];
+/** Every run has one of these. */
+const WRITING_WAYS: readonly WayName[] = ["MULTI", "WATCH"];
+/** Of the runs in other profiles, this share has transactions, too. */
+const TRANSACTIONS_SHARE = 0.25;
+
+/** The transactions of a run. */
+export interface TransactionPlan {
+  /** Of their keys. It decides the slots. */
+  readonly prefix: string;
+  /** The number of lists that the transactions contend for. */
+  readonly lists: number;
+  /** Each transaction draws one of these. */
+  readonly ways: readonly WayName[];
+  readonly frontEnds: number;
+  /** Transactions in flight per client. */
+  readonly concurrency: number;
+  readonly thinkMs: number;
+  readonly hasTtls: boolean;
+}
 
 /** The shape of a run. It is drawn from the seed, so that runs differ in kind and not only in detail. */
 export interface Plan {
@@ -47,6 +72,7 @@ export interface Plan {
   readonly faultEveryMs: ReadonlyMap<string, number>;
   /** At the end, cut the power of all nodes at once before everything is read again. */
   readonly finalPowerLoss: boolean;
+  readonly transactions?: TransactionPlan | undefined;
 }
 
 /** For each profile, the probability that a run has a given fault of each group. Other groups are absent. */
@@ -96,6 +122,7 @@ const PROFILES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
  * busy: nodes are only slow, so none may be replaced.
  * clocks: wall clocks are a minute apart, and no node restarts, so new owners depend on the slot clock.
  * programs: clients use all features, and a few slots hold all keys.
+ * transactions: most operations are transactions.
  */
 const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   operators: { operator: 0.8, disk: 0.4, process: 0.3, network: 0.2 },
@@ -104,8 +131,19 @@ const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   late: { late: 1, process: 0.2, coordinator: 0.2 },
   clocks: { network: 0.4, coordinator: 0.4, clock: 0.3 },
   programs: { network: 0.3, process: 0.3, membership: 0.3, aimed: 0.3, coordinator: 0.2 },
+  transactions: {
+    network: 0.3,
+    process: 0.25,
+    aimed: 0.4,
+    membership: 0.2,
+    disk: 0.15,
+    clock: 0.1,
+    busy: 0.1,
+  },
 };
 const RARE_SHARE = 0.1;
+/** Of the seeds that no other rare profile has taken. */
+const TRANSACTIONS_PROFILE_SHARE = 0.25;
 /** A returning replica waits until the others are back, even while no ring says where they are. */
 const WAIT_FOR_COPIES_MS = 60_000;
 /** Short enough that the others often return too late. */
@@ -114,7 +152,8 @@ const LATE_WAIT_MS = 2000;
 /** The profile of the seed. It is the first draw from `random`, which goes on to draw the plan. */
 export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): string {
   const usual = random.pick([...Object.keys(PROFILES), "mixed", "everything", "failover"]);
-  return Object.keys(RARE).find((name) => seed.fork(name).chance(RARE_SHARE)) ?? usual;
+  const shareOf = (name: string) => name === "transactions" ? TRANSACTIONS_PROFILE_SHARE : RARE_SHARE;
+  return Object.keys(RARE).find((name) => seed.fork(name).chance(shareOf(name))) ?? usual;
 }
 
 /** After these faults a slot clock differs from the wall clock, which a restarted cluster relies on. */
@@ -159,8 +198,10 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
   };
   // New draws go last, so that existing seeds keep the rest of their plans.
   const reads = random.pick(["leased", "confirmed"] as const);
+  const transactions = drawTransactions(random.fork("transactions"), profile);
   for (const fault of faults) {
-    if ((fault.reads ?? reads) !== reads) plan.faultEveryMs.delete(fault.name);
+    const fits = (fault.reads ?? reads) === reads && (transactions !== undefined || !fault.needsTransactions);
+    if (!fits) plan.faultEveryMs.delete(fault.name);
   }
   const share = random.pick([0, 0.3, 1]);
   const { msn } = shape.config;
@@ -177,6 +218,38 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
     finalPowerLoss: plan.finalPowerLoss && !isApart,
     strictDeadlines: isApart || ![...plan.faultEveryMs.keys()].some((fault) => SETS_CLOCKS.test(fault)),
     config: { ...plan.config, reads },
+    transactions,
+    ...profile === "transactions" && mostlyTransactions(plan),
+  };
+}
+
+function drawTransactions(random: SeededRandom, profile: string): TransactionPlan | undefined {
+  const [isOwn, isApart] = [profile === "transactions", profile === "clocks"];
+  if (!isOwn && !random.chance(isApart ? 0.5 : TRANSACTIONS_SHARE)) return undefined;
+  // Some runs use few ways: a native get recalls its key, so long delegations need runs without it.
+  const share = random.pick([0.3, 0.6, 1]);
+  const ways = [random.pick(WRITING_WAYS), ...WAYS.filter(() => random.chance(share))];
+  return {
+    prefix: `t${random.below(1000)}`,
+    lists: random.pick([2, 3, 4, 8]),
+    ways,
+    frontEnds: random.pick([1, 2, 2]),
+    concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick([1, 2]),
+    thinkMs: random.pick([10, 50, 150]),
+    hasTtls: isApart || random.chance(0.4),
+  };
+}
+
+/** Holder and grantor should mostly be on different nodes, and the other loops should leave the operations to transactions. */
+function mostlyTransactions(
+  { dataNodes, startWithinMs, clients }: Pick<Plan, "dataNodes" | "startWithinMs" | "clients">,
+) {
+  return {
+    dataNodes: Math.max(2, dataNodes),
+    startWithinMs: Math.min(4000, startWithinMs),
+    clients: Math.min(3, clients + 1),
+    clientConcurrency: 1,
+    thinkMs: 200,
   };
 }
 
@@ -191,6 +264,7 @@ interface FaultKind {
   readonly name: string;
   readonly group: string;
   readonly reads?: Config["reads"];
+  readonly needsTransactions?: boolean;
 }
 
 function drawFaults(

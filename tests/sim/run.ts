@@ -35,6 +35,8 @@ export interface RunOptions {
 /** Bounds the load phase: under heavy faults, most operations run into their timeouts. */
 const LOAD_MS_PER_OPERATION = 90;
 const RECOVERY_MS_MAX = 120_000;
+/** After the last transaction, all keys are back at their own slots within this time. */
+const DELEGATED_MS_MAX = 15_000;
 
 /** Runs one seed. After the faults end, every key must become writable, and the history must be linearizable. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
@@ -83,10 +85,11 @@ class Run {
 
   /** The masters and the first data node start early. The other nodes start at random times, under load. */
   #startAll(random: SeededRandom): void {
-    const { masters, nodes, clients, plan } = this.cluster;
+    const { masters, nodes, clients, frontEnds, plan } = this.cluster;
     for (const machine of masters) machine.startIn(random.below(300));
     nodes.forEach((machine, i) => machine.startIn(random.below(i === 0 ? 500 : plan.startWithinMs)));
     for (const machine of clients) machine.startIn(random.below(3000));
+    for (const machine of frontEnds) machine.startIn(random.below(500));
   }
 
   /**
@@ -109,11 +112,35 @@ class Run {
         return this.#late(`${left.length} differences between replicas: ${left.slice(0, 3).join("; ")}`);
       }
     }
+    await this.#finishTransactions();
     await this.#untilDelivered();
     const aside = cluster.nodes.flatMap(({ disk }) => disk!.aside());
     for (const lost of cluster.invariants.lostRecords(aside)) cluster.violated(lost);
     // Later replies no longer matter.
     await this.#until(() => false, 1);
+  }
+
+  /** Invariant 17. It comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
+  async #finishTransactions(): Promise<void> {
+    const { cluster } = this;
+    const { transactions, clients, nodes, delegations, scheduler } = cluster;
+    if (transactions === undefined || !cluster.slots.every((slot) => mustBeWritable(cluster, slot))) return;
+    const programs = clients.map(({ program }) => program);
+    if (!await this.#until(() => !transactions.isWaiting(programs), RECOVERY_MS_MAX)) {
+      return this.#late("a transaction had no reply");
+    }
+    const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));
+    const untilMs = scheduler.nowMs + DELEGATED_MS_MAX;
+    for (let left = leftovers(); left.length > 0; left = leftovers()) {
+      if (cluster.violations.length > 0) return;
+      if (scheduler.nowMs > untilMs) {
+        return cluster.violated(`${DELEGATED_MS_MAX} ms after the last transaction, ${left.join("; ")}`);
+      }
+      await this.#until(() => false, 250);
+    }
+    let isFinished = false;
+    void transactions.finish(programs[0]!).then(() => isFinished = true);
+    if (!await this.#until(() => isFinished, RECOVERY_MS_MAX)) this.#late("transactions still failed");
   }
 
   /** Every live watch must also deliver the last write of each key. */
@@ -184,16 +211,18 @@ function report(seed: number, cluster: Cluster): RunReport {
     isAliveIn(cluster),
   );
   const isVoid = (key: string, version: number) => truthOf(key).isVoid(version);
-  const isParted = (key: string) => {
-    const { parted, mayHaveParted } = truthOf(key);
-    return parted !== undefined || cluster.invariants.mayPart && mayHaveParted;
-  };
+  const isParted = (key: string) => cluster.isParted(cluster.slotOf(key));
   const checked = checkHistory(cluster.history, isVoid, isParted);
   const { scheduler, history, network, ensemble, counts } = cluster;
   const all = new Map([...counts, ...network.counts, ...ensemble.counts]);
   return {
     seed,
-    violations: [...cluster.violations, ...checked.violations, ...programs],
+    violations: [
+      ...cluster.violations,
+      ...checked.violations,
+      ...programs,
+      ...cluster.transactions?.violations() ?? [],
+    ],
     gaveUp: checked.gaveUp,
     operations: history.asked,
     answers: Object.fromEntries(history.answers),

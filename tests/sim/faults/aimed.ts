@@ -144,7 +144,8 @@ function afterRingWrite(
   return machines.length === 0 ? undefined : random.pick(machines);
 }
 
-function strike(
+/** Kills the machine and restarts it later, or pauses it for a while. */
+export function strike(
   cluster: Cluster,
   random: SeededRandom,
   machine: Machine<Program> | undefined,

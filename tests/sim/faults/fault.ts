@@ -27,6 +27,8 @@ export interface Fault {
   readonly group: FaultGroup;
   /** Limits the fault to runs with this `reads` setting. With the other, kv does not guarantee to withstand it. */
   readonly reads?: Config["reads"];
+  /** Limits the fault to runs with transactions. */
+  readonly needsTransactions?: boolean;
   /** Mean duration of a lasting fault. */
   readonly lastsMs?: number;
   /**

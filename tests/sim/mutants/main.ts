@@ -18,7 +18,15 @@ const USAGE = `Usage: deno task sim:mutants [--only TEXT,TEXT...] [--seeds 1500]
 
 const ROOT = `${import.meta.dirname}/../../..`;
 const HINTS = `${import.meta.dirname}/seeds.json`;
-const COPIED = ["core", "proto", "tests/sim", "package.json", "deno.json", "deno.lock"];
+const COPIED = [
+  "core",
+  "proto",
+  "commands/bench/transactions",
+  "tests/sim",
+  "package.json",
+  "deno.json",
+  "deno.lock",
+];
 
 interface Result {
   readonly mutant: Mutant;

@@ -1,0 +1,38 @@
+/** A Redis front end as the program of a simulated machine. */
+
+import type { Address, World } from "../../../core/platform/ports.ts";
+import type { FrontEnd } from "../../../core/redis/front_end.ts";
+import { startFrontEnd } from "../../../core/redis/start.ts";
+import type { Program } from "../machine.ts";
+import { SimSockets } from "../world/sockets.ts";
+
+/** What `kv redis` runs, on the simulated ports. */
+export class SimFrontEnd implements Program {
+  readonly stopped = new Promise<undefined>(() => {});
+  #frontEnd: FrontEnd | undefined;
+
+  constructor(
+    private readonly world: World,
+    private readonly address: Address,
+    private readonly masters: readonly Address[],
+  ) {}
+
+  async start(): Promise<void> {
+    const { world, address, masters } = this;
+    const { clock, random, log, transport } = world;
+    const sockets = new SimSockets(world);
+    this.#frontEnd = await startFrontEnd({
+      clock,
+      random,
+      log,
+      sockets,
+      address,
+      masters,
+      transportOf: () => transport,
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.#frontEnd?.stop();
+  }
+}
