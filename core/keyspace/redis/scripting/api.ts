@@ -1,0 +1,247 @@
+/** The table `redis` that scripts see, and Redis' variant of `pcall`. */
+
+import { GLOBALS, type Lua, REGISTRY, Type } from "../../../lua/state.ts";
+import { sha1Hex } from "../../../platform/sha1.ts";
+import { type Args, hasArity, mayWrite, type Session } from "../command.ts";
+import { formatDouble } from "../numbers.ts";
+import type { Reply } from "../reply.ts";
+import { pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
+import { INVALID_NAME, isValidName, SCRIPT_FLAGS } from "./shebang.ts";
+
+/** A function that a library has registered. */
+export interface FunctionInfo {
+  readonly name: string;
+  readonly description: string | null;
+  readonly flags: readonly string[];
+}
+
+/** What is running: a script or function, or the top level of a library. */
+export type Activity =
+  | { readonly session: Session; readonly isReadOnly: boolean }
+  /** By name in lower case, since FCALL ignores case. */
+  | { readonly registered: Map<string, FunctionInfo> };
+
+const LOG_LEVELS = { LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3 };
+const REPLICATION_MODES = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2, REPL_ALL: 3 };
+const NAMED_ARGUMENTS = ["function_name", "description", "callback", "flags"];
+
+/** The field of Lua's registry that holds a registered function. */
+export function registryField(name: string): string {
+  return `function ${name.toLowerCase()}`;
+}
+
+export class RedisApi {
+  /** Defined during a run. */
+  activity: Activity | undefined;
+
+  open(lua: Lua): void {
+    lua.pushCopy(GLOBALS);
+    lua.wrap("pcall", pcall);
+    lua.pushTable();
+    lua.setFields({
+      call: (lua) => this.#call(lua, true),
+      pcall: (lua) => this.#call(lua, false),
+      setresp: (lua) => this.#setProtocol(lua),
+      register_function: (lua) => this.#register(lua),
+      error_reply: (lua) => singleFieldReply(lua, "err"),
+      status_reply: (lua) => singleFieldReply(lua, "ok"),
+      acl_check_cmd: (lua) => raise(lua, "ERR kv does not support redis.acl_check_cmd"),
+      sha1hex,
+      log,
+      set_repl: setReplication,
+      replicate_commands: (lua) => (lua.pushBoolean(true), 1),
+      breakpoint: (lua) => (lua.pushBoolean(false), 1),
+      debug: () => 0,
+      REDIS_VERSION: "7.0.15",
+      REDIS_VERSION_NUM: 0x07000f,
+      ...LOG_LEVELS,
+      ...REPLICATION_MODES,
+    });
+    lua.setField(-2, "redis");
+    lua.pop();
+  }
+
+  #invocation(lua: Lua, what: string): Extract<Activity, { session: Session }> {
+    const { activity } = this;
+    if (activity !== undefined && "session" in activity) return activity;
+    return raise(lua, `ERR redis.${what} can only be called inside a script invocation`);
+  }
+
+  #call(lua: Lua, raisesErrors: boolean): number {
+    const { session, isReadOnly } = this.#invocation(lua, "call/pcall");
+    const args = argumentsOf(lua);
+    const refusal = typeof args === "string" ? args : refusalOf(session, args, isReadOnly);
+    const reply: Reply = refusal === undefined
+      ? session.call(args as Args)
+      : { type: "error", text: refusal };
+    lua.top = 0;
+    pushReply(lua, reply, session.protocol);
+    const isError = typeof reply === "object" && reply !== null && "type" in reply && reply.type === "error";
+    return isError && raisesErrors ? lua.raise() : 1;
+  }
+
+  #setProtocol(lua: Lua): number {
+    const { session } = this.#invocation(lua, "setresp");
+    if (lua.top !== 1) raise(lua, "ERR redis.setresp() requires one argument.");
+    const version = Math.trunc(lua.toNumber(1));
+    session.protocol = version === 2 || version === 3
+      ? version
+      : raise(lua, "ERR RESP version must be 2 or 3.");
+    return 0;
+  }
+
+  #register(lua: Lua): number {
+    const { activity } = this;
+    if (activity === undefined || !("registered" in activity)) {
+      return raise(lua, "ERR redis.register_function can only be called on FUNCTION LOAD command");
+    }
+    lua.charge(20);
+    if (lua.top < 1 || lua.top > 2) raise(lua, "ERR wrong number of arguments to redis.register_function");
+    const info = lua.top === 1 ? namedRegistration(lua) : positionalRegistration(lua);
+    if (!isValidName(info.name)) raise(lua, INVALID_NAME);
+    if (activity.registered.has(info.name.toLowerCase())) {
+      raise(lua, "ERR Function already exists in the library");
+    }
+    activity.registered.set(info.name.toLowerCase(), info);
+    lua.setField(REGISTRY, registryField(info.name));
+    return 0;
+  }
+}
+
+function raise(lua: Lua, error: string): never {
+  pushSingleField(lua, "err", error);
+  return lua.raise();
+}
+
+/** The command on the stack, or else an error. */
+function argumentsOf(lua: Lua): Args | string {
+  const args = new Array<string>(lua.top);
+  if (args.length === 0) return "ERR Please specify at least one argument for this redis lib call";
+  for (let i = 0; i < args.length; i++) {
+    const type = lua.type(i + 1);
+    if (type === Type.String) args[i] = lua.checkText(i + 1);
+    else if (type === Type.Number) {
+      const value = lua.toNumber(i + 1);
+      lua.charge(Number.isSafeInteger(value) ? 0.1 : 2);
+      args[i] = formatDouble(value);
+    } else return "ERR Lua redis lib command arguments must be strings or integers";
+  }
+  return args;
+}
+
+function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | undefined {
+  const command = session.commandNamed(args[0]!);
+  if (command === undefined) return "ERR Unknown Redis command called from script";
+  if (!hasArity(command, args)) return "ERR Wrong number of args calling Redis command from script";
+  if (command.flags.includes("noscript")) return "ERR This Redis command is not allowed from script";
+  if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";
+  if (command.name.startsWith("xread") && hasBlockOption(args)) {
+    return `ERR ${args[0]} command is not allowed with BLOCK option from scripts`;
+  }
+  return undefined;
+}
+
+/** For XREAD and XREADGROUP. A group, a consumer or a key may be named "block" too. */
+function hasBlockOption(args: Args): boolean {
+  for (let i = 1; i < args.length; i++) {
+    const option = args[i]!.toLowerCase();
+    if (option === "streams" || option === "block") return option === "block";
+    if (option === "group") i += 2;
+  }
+  return false;
+}
+
+/** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */
+function pcall(lua: Lua, original: () => number): number {
+  const count = original();
+  if (lua.toBoolean(-count) || lua.type(-1) !== Type.Table) return count;
+  const type = lua.getField(-1, "err");
+  if (type === Type.String || type === Type.Number) lua.replace(-2);
+  else lua.pop();
+  return count;
+}
+
+function singleFieldReply(lua: Lua, field: "err" | "ok"): number {
+  if (lua.top !== 1 || lua.type(1) !== Type.String) {
+    pushSingleField(lua, "err", "ERR wrong number or type of arguments");
+  } else pushSingleField(lua, field, field === "ok" ? lua.checkText(1) : withErrorCode(lua.checkText(1)));
+  return 1;
+}
+
+/** The first of several words is the code. */
+function withErrorCode(message: string): string {
+  const text = message.startsWith("-") ? message.slice(1) : message;
+  const space = text.indexOf(" ");
+  return `${space < 0 ? "ERR" : text.slice(0, space)} ${trimLineEnds(text.slice(space + 1))}`;
+}
+
+function sha1hex(lua: Lua): number {
+  if (lua.top !== 1) raise(lua, "ERR wrong number of arguments");
+  lua.charge(4);
+  lua.pushString(sha1Hex(lua.toText(1) ?? ""));
+  return 1;
+}
+
+/** Checks its arguments, and logs nothing: a script may run several times, and must not be able to fill a node's log. */
+function log(lua: Lua): number {
+  if (lua.top < 2) raise(lua, "ERR redis.log() requires two arguments or more.");
+  if (!lua.isNumeric(1)) raise(lua, "ERR First argument must be a number (log level).");
+  const level = Math.trunc(lua.toNumber(1));
+  return Object.values(LOG_LEVELS).includes(level) ? 0 : raise(lua, "ERR Invalid debug level.");
+}
+
+/** Every write is replicated, whatever the mode. */
+function setReplication(lua: Lua): number {
+  if (lua.top !== 1) raise(lua, "ERR redis.set_repl() requires two arguments.");
+  if (Object.values(REPLICATION_MODES).includes(Math.trunc(lua.toNumber(1)))) return 0;
+  return raise(lua, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+}
+
+/** Leaves the callback on the top. */
+function positionalRegistration(lua: Lua): FunctionInfo {
+  const name = lua.toText(1) ?? raise(lua, "ERR first argument to redis.register_function must be a string");
+  if (lua.type(2) !== Type.Function) {
+    raise(lua, "ERR second argument to redis.register_function must be a function");
+  }
+  return { name, description: null, flags: [] };
+}
+
+/** Leaves the callback on the top. */
+function namedRegistration(lua: Lua): FunctionInfo {
+  const refuse = (problem: string) => raise(lua, `ERR ${problem.replace("%", "redis.register_function")}`);
+  if (lua.type(1) !== Type.Table) {
+    refuse(
+      "calling % with a single argument is only applicable to Lua table (representing named arguments).",
+    );
+  }
+  // The arguments go to these indices, in the order of NAMED_ARGUMENTS.
+  const [name, description, callback, flags] = [2, 3, 4, 5];
+  lua.top = flags;
+  for (lua.pushNil(); lua.next(1);) {
+    if (lua.type(-2) !== Type.String) refuse("named argument key given to % is not a string");
+    const position = NAMED_ARGUMENTS.indexOf(lua.checkText(-2).toLowerCase());
+    if (position < 0) refuse("unknown argument given to %");
+    lua.replace(name + position);
+  }
+  if (lua.isAbsent(name)) refuse("% must get a function name argument");
+  if (lua.isAbsent(callback)) refuse("% must get a callback argument");
+  if (lua.type(callback) !== Type.Function) refuse("callback argument given to % must be a function");
+  const given = new Set<string>();
+  if (!lua.isAbsent(flags)) {
+    if (lua.type(flags) !== Type.Table) {
+      refuse("flags argument to % must be a table representing function flags");
+    }
+    for (let n = 1; lua.getItem(flags, n) !== Type.Nil; n++, lua.pop()) {
+      const flag = lua.toText(-1)?.toLowerCase() ?? "";
+      given.add(SCRIPT_FLAGS.includes(flag) ? flag : refuse("unknown flag given"));
+    }
+  }
+  lua.top = callback;
+  return {
+    name: lua.toText(name) ?? refuse("function_name argument given to % must be a string"),
+    description: lua.isAbsent(description)
+      ? null
+      : lua.toText(description) ?? refuse("description argument given to % must be a string"),
+    flags: SCRIPT_FLAGS.filter((flag) => given.has(flag)),
+  };
+}

@@ -1,0 +1,137 @@
+/**
+ * The scripting commands at an owner. The front end's rows of the same names hide them, and rewrite what clients send.
+ *
+ * - `EVAL` is the client's, and `EVALSHA` has its SHA-1 in lower case.
+ * - `FCALL SHA:NAME` names the function with the SHA-1 of its library.
+ * - `SCRIPT SUBJECT ACTION ...` reads, and `FUNCTION SUBJECT ACTION ...` writes. A command without keys goes to the slot of
+ *   its first argument, so the subject is the key of the row that it needs first. Each replies with one bulk string.
+ */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { int64Of, parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { deleteLibrary, loadLibraries, readCatalog, readCode, readSystem } from "./libraries.ts";
+import { hashOf, runtimeFor } from "./runtime.ts";
+
+const FIRST_KEY = 3;
+
+/** The keys and arguments of an EVAL or FCALL. */
+export function splitArguments(args: Args, notANumber?: string): { keys: Args; args: Args } {
+  const count = parseInteger(args[2]!, notANumber);
+  if (count > args.length - FIRST_KEY) {
+    throw new CommandError("ERR Number of keys can't be greater than number of args");
+  }
+  if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
+  return { keys: args.slice(FIRST_KEY, FIRST_KEY + count), args: args.slice(FIRST_KEY + count) };
+}
+
+function findKeys(args: Args): Args {
+  const count = Number(int64Of(args[2] ?? "") ?? 0);
+  return count > 0 && count <= args.length - FIRST_KEY ? args.slice(FIRST_KEY, FIRST_KEY + count) : [];
+}
+
+/** The error of an FCALL. */
+export function functionNotFound(): CommandError {
+  return new CommandError("ERR Function not found");
+}
+
+type Run = (session: Session, args: Args, isReadOnlyCommand: boolean) => Reply;
+
+function evaluate(
+  session: Session,
+  args: Args,
+  isReadOnlyCommand: boolean,
+  sha: string,
+  text?: string,
+): Reply {
+  const split = splitArguments(args);
+  const runtime = runtimeFor(session);
+  const { image, flags } = runtime.script(session, sha, text);
+  const isReadOnly = flags === undefined ? isReadOnlyCommand : declaresNoWrites(flags, isReadOnlyCommand);
+  return runtime.invoke(session, { image, name: sha, isFunction: false, isReadOnly, ...split });
+}
+
+function fcall(session: Session, args: Args, isReadOnlyCommand: boolean): Reply {
+  const [sha = "", called = ""] = args[1]!.split(":");
+  const split = splitArguments(args, "ERR Bad number of keys provided");
+  const runtime = runtimeFor(session);
+  const { image, functions } = runtime.library(session, sha);
+  const info = functions.get(called.toLowerCase());
+  if (info === undefined) throw functionNotFound();
+  const isReadOnly = declaresNoWrites(info.flags, isReadOnlyCommand);
+  return runtime.invoke(session, { image, name: info.name, isFunction: true, isReadOnly, ...split });
+}
+
+function declaresNoWrites(flags: readonly string[], mustDeclare: boolean): boolean {
+  if (flags.includes("no-writes")) return true;
+  if (mustDeclare) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
+  return false;
+}
+
+function read(session: Session, [, subject = "", action, text = ""]: Args): Reply {
+  switch (action) {
+    case "compile": {
+      const sha = hashOf(session, text);
+      runtimeFor(session).script(session, sha, text);
+      return sha;
+    }
+    case "locate":
+    case "source": {
+      const sha = readSystem(session, subject);
+      if (sha === undefined) throw functionNotFound();
+      return action === "locate" ? sha : readCode(session, sha) ?? "";
+    }
+    case "list":
+      return JSON.stringify(readCatalog(session));
+    case "export":
+      return JSON.stringify(
+        readCatalog(session).map((each) => ({ ...each, code: readCode(session, each.sha) })),
+      );
+    default:
+      throw syntaxError();
+  }
+}
+
+function change(session: Session, [, , action = "", ...rest]: Args): Reply {
+  if (action === "append" || action === "replace" || action === "flush") {
+    return loadLibraries(session, action, rest).join(" ");
+  }
+  if (action !== "delete") throw syntaxError();
+  deleteLibrary(session, rest[0] ?? "");
+  return "";
+}
+
+function withReadOnlyForm(name: string, run: Run): RedisCommand[] {
+  const spec = { arity: -3, findKeys, group: "scripting" };
+  return [
+    {
+      ...spec,
+      name,
+      flags: ["noscript", "may_replicate"],
+      run: (session, args) => run(session, args, false),
+    },
+    {
+      ...spec,
+      name: `${name}_ro`,
+      flags: ["noscript", "readonly"],
+      run: (session, args) => run(session, args, true),
+    },
+  ];
+}
+
+/** The commands that run a script or function. */
+export const INVOKING_COMMANDS: readonly RedisCommand[] = [
+  ...withReadOnlyForm(
+    "eval",
+    (session, args, ro) => evaluate(session, args, ro, hashOf(session, args[1]!), args[1]),
+  ),
+  ...withReadOnlyForm("evalsha", (session, args, ro) => evaluate(session, args, ro, args[1]!)),
+  ...withReadOnlyForm("fcall", fcall),
+];
+
+export const SCRIPTING_COMMANDS: readonly RedisCommand[] = [
+  ...INVOKING_COMMANDS,
+  { name: "script", arity: -2, flags: ["noscript", "readonly"], group: "scripting", run: read },
+  { name: "function", arity: -2, flags: ["noscript", "write"], group: "scripting", run: change },
+];

@@ -1,0 +1,130 @@
+/** Redis' conversions between replies and Lua values. */
+
+import { toInt64 } from "../../../lua/libraries/numbers.ts";
+import { DEPTH_MAX, type Lua, Type } from "../../../lua/state.ts";
+import { doubleReply } from "../numbers.ts";
+import type { Protocol, Reply, Tagged } from "../reply.ts";
+
+const VALUE_UNITS = 0.1;
+
+/** Pushes a reply as a script sees it in this protocol. */
+export function pushReply(lua: Lua, reply: Reply, protocol: Protocol): void {
+  lua.charge(VALUE_UNITS);
+  if (typeof reply === "string" || reply instanceof Uint8Array) lua.pushString(reply);
+  else if (typeof reply === "boolean" && protocol === 3) lua.pushBoolean(reply);
+  else if (typeof reply !== "object") lua.pushNumber(Number(reply));
+  else if (reply === null) pushNull(lua, protocol);
+  else if ("type" in reply) pushTagged(lua, reply, protocol);
+  else pushArray(lua, reply, protocol);
+}
+
+/** Pushes the items as a Lua array. */
+export function pushArray(lua: Lua, items: readonly Reply[], protocol: Protocol): void {
+  lua.reserve(4);
+  lua.pushTable(items.length);
+  for (let i = 0; i < items.length; i++) {
+    pushReply(lua, items[i]!, protocol);
+    lua.setItem(-2, i + 1);
+  }
+}
+
+/** Pushes `{ [name] = text }`. */
+export function pushSingleField(lua: Lua, name: string, text: string): void {
+  lua.pushTable(0, 1);
+  lua.pushString(name);
+  lua.pushString(text);
+  lua.set(-3);
+}
+
+function pushNull(lua: Lua, protocol: Protocol): void {
+  if (protocol === 3) lua.pushNil();
+  else lua.pushBoolean(false);
+}
+
+function pushTagged(lua: Lua, reply: Tagged, protocol: Protocol): void {
+  if (reply.type === "null-array") return pushNull(lua, protocol);
+  if (reply.type === "status") return pushSingleField(lua, "ok", reply.text);
+  if (reply.type === "error") return pushSingleField(lua, "err", reply.text);
+  if (protocol === 2 || reply.type === "push") {
+    return "items" in reply ? pushArray(lua, reply.items, protocol) : lua.pushString(reply.text);
+  }
+  if (reply.type === "big-number") return pushSingleField(lua, "big_number", reply.text);
+  lua.reserve(8);
+  lua.pushTable(0, 1);
+  lua.pushString(reply.type === "verbatim" ? "verbatim_string" : reply.type);
+  if ("items" in reply) {
+    lua.pushTable();
+    for (const [i, item] of reply.items.entries()) {
+      pushReply(lua, item, protocol);
+      if (reply.type === "set") lua.pushBoolean(true);
+      if (reply.type === "set" || i % 2 === 1) lua.set(-3);
+    }
+  } else if (reply.type === "verbatim") {
+    lua.pushTable();
+    lua.setFields({ string: reply.text, format: reply.format });
+  } else lua.pushNumber(Number(reply.text.replace("inf", "Infinity")));
+  lua.set(-3);
+}
+
+/** Pops a value, and returns it as a reply. `protocol` is the one that the script has chosen. No metamethod runs. */
+export function popReply(lua: Lua, protocol: Protocol, depth = 0): Reply {
+  lua.charge(VALUE_UNITS);
+  const index = lua.top;
+  const type = lua.type(index);
+  let reply: Reply = null;
+  if (type === Type.String) reply = lua.checkText(index);
+  else if (type === Type.Number) {
+    const value = Math.trunc(lua.toNumber(index));
+    reply = Number.isSafeInteger(value) ? value + 0 : toInt64(value);
+  } else if (type === Type.Boolean) {
+    reply = protocol === 3 ? lua.toBoolean(index) : lua.toBoolean(index) ? 1 : null;
+  } else if (type === Type.Table) {
+    reply = depth < DEPTH_MAX
+      ? tableReply(lua, index, protocol, depth + 1)
+      : { type: "error", text: "ERR reached lua stack limit" };
+  }
+  lua.top = index - 1;
+  return reply;
+}
+
+/** Leaves values on the stack. */
+function tableReply(lua: Lua, table: number, protocol: Protocol, depth: number): Reply {
+  lua.reserve(8);
+  const has = (name: string, type: number) => {
+    lua.top = table;
+    return lua.getField(table, name) === type;
+  };
+  if (has("err", Type.String)) return { type: "error", text: trimLineEnds(lua.checkText(-1)) };
+  if (has("ok", Type.String)) return { type: "status", text: lua.checkText(-1) };
+  if (has("double", Type.Number)) return doubleReply(lua.toNumber(-1));
+  if (has("big_number", Type.String)) {
+    return { type: "big-number", text: lua.checkText(-1).replaceAll(/[\r\n]/g, " ") };
+  }
+  if (
+    has("verbatim_string", Type.Table) && lua.getField(table + 1, "format") === Type.String &&
+    lua.getField(table + 1, "string") === Type.String
+  ) return { type: "verbatim", format: lua.checkText(-2).slice(0, 3).padEnd(3), text: lua.checkText(-1) };
+  const items: Reply[] = [];
+  for (const type of ["map", "set"] as const) {
+    if (!has(type, Type.Table)) continue;
+    for (lua.pushNil(); lua.next(table + 1);) {
+      lua.pushCopy(-2);
+      items.push(popReply(lua, protocol, depth));
+      if (type === "map") items.push(popReply(lua, protocol, depth));
+      else lua.pop();
+    }
+    return { type, items };
+  }
+  lua.top = table;
+  while (lua.getItem(table, items.length + 1) !== Type.Nil) items.push(popReply(lua, protocol, depth));
+  return items;
+}
+
+/** The text without CR and LF at either end. */
+export function trimLineEnds(text: string): string {
+  const isLineEnd = (letter: string | undefined) => letter === "\r" || letter === "\n";
+  let [from, to] = [0, text.length];
+  while (isLineEnd(text[from])) from++;
+  while (isLineEnd(text[to - 1])) to--;
+  return text.slice(from, to);
+}

@@ -1,0 +1,129 @@
+/**
+ * The libraries of `FUNCTION LOAD`, as rows of `Space.System`. The keys and values are stored:
+ *
+ * - `libraries`: a JSON array of {@link LibraryInfo}, one character per byte. Absent if there are none.
+ * - `library:SHA`: the code with this SHA-1.
+ * - `function:NAME`, with the name in lower case: the SHA-1 of the code that registers the function.
+ */
+
+import { bytesFromBinary, readBinary } from "../../../platform/bytes.ts";
+import { type Context, Refusal } from "../../context.ts";
+import { RowType, Space } from "../../rows.ts";
+import type { Session } from "../command.ts";
+import { CommandError } from "../reply.ts";
+import type { FunctionInfo } from "./api.ts";
+import { hashOf, runtimeFor } from "./runtime.ts";
+
+export interface LibraryInfo {
+  readonly name: string;
+  readonly sha: string;
+  /** Of the code. */
+  readonly bytes: number;
+  readonly functions: readonly FunctionInfo[];
+}
+
+export const CATALOG_KEY = "libraries";
+/** Of one library's code, and of the catalog. */
+export const LIBRARY_BYTES_MAX = 1024 * 1024;
+/** These two keep a FLUSH, a LIST and a DUMP within the limits of one command. */
+export const ALL_LIBRARIES_BYTES_MAX = 8 * 1024 * 1024;
+export const FUNCTIONS_MAX = 4096;
+
+/** The key of the row that says which code has this function. */
+export function functionKey(name: string): string {
+  return `function:${name.toLowerCase()}`;
+}
+
+function codeKey(sha: string): string {
+  return `library:${sha}`;
+}
+
+/** A row of `Space.System` as a binary string. */
+export function readSystem({ rows }: Context, key: string): string | undefined {
+  const row = rows.read(Space.System, key);
+  return row && readBinary(row.value);
+}
+
+function write({ rows }: Context, key: string, text: string | undefined): void {
+  const value = text === undefined ? undefined : bytesFromBinary(text);
+  rows.write(Space.System, key, value && { type: RowType.String, value, expiresAtMs: 0 });
+}
+
+/** Undefined if no library has this code, or in a trial run that lacks the row. */
+export function readCode(context: Context, sha: string): string | undefined {
+  return readSystem(context, codeKey(sha));
+}
+
+/** All libraries, in the order of their loading. */
+export function readCatalog(context: Context): LibraryInfo[] {
+  const text = readSystem(context, CATALOG_KEY) ?? "[]";
+  context.spend(text.length >> 5);
+  return JSON.parse(text);
+}
+
+/**
+ * Adds all of the libraries, or none, and returns their names.
+ *
+ * @param policy for existing libraries: "append" refuses one of the same name, "replace" replaces it, "flush" deletes all
+ */
+export function loadLibraries(session: Session, policy: string, codes: readonly string[]): string[] {
+  const before = readCatalog(session);
+  let after = policy === "flush" ? [] : before;
+  const codeOf = new Map<string, string>();
+  const names = codes.map((code) => {
+    checkLimit(code.length, LIBRARY_BYTES_MAX, "bytes in a library");
+    const sha = hashOf(session, code);
+    const { name, functions } = runtimeFor(session).library(session, sha, code);
+    const others = after.filter((library) => library.name !== name);
+    if (others.length < after.length && policy !== "replace") {
+      throw new CommandError(`ERR Library '${name}' already exists`);
+    }
+    for (const library of others) {
+      session.spend(1 + (library.functions.length >> 3));
+      const taken = library.functions.find((each) => functions.has(each.name.toLowerCase()));
+      if (taken !== undefined) throw new CommandError(`ERR Function ${taken.name} already exists`);
+    }
+    after = [...others, { name, sha, bytes: code.length, functions: [...functions.values()] }];
+    codeOf.set(sha, code);
+    return name;
+  });
+  store(session, before, after, codeOf);
+  return names;
+}
+
+/** Deletes the library of this name. */
+export function deleteLibrary(context: Context, name: string): void {
+  const before = readCatalog(context);
+  const after = before.filter((library) => library.name !== name);
+  if (after.length === before.length) throw new CommandError("ERR Library not found");
+  store(context, before, after, new Map());
+}
+
+/** Writes the difference. `codeOf` has the code of each library that is only in `after`. */
+function store(
+  context: Context,
+  before: readonly LibraryInfo[],
+  after: readonly LibraryInfo[],
+  codeOf: ReadonlyMap<string, string>,
+): void {
+  const sum = (size: (library: LibraryInfo) => number) =>
+    after.reduce((total, each) => total + size(each), 0);
+  checkLimit(sum(({ bytes }) => bytes), ALL_LIBRARIES_BYTES_MAX, "bytes in all libraries");
+  checkLimit(sum(({ functions }) => functions.length), FUNCTIONS_MAX, "functions");
+  const catalog = JSON.stringify(after);
+  checkLimit(catalog.length, LIBRARY_BYTES_MAX, "bytes of names and descriptions");
+  const kept = new Set(after);
+  for (const { sha, functions } of before.filter((library) => !kept.has(library))) {
+    write(context, codeKey(sha), undefined);
+    for (const { name } of functions) write(context, functionKey(name), undefined);
+  }
+  for (const { sha, functions } of after.filter(({ sha }) => codeOf.has(sha))) {
+    write(context, codeKey(sha), codeOf.get(sha));
+    for (const { name } of functions) write(context, functionKey(name), sha);
+  }
+  write(context, CATALOG_KEY, after.length === 0 ? undefined : catalog);
+}
+
+function checkLimit(count: number, max: number, what: string): void {
+  if (count > max) throw new Refusal("too-large", `that makes ${count} ${what}, over the limit of ${max}`);
+}

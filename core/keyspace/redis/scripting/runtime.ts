@@ -1,0 +1,198 @@
+/** Compiles and runs scripts and functions. A process has one Lua engine, which it loads when the first script arrives. */
+
+import { Engine } from "../../../lua/engine.ts";
+import { setGlobal } from "../../../lua/libraries/sandbox.ts";
+import { type Image, LuaLimitError } from "../../../lua/machine.ts";
+import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
+import { LruCache } from "../../../platform/lru_cache.ts";
+import { sha1Hex } from "../../../platform/sha1.ts";
+import { type Context, Refusal } from "../../context.ts";
+import { type Args, ScriptMissing, type Session } from "../command.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { type FunctionInfo, RedisApi, registryField } from "./api.ts";
+import { popReply, pushArray, trimLineEnds } from "./convert.ts";
+import { parseLibrary, parseScript } from "./shebang.ts";
+
+/** Of compiled scripts, and again of compiled libraries. */
+export const CACHE_BYTES_MAX = 32 * 1024 * 1024;
+
+/** A script, with its function on the top of the image's stack. */
+export interface Script {
+  readonly image: Image;
+  /** Undefined without a shebang. */
+  readonly flags: readonly string[] | undefined;
+}
+
+/** A library, after its top level has run. */
+export interface Library {
+  readonly image: Image;
+  readonly name: string;
+  /** By name in lower case. */
+  readonly functions: ReadonlyMap<string, FunctionInfo>;
+}
+
+/** One call of a script or function. */
+export interface Invocation {
+  readonly image: Image;
+  /** The script's SHA-1 or the function's name, for errors. */
+  readonly name: string;
+  readonly isFunction: boolean;
+  readonly isReadOnly: boolean;
+  readonly keys: Args;
+  readonly args: Args;
+}
+
+const HASHED_BYTES_PER_UNIT = 512;
+const C_FUNCTION_LINE = -1;
+
+let loading: Promise<void> | undefined;
+let loaded: Runtime | Error | undefined;
+
+/** Loads the engine ahead, and forgets all compiled scripts. A simulation calls it first, so that every run starts alike. */
+export async function resetScripting(): Promise<void> {
+  await load();
+  if (loaded instanceof Runtime) loaded.forget();
+}
+
+/** The process's runtime. If it is not loaded yet, the command runs again when it is. */
+export function runtimeFor(context: Context): Runtime {
+  if (loaded === undefined) return context.retryAfter(load());
+  if (loaded instanceof Runtime) return loaded;
+  throw new CommandError(`ERR the node cannot load its Lua engine: ${loaded.message}`);
+}
+
+function load(): Promise<void> {
+  const api = new RedisApi();
+  return loading ??= Engine.load((lua) => api.open(lua)).then(
+    (engine) => void (loaded = new Runtime(engine, api)),
+    (error) => void (loaded = new Error(String(error))),
+  );
+}
+
+/** The SHA-1 of a text, at the command's expense. */
+export function hashOf(context: Context, text: string): string {
+  context.spend(4 + Math.floor(text.length / HASHED_BYTES_PER_UNIT));
+  return sha1Hex(text);
+}
+
+export class Runtime {
+  /** By SHA-1. */
+  readonly #scripts = new LruCache<Script>(CACHE_BYTES_MAX, bytesOf);
+  readonly #libraries = new LruCache<Library>(CACHE_BYTES_MAX, bytesOf);
+  /** Where the uncaught error of the current run was raised. */
+  #errorPlace: string | undefined;
+
+  constructor(private readonly engine: Engine, private readonly api: RedisApi) {}
+
+  forget(): void {
+    this.#scripts.clear();
+    this.#libraries.clear();
+  }
+
+  /** Without `text`, a script that is not cached must have come with the command. */
+  script(session: Session, sha: string, text?: string): Script {
+    const cached = this.#scripts.get(sha);
+    if (cached !== undefined) return cached;
+    const { source, flags } = parseScript(text ?? attachedText(session, sha));
+    const image = this.#extend(session, (lua) => {
+      if (lua.load(source, "@user_script")) return;
+      throw new CommandError(`ERR Error compiling script (new function): ${lua.toText(-1)}`);
+    });
+    this.#scripts.set(sha, { image, flags });
+    return { image, flags };
+  }
+
+  /** Like {@link script}. */
+  library(session: Session, sha: string, text?: string): Library {
+    const cached = this.#libraries.get(sha);
+    if (cached !== undefined) return cached;
+    const { source, name } = parseLibrary(text ?? attachedText(session, sha));
+    const functions = new Map<string, FunctionInfo>();
+    const image = this.#extend(session, (lua) => {
+      if (!lua.load(source, "@user_function")) {
+        throw new CommandError(`ERR Error compiling function: ${lua.toText(-1)}`);
+      }
+      this.api.activity = { registered: functions };
+      if (!lua.tryCall(0)) throw new CommandError(`ERR Error registering functions: ${errorText(lua)}`);
+      lua.pop();
+    });
+    if (functions.size === 0) throw new CommandError("ERR No functions registered");
+    this.#libraries.set(sha, { image, name, functions });
+    return { image, name, functions };
+  }
+
+  /** A script starts in RESP2, and neither its `setresp` nor its SELECT outlasts it. */
+  invoke(session: Session, invocation: Invocation): Reply {
+    const { db, protocol } = session;
+    session.protocol = 2;
+    this.api.activity = { session, isReadOnly: invocation.isReadOnly };
+    this.#errorPlace = undefined;
+    try {
+      return this.#guarded(() =>
+        this.engine.run(invocation.image, session, (lua) => this.#call(lua, session, invocation))
+      );
+    } finally {
+      session.db = db;
+      session.protocol = protocol;
+    }
+  }
+
+  #call(lua: Lua, session: Session, { name, isFunction, keys, args }: Invocation): Reply {
+    if (isFunction) lua.getField(REGISTRY, registryField(name));
+    lua.pushFunction(this.#noteErrorPlace);
+    lua.insert(1);
+    pushArray(lua, keys, 2);
+    if (!isFunction) setGlobal(lua, "KEYS");
+    pushArray(lua, args, 2);
+    if (!isFunction) setGlobal(lua, "ARGV");
+    if (lua.tryCall(isFunction ? 2 : 0, 1)) return popReply(lua, session.protocol);
+    const place = this.#errorPlace === undefined ? "" : ` script: ${name}, on ${this.#errorPlace}.`;
+    return { type: "error", text: trimLineEnds(errorText(lua) + place) };
+  }
+
+  readonly #noteErrorPlace = (lua: Lua): number => {
+    const raiser = lua.frame(1);
+    const frame = raiser?.line === C_FUNCTION_LINE ? lua.frame(2) : raiser;
+    this.#errorPlace = frame && `${frame.source}:${frame.line}`;
+    return 1;
+  };
+
+  /** It has no `random`, so a library's top level leaves the same state on every node. */
+  #extend({ spend }: Context, body: (lua: Lua) => void): Image {
+    return this.#guarded(() => this.engine.extend(this.engine.base, { spend }, body));
+  }
+
+  #guarded<T>(run: () => T): T {
+    try {
+      return run();
+    } catch (error) {
+      throw error instanceof LuaLimitError ? new Refusal("too-large", error.message) : error;
+    } finally {
+      this.api.activity = undefined;
+    }
+  }
+}
+
+function bytesOf(compiled: Script | Library): number {
+  let bytes = compiled.image.data.length + compiled.image.heap.length;
+  if (!("functions" in compiled)) return bytes;
+  for (const { name, description } of compiled.functions.values()) {
+    bytes += name.length + (description?.length ?? 0);
+  }
+  return bytes;
+}
+
+function attachedText(session: Session, sha: string): string {
+  const text = session.scripts.find((text) => hashOf(session, text) === sha);
+  if (text === undefined) throw new ScriptMissing(`the script ${sha} is not cached`);
+  return text;
+}
+
+/** The error on the top of the stack, with its code. */
+function errorText(lua: Lua): string {
+  const type = lua.type(-1);
+  if (type === Type.Boolean) return `ERR ${lua.toBoolean(-1)}`;
+  if (type !== Type.Table) return `ERR ${lua.toText(-1) ?? lua.typeName(-1)}`;
+  lua.getField(-1, "err");
+  return lua.toText(-1) ?? "ERR unknown error";
+}

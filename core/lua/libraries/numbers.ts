@@ -1,0 +1,131 @@
+/** Numbers as on a 64-bit machine. In WebAssembly, C's `long` has 32 bits, which is too few for a time in milliseconds. */
+
+import { GLOBALS, type Lua, REGISTRY, Type } from "../state.ts";
+
+const INT32_MAX = 2 ** 31 - 1;
+const INT64_MIN = -(2n ** 63n);
+const UINT64_MAX = 2n ** 64n - 1n;
+/** In the registry: Lua's own `string.format`. */
+const FORMAT = "format";
+const CONVERSION = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?([^])/g;
+const RADIXES: Readonly<Record<string, number>> = { d: 10, i: 10, u: 10, o: 8, x: 16, X: 16 };
+
+/** C's cast to `long long` on x86-64. */
+export function toInt64(value: number): bigint {
+  return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : INT64_MIN;
+}
+
+/** C's cast to `unsigned long long` on x86-64. */
+export function toUint64(value: number): bigint {
+  if (value >= 2 ** 63) return value < 2 ** 64 ? BigInt(value) : 0n;
+  return BigInt.asUintN(64, toInt64(value));
+}
+
+/** The number as C's `%.{digits}g` prints it. It needs 3 free slots. */
+export function formatNumber(lua: Lua, value: number, digits: number): string {
+  if (Number.isSafeInteger(value) && Math.abs(value) < 10 ** digits && !Object.is(value, -0)) {
+    return `${value}`;
+  }
+  lua.getField(REGISTRY, FORMAT);
+  lua.pushString(`%.${digits}g`);
+  lua.pushNumber(value);
+  lua.call(2, 1);
+  const text = lua.checkText(-1);
+  lua.pop();
+  return text;
+}
+
+/** Wraps `string.format`, `string.sub` and `tonumber`. */
+export function widenIntegers(lua: Lua): void {
+  lua.pushCopy(GLOBALS);
+  lua.wrap("tonumber", tonumber);
+  lua.getField(-1, "string");
+  lua.getField(-1, "format");
+  lua.setField(REGISTRY, FORMAT);
+  lua.wrap("format", format);
+  lua.wrap("sub", sub);
+  lua.pop(2);
+}
+
+/** Formats the integers that need more than 31 bits, and passes them on as strings. */
+function format(lua: Lua, original: () => number): number {
+  const { top } = lua;
+  const text = lua.checkText(1);
+  lua.charge(0.2 + text.length / 16);
+  let index = 1;
+  const rewritten = text.replace(
+    CONVERSION,
+    (whole, flags: string, width: string, precision, kind: string) => {
+      if (kind === "%" || ++index > top || RADIXES[kind] === undefined) return whole;
+      const value = lua.checkNumber(index);
+      if (value >= 0 && value <= INT32_MAX) return whole;
+      lua.charge(1);
+      lua.pushString(formatInteger(value, flags, Number(width), precision, kind));
+      lua.replace(index);
+      return "%s";
+    },
+  );
+  if (rewritten !== text) {
+    lua.pushString(rewritten);
+    lua.replace(1);
+  }
+  return original();
+}
+
+function formatInteger(
+  value: number,
+  flags: string,
+  width: number,
+  precision: string | undefined,
+  kind: string,
+): string {
+  const isSigned = kind === "d" || kind === "i";
+  const integer = isSigned ? toInt64(value) : toUint64(value);
+  let digits = (integer < 0n ? -integer : integer).toString(RADIXES[kind]).padStart(
+    Number(precision ?? 0),
+    "0",
+  );
+  if (kind === "X") digits = digits.toUpperCase();
+  let prefix = "";
+  if (isSigned) prefix = integer < 0n ? "-" : flags.includes("+") ? "+" : flags.includes(" ") ? " " : "";
+  else if (flags.includes("#") && kind !== "u" && integer !== 0n) {
+    prefix = kind !== "o" ? `0${kind}` : digits.startsWith("0") ? "" : "0";
+  }
+  if (flags.includes("-")) return (prefix + digits).padEnd(width);
+  if (flags.includes("0") && precision === undefined) {
+    return prefix + digits.padStart(width - prefix.length, "0");
+  }
+  return (prefix + digits).padStart(width);
+}
+
+/** `s:sub(i, 2^53)` is a way to say "to the end". */
+function sub(lua: Lua, original: () => number): number {
+  for (let index = 2; index <= 3; index++) {
+    const position = lua.toNumber(index);
+    if (position <= INT32_MAX || position >= 2 ** 63 || Number.isNaN(position)) continue;
+    lua.pushNumber(INT32_MAX);
+    lua.replace(index);
+  }
+  return original();
+}
+
+/** With a base other than 10, it parses like a 64-bit `strtoul`. */
+function tonumber(lua: Lua, original: () => number): number {
+  if (lua.type(2) === Type.None) return original();
+  const base = lua.checkInteger(2, 10);
+  if (base === 10 || base < 2 || base > 36) return original();
+  const text = lua.checkText(1);
+  lua.charge(0.5 + text.length / 8);
+  const [, sign, word] = /^[ \t-\r]*([-+]?)([0-9a-z]+)[ \t-\r]*$/i.exec(text) ?? [];
+  let value: bigint | undefined = word === undefined ? undefined : 0n;
+  for (const letter of (base === 16 ? word?.replace(/^0x(?=.)/i, "") : word) ?? "") {
+    const digit = parseInt(letter, base);
+    if (Number.isNaN(digit)) value = undefined;
+    if (value !== undefined && value <= UINT64_MAX) value = value * BigInt(base) + BigInt(digit);
+  }
+  if (value === undefined) lua.pushNil();
+  else {lua.pushNumber(
+      Number(value > UINT64_MAX ? UINT64_MAX : BigInt.asUintN(64, sign === "-" ? -value : value)),
+    );}
+  return 1;
+}

@@ -1,0 +1,226 @@
+/**
+ * The WebAssembly instance that runs Lua: its imports, its limits, and images of its memory.
+ *
+ * Its memory is static data, then the C stack, then the heap. An image is a copy of the static data and the used heap.
+ * Every run starts from an image, so it may be abandoned at any instruction by an exception of JavaScript.
+ */
+
+import { Buffer } from "node:buffer";
+import { assert, known } from "../platform/assert.ts";
+import type { CApi } from "./c_api.ts";
+import { FUEL_EXPORT, meter } from "./metering.ts";
+
+/** The limit of the heap. It counts garbage that Lua has not collected yet. */
+export const HEAP_BYTES_MAX = 64 * 1024 * 1024;
+/** The size of {@link Machine.scratch}. */
+export const SCRATCH_BYTES = 64 * 1024;
+
+/** Function calls and loop iterations in a unit of work. */
+const FUEL_PER_UNIT = 224;
+const UNITS_PER_REFILL = 32;
+const BYTES_COPIED_PER_UNIT = 2048;
+/** A `longjmp` is an exception of JavaScript. */
+const LONGJMP_UNITS = 10;
+const PAGE_BYTES = 64 * 1024;
+/** Only `os.clock` calls this import, and scripts have no `os`. Reusing it spares renumbering all functions. */
+const REFUEL_IMPORT = "_emscripten_get_now_is_monotonic";
+const LONGJMP = Symbol("longjmp");
+
+/** A module that exports its one import, of the type `(i32) => i32`. A table accepts only functions that a module exports. */
+// deno-fmt-ignore
+const ADAPTER = Uint8Array.of(
+  0, 0x61, 0x73, 0x6d, 1, 0, 0, 0, // header
+  1, 6, 1, 0x60, 1, 0x7f, 1, 0x7f, // the type
+  2, 7, 1, 1, 0x6d, 1, 0x66, 0, 0, // import m.f
+  7, 5, 1, 1, 0x66, 0, 0, // export f
+);
+
+/** The state of a machine between runs. */
+export interface Image {
+  readonly data: Uint8Array;
+  readonly heap: Uint8Array;
+}
+
+/** The run has exceeded a limit of the engine. Lua code cannot catch it. */
+export class LuaLimitError extends Error {
+  override name = "LuaLimitError";
+}
+
+/** Ends a run that needs more memory than it may have. */
+export function outOfMemory(): never {
+  throw new LuaLimitError(
+    `the script needs more than the limit of ${HEAP_BYTES_MAX / 2 ** 20} MiB of memory`,
+  );
+}
+
+/** Loads and compiles the engine. This is the only asynchronous step. */
+export async function loadLuaModule(): Promise<WebAssembly.Module> {
+  const { LUA_WASM } = await import("./wasm.ts");
+  return await WebAssembly.compile(meter(LUA_WASM, REFUEL_IMPORT));
+}
+
+type CFunction = (L: number) => number;
+
+export class Machine {
+  /** Replaced after a trap, like the two views of its memory. */
+  c!: CApi;
+  bytes!: Buffer;
+  words!: Int32Array;
+  /** The address of a buffer for arguments and results of C functions, above the C stack. */
+  readonly scratch: number;
+  /** The state in which no Lua state exists yet. */
+  readonly blank: Image;
+
+  readonly #module: WebAssembly.Module;
+  readonly #adapter = new WebAssembly.Module(ADAPTER);
+  /** Appended to the table of every instance in this order, so that function pointers in images stay valid. */
+  readonly #hostFunctions: CFunction[] = [];
+  readonly #dataEnd: number;
+  readonly #heapStart: number;
+  /** The index of the word in which `sbrk` keeps the end of the heap. It never decreases within a run. */
+  readonly #heapEndWord: number;
+  #fuel!: WebAssembly.Global;
+  /** Defined during a run. */
+  #spend: ((units: number) => void) | undefined;
+  /** Work that has not been passed to `#spend` yet. */
+  #unitsOwed = 0;
+
+  constructor(module: WebAssembly.Module) {
+    this.#module = module;
+    this.#instantiate();
+    this.#dataEnd = this.c.emscripten_stack_get_end();
+    this.#heapStart = this.c.emscripten_stack_get_base();
+    this.scratch = this.#heapStart - SCRATCH_BYTES;
+    // The module does not export `sbrk`. Before the first allocation its word is the only one that points at the heap.
+    const data = this.words.subarray(0, this.#dataEnd / 4);
+    this.#heapEndWord = data.indexOf(this.#heapStart);
+    assert(
+      this.#heapEndWord > 0 && this.#heapEndWord === data.lastIndexOf(this.#heapStart),
+      "sbrk has one word",
+    );
+    this.c.__wasm_call_ctors();
+    this.blank = this.image();
+  }
+
+  /**
+   * Calls `body` on a copy of the image. Any exception passes through Lua, whatever `pcall` is active.
+   *
+   * @param spend accounts for work, in units of about a microsecond, and throws to end the run
+   */
+  run<T>(image: Image, spend: (units: number) => void, body: () => T): T {
+    assert(this.#spend === undefined, "runs of Lua do not nest");
+    spend(Math.ceil((image.data.length + 2 * image.heap.length) / (8 * BYTES_COPIED_PER_UNIT)));
+    this.bytes.set(image.data);
+    this.bytes.set(image.heap, this.#heapStart);
+    this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
+    this.c.stackRestore(this.scratch);
+    this.#spend = spend;
+    this.#unitsOwed = 0;
+    try {
+      const result = body();
+      spend(Math.ceil(this.#unitsOwed + UNITS_PER_REFILL - this.#fuel.value / FUEL_PER_UNIT));
+      return result;
+    } catch (error) {
+      const isStackOverflow = error instanceof RangeError && error.message.includes("call stack");
+      if (isStackOverflow) throw new LuaLimitError("the script exceeds the limit of the stack");
+      if (!(error instanceof WebAssembly.RuntimeError)) throw error;
+      this.#instantiate();
+      throw new LuaLimitError(`the script crashed the Lua engine (${error.message})`);
+    } finally {
+      this.#spend = undefined;
+      // Even a bug in Lua's C code must not show the next script what this one had on the heap.
+      this.words.fill(0, this.#heapStart / 4, this.words[this.#heapEndWord]! / 4);
+    }
+  }
+
+  /** The present state. No C function may be active. */
+  image(): Image {
+    const memory = this.c.memory.buffer;
+    return {
+      data: new Uint8Array(memory.slice(0, this.#dataEnd)),
+      heap: new Uint8Array(memory.slice(this.#heapStart, this.words[this.#heapEndWord])),
+    };
+  }
+
+  /** Accounts for work outside WebAssembly. Fractions add up. */
+  charge(units: number): void {
+    this.#unitsOwed += units;
+    if (this.#unitsOwed < UNITS_PER_REFILL) return;
+    const whole = Math.floor(this.#unitsOwed);
+    this.#unitsOwed -= whole;
+    known(this.#spend, "the budget of the run")(whole);
+  }
+
+  /** Returns a C function pointer. It is never freed. */
+  addFunction(fn: CFunction): number {
+    this.#hostFunctions.push(fn);
+    return this.#install(fn);
+  }
+
+  /** The function behind a C function pointer. */
+  functionAt(pointer: number): (...args: number[]) => number {
+    return this.c.__indirect_function_table.get(pointer) as (...args: number[]) => number;
+  }
+
+  #install(f: CFunction): number {
+    const table = this.c.__indirect_function_table;
+    const pointer = table.grow(1);
+    table.set(pointer, new WebAssembly.Instance(this.#adapter, { m: { f } }).exports.f as CFunction);
+    return pointer;
+  }
+
+  #instantiate(): void {
+    const provided = this.#imports();
+    const imports: Record<string, WebAssembly.ModuleImports> = {};
+    for (const { module, name } of WebAssembly.Module.imports(this.#module)) {
+      // Files, clocks, processes and `exit` do not exist.
+      (imports[module] ??= {})[name] = provided[name] ?? (() => {
+        throw new WebAssembly.RuntimeError(`${name} is not available`);
+      });
+    }
+    const { exports } = new WebAssembly.Instance(this.#module, imports);
+    this.c = exports as unknown as CApi;
+    this.#fuel = exports[FUEL_EXPORT] as WebAssembly.Global;
+    this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
+    this.c.emscripten_stack_init();
+    // The memory gets its final size at once: pages cost nothing until they are touched.
+    const { memory } = this.c;
+    const end = this.c.emscripten_stack_get_base() + HEAP_BYTES_MAX;
+    memory.grow(Math.ceil((end - memory.buffer.byteLength) / PAGE_BYTES));
+    this.bytes = Buffer.from(memory.buffer);
+    this.words = new Int32Array(memory.buffer);
+    for (const fn of this.#hostFunctions) this.#install(fn);
+  }
+
+  #imports(): WebAssembly.ModuleImports {
+    return {
+      [REFUEL_IMPORT]: () => {
+        this.charge(UNITS_PER_REFILL);
+        return FUEL_PER_UNIT * UNITS_PER_REFILL;
+      },
+      emscripten_memcpy_js: (to: number, from: number, count: number) => {
+        this.charge((count >>> 0) / BYTES_COPIED_PER_UNIT);
+        this.bytes.copyWithin(to, from, from + count);
+      },
+      emscripten_resize_heap: outOfMemory,
+      // Emscripten's `setjmp`: it calls through the host, which catches the `longjmp`.
+      invoke_vii: (pointer: number, a: number, b: number) => {
+        const stack = this.c.stackSave();
+        try {
+          this.functionAt(pointer)(a, b);
+        } catch (error) {
+          if (error !== LONGJMP) throw error;
+          this.c.stackRestore(stack);
+          this.c.setThrew(1, 0);
+        }
+      },
+      _emscripten_throw_longjmp: () => {
+        this.charge(LONGJMP_UNITS);
+        throw LONGJMP;
+      },
+      // The environment is empty: the results stay 0.
+      environ_sizes_get: () => 0,
+      environ_get: () => 0,
+    };
+  }
+}

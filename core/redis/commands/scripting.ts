@@ -1,0 +1,238 @@
+/**
+ * Scripts and functions at the front end. It keeps their texts, and names them to owners by SHA-1. Lua runs only at owners:
+ * see `keyspace/redis/scripting/commands.ts` for what they are sent.
+ */
+
+import { map, requireAdmin, withSubcommands } from "./subcommands.ts";
+import type { CommandContext, Prepared, RunsAtOwner } from "../command.ts";
+import { decodePayload, encodePayload } from "../function_payload.ts";
+import type { ClientSession } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { unknownSubcommand } from "../../keyspace/redis/errors.ts";
+import { matchesGlob } from "../../keyspace/redis/glob.ts";
+import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { INVOKING_COMMANDS, splitArguments } from "../../keyspace/redis/scripting/commands.ts";
+import { CATALOG_KEY, functionKey, type LibraryInfo } from "../../keyspace/redis/scripting/libraries.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { LruCache } from "../../platform/lru_cache.ts";
+import { sha1Hex } from "../../platform/sha1.ts";
+
+/** Of each of the three caches. */
+export const TEXT_BYTES_MAX = 16 * 1024 * 1024;
+/** The time of a match is the product of the lengths. */
+const PATTERN_BYTES_MAX = 256;
+
+/** The texts that this front end knows, by SHA-1. */
+class Texts {
+  /** From SCRIPT LOAD. They have their own cache, so that a flood of generated EVALs does not evict them. */
+  readonly loaded = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
+  readonly evaluated = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
+  readonly libraries = new LruCache<string>(TEXT_BYTES_MAX, (text) => text.length);
+
+  script(sha: string): string | undefined {
+    return this.loaded.get(sha) ?? this.evaluated.get(sha);
+  }
+}
+
+/** Runs one call at an owner, and returns its bulk string. */
+async function ask(context: CommandContext, ...args: Args): Promise<string> {
+  const { replies } = await context.execute({ calls: [args], multi: false, db: 0, protocol: 2 });
+  const reply = readBinary(replies[0]!);
+  if (reply.startsWith("-")) throw new CommandError(reply.slice(1, -2));
+  return reply.slice(reply.indexOf("\n") + 1, -2);
+}
+
+/** `suffix` is "" or "_ro". */
+type Prepare = (context: CommandContext, args: Args, suffix: string) => Prepared | Promise<Prepared>;
+
+/** A new script travels with its command, since no owner can have it. */
+function prepareEval(context: CommandContext, args: Args, suffix: string): Prepared {
+  const texts = context.shared(Texts);
+  const text = args[1]!;
+  const sha = sha1Hex(text);
+  if (texts.script(sha) !== undefined) {
+    return { args: [`evalsha${suffix}`, sha, ...args.slice(2)], scripts: [text] };
+  }
+  texts.evaluated.set(sha, text);
+  return { args };
+}
+
+function prepareEvalsha(context: CommandContext, args: Args): Prepared {
+  const sha = args[1]!.toLowerCase();
+  const text = context.shared(Texts).script(sha);
+  if (text !== undefined) return { args: args.with(1, sha), scripts: [text] };
+  if (sha.length === 40) splitArguments(args);
+  throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
+}
+
+/** It reads the function's row every time, so it sees every FUNCTION LOAD that has completed, through any front end. */
+async function prepareFcall(context: CommandContext, args: Args): Promise<Prepared> {
+  const { libraries } = context.shared(Texts);
+  const key = functionKey(args[1]!);
+  let sha = await ask(context, "script", key, "locate");
+  let text = libraries.get(sha);
+  if (text === undefined) {
+    text = await ask(context, "script", key, "source");
+    sha = sha1Hex(text);
+    libraries.set(sha, text);
+  }
+  return { args: args.with(1, `${sha}:${args[1]}`), scripts: [text] };
+}
+
+const PREPARE: Readonly<Record<string, Prepare>> = {
+  eval: prepareEval,
+  evalsha: prepareEvalsha,
+  fcall: prepareFcall,
+};
+
+export const INVOKING_ROWS: readonly RunsAtOwner[] = INVOKING_COMMANDS.map(({ run: _, ...spec }) => {
+  const [base = "", readOnly] = spec.name.split("_");
+  return { ...spec, prepare: (context, args) => PREPARE[base]!(context, args, readOnly ? "_ro" : "") };
+});
+
+async function loadScript(context: CommandContext, [, , text = ""]: Args): Promise<Reply> {
+  const sha = sha1Hex(text);
+  await ask(context, "script", sha, "compile", text);
+  context.shared(Texts).loaded.set(sha, text);
+  return sha;
+}
+
+function hasFlushMode(args: Args): boolean {
+  return args.length === 2 || args.length === 3 && /^a?sync$/i.test(args[2]!);
+}
+
+function flushScripts(session: ClientSession, args: Args): Reply {
+  requireAdmin(session, "script|flush");
+  if (!hasFlushMode(args)) throw new CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  const { loaded, evaluated } = session.shared(Texts);
+  loaded.clear();
+  evaluated.clear();
+  return OK;
+}
+
+/** A script ends by itself when it has used up its budget, so there is never one to kill. */
+function kill(): never {
+  throw new CommandError("NOTBUSY No scripts in execution right now.");
+}
+
+function debug(_: CommandContext, [, , mode = ""]: Args): Reply {
+  if (mode.toLowerCase() === "no") return OK;
+  throw new CommandError("ERR kv has no Lua debugger");
+}
+
+export const SCRIPT_COMMAND = withSubcommands({
+  name: "script",
+  arity: -2,
+  flags: ["noscript"],
+  group: "scripting",
+}, {
+  load: { arity: 3, usage: "<script>", run: loadScript },
+  exists: {
+    arity: -3,
+    usage: "<sha1> [<sha1> ...]",
+    run: (context, args) =>
+      args.slice(2).map((sha) => Number(context.shared(Texts).script(sha.toLowerCase()) !== undefined)),
+  },
+  flush: { arity: -2, usage: "[ASYNC|SYNC]", run: flushScripts },
+  kill: { arity: 2, run: kill },
+  debug: { arity: 3, usage: "NO", run: debug },
+});
+
+function changeLibraries(
+  session: ClientSession,
+  args: Args,
+  action: string,
+  operands: Args,
+): Promise<string> {
+  requireAdmin(session, `function|${args[1]!.toLowerCase()}`);
+  return ask(session, "function", CATALOG_KEY, action, ...operands);
+}
+
+async function readLibraries(
+  context: CommandContext,
+  withCode: boolean,
+): Promise<(LibraryInfo & { code?: string })[]> {
+  return JSON.parse(await ask(context, "script", CATALOG_KEY, withCode ? "export" : "list"));
+}
+
+function loadLibrary(session: ClientSession, args: Args): Promise<Reply> {
+  const options = args.slice(2, -1);
+  const unknown = options.find((option) => option.toLowerCase() !== "replace");
+  if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown}`);
+  return changeLibraries(session, args, options.length > 0 ? "replace" : "append", args.slice(-1));
+}
+
+async function deleteLibrary(session: ClientSession, args: Args): Promise<Reply> {
+  await changeLibraries(session, args, "delete", args.slice(2));
+  return OK;
+}
+
+async function flushLibraries(session: ClientSession, args: Args): Promise<Reply> {
+  if (!hasFlushMode(args)) throw new CommandError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  await changeLibraries(session, args, "flush", []);
+  return OK;
+}
+
+async function restoreLibraries(session: ClientSession, args: Args): Promise<Reply> {
+  requireAdmin(session, "function|restore");
+  if (args.length > 4) throw unknownSubcommand(args);
+  const policy = args[3]?.toLowerCase() ?? "append";
+  if (!["append", "replace", "flush"].includes(policy)) {
+    throw new CommandError(
+      "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
+    );
+  }
+  await changeLibraries(session, args, policy, decodePayload(args[2]!));
+  return OK;
+}
+
+async function dumpLibraries(context: CommandContext): Promise<Reply> {
+  return encodePayload((await readLibraries(context, true)).map(({ code = "" }) => code));
+}
+
+async function listLibraries(context: CommandContext, args: Args): Promise<Reply> {
+  let withCode = false;
+  let pattern: string | undefined;
+  for (let i = 2; i < args.length; i++) {
+    const option = args[i]!.toLowerCase();
+    if (option === "withcode" && !withCode) withCode = true;
+    else if (option === "libraryname" && pattern === undefined) {
+      pattern = args[++i];
+      if (pattern === undefined) throw new CommandError("ERR library name argument was not given");
+      if (pattern.length > PATTERN_BYTES_MAX) {
+        throw new CommandError(`ERR the pattern exceeds the limit of ${PATTERN_BYTES_MAX} bytes`);
+      }
+    } else throw new CommandError(`ERR Unknown argument ${args[i]}`);
+  }
+  const matching = (await readLibraries(context, withCode))
+    .filter(({ name }) => matchesGlob(pattern?.toLowerCase() ?? "*", name.toLowerCase()));
+  return matching.map(({ name, functions, code }) => {
+    const described = functions.map(({ name, description, flags }) => {
+      const items = flags.map((text): Reply => ({ type: "status", text }));
+      return map("name", name, "description", description, "flags", { type: "set", items });
+    });
+    const source = code === undefined ? [] : ["library_code", code];
+    return map("library_name", name, "engine", "LUA", "functions", described, ...source);
+  });
+}
+
+async function stats(context: CommandContext): Promise<Reply> {
+  const libraries = await readLibraries(context, false);
+  const functions = libraries.flatMap((library) => library.functions);
+  const counts = map("libraries_count", libraries.length, "functions_count", functions.length);
+  return map("running_script", null, "engines", map("LUA", counts));
+}
+
+export const FUNCTION_COMMAND = withSubcommands(
+  { name: "function", arity: -2, flags: ["noscript", "no_multi"], group: "scripting" },
+  {
+    load: { arity: -3, usage: "[REPLACE] <code>", run: loadLibrary },
+    delete: { arity: 3, usage: "<library>", run: deleteLibrary },
+    flush: { arity: -2, usage: "[ASYNC|SYNC]", run: flushLibraries },
+    list: { arity: -2, usage: "[LIBRARYNAME <pattern>] [WITHCODE]", run: listLibraries },
+    stats: { arity: 2, run: stats },
+    dump: { arity: 2, run: dumpLibraries },
+    restore: { arity: -3, usage: "<payload> [FLUSH|APPEND|REPLACE]", run: restoreLibraries },
+    kill: { arity: 2, run: kill },
+  },
+);
