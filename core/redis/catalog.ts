@@ -5,6 +5,7 @@ import { CONFIG_COMMAND } from "./commands/config.ts";
 import { SESSION_COMMANDS } from "./commands/connection.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
+import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
@@ -24,6 +25,9 @@ const OF_SESSION = [
   COMMAND_COMMAND,
   CONFIG_COMMAND,
   INFO_COMMAND,
+  SCRIPT_COMMAND,
+  FUNCTION_COMMAND,
+  ...INVOKING_ROWS,
 ];
 
 const ROWS: readonly Row[] = [

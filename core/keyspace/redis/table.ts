@@ -10,6 +10,7 @@ import { RENAME_COMMANDS } from "./rename.ts";
 import { PUBLISH_COMMANDS } from "./publish.ts";
 import { BITFIELD_COMMANDS } from "./strings/bitfield.ts";
 import { BITMAP_COMMANDS } from "./strings/bitmaps.ts";
+import { SCRIPTING_COMMANDS } from "./scripting/commands.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { LCS_COMMANDS } from "./strings/lcs.ts";
@@ -19,6 +20,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   REFUSED_IN_SCRIPTS,
   CONNECTION_COMMANDS,
   PUBLISH_COMMANDS,
+  SCRIPTING_COMMANDS,
   KEY_COMMANDS,
   RENAME_COMMANDS,
   OBJECT_COMMANDS,

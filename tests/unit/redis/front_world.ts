@@ -72,6 +72,7 @@ export class TestLane implements Lane {
     world.units.push(unit);
     const { db, protocol, multi, watched = [] } = unit;
     const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
+    message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
     const run = () =>
       done(world.keyspace.atomically(() => runUnit(world.keyspace.context, message, unit.calls)));
     if (world.held === undefined) run();
