@@ -15,25 +15,11 @@
  * - A list omits the slots that have no owner in a stale ring.
  */
 
-/** A source edit. `find` must occur exactly once in the file. */
-export interface Edit {
-  /** Relative to the project root. */
-  readonly file: string;
-  readonly find: string;
-  readonly replace: string;
-}
-
-export interface Mutant extends Edit {
-  readonly name: string;
-  /** Further edits, where redundant checks would otherwise mask the bug. */
-  readonly also?: readonly Edit[];
-  /** The effect by which the simulation can detect it. */
-  readonly why: string;
-  /** The profile that exposes it best; see `Plan`. */
-  readonly profile?: string;
-}
+import type { Mutant } from "./mutant.ts";
+import { TRANSACTION_MUTANTS } from "./transactions.ts";
 
 export const MUTANTS: readonly Mutant[] = [
+  ...TRANSACTION_MUTANTS,
   {
     name: "an in-sync replica is discarded",
     file: "core/replication/progress.ts",

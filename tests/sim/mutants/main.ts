@@ -9,7 +9,8 @@
 import { parseArgs } from "@std/cli";
 import { cpSync } from "node:fs";
 import { reportsOf, type Seeds } from "../worker.ts";
-import { type Mutant, MUTANTS } from "./list.ts";
+import { MUTANTS } from "./list.ts";
+import type { Mutant } from "./mutant.ts";
 
 const USAGE = `Usage: deno task sim:mutants [--only TEXT,TEXT...] [--seeds 1500] [--first 1] [--jobs 2]
                            [--operations N] [--profile NAME] [--record]
@@ -18,19 +19,12 @@ const USAGE = `Usage: deno task sim:mutants [--only TEXT,TEXT...] [--seeds 1500]
 
 const ROOT = `${import.meta.dirname}/../../..`;
 const HINTS = `${import.meta.dirname}/seeds.json`;
-const COPIED = [
-  "core",
-  "proto",
-  "commands/bench/transactions",
-  "tests/sim",
-  "package.json",
-  "deno.json",
-  "deno.lock",
-];
+const COPIED = ["core", "commands", "proto", "tests", "package.json", "deno.json", "deno.lock"];
 
 interface Result {
   readonly mutant: Mutant;
-  /** Undefined: the mutant survived. */
+  readonly isFound: boolean;
+  /** The seed that found it, unless a test did. */
   readonly seed: number | undefined;
   readonly runs: number;
   readonly text: string;
@@ -45,12 +39,19 @@ async function tryMutant(mutant: Mutant, root: string, seeds: Seeds): Promise<Re
       const text = Deno.readTextFileSync(path);
       const places = text.split(find).length - 1;
       if (places !== 1) {
-        return { mutant, seed: undefined, runs: 0, text: `its text occurs ${places} times in ${file}` };
+        return {
+          mutant,
+          isFound: false,
+          seed: undefined,
+          runs: 0,
+          text: `its text occurs ${places} times in ${file}`,
+        };
       }
       if (!originals.has(path)) originals.set(path, text);
       Deno.writeTextFileSync(path, text.replace(find, () => replace));
     }
-    const { profile } = mutant;
+    const { profile, test } = mutant;
+    if (test !== undefined) return await runTest(mutant, root, test);
     // About one seed in ten draws a given profile.
     return await search(mutant, root, profile ? { ...seeds, seeds: 10 * seeds.seeds, profile } : seeds);
   } finally {
@@ -69,17 +70,33 @@ async function search(mutant: Mutant, root: string, seeds: Seeds): Promise<Resul
     text = `seed ${seed}: ${violation.split("\n")[0]!.slice(0, 150)}`;
     return false;
   }).catch((error: Error) => text = error.message);
-  return { mutant, seed, runs, text };
+  return { mutant, isFound: seed !== undefined, seed, runs, text };
+}
+
+/** A mutant that does not even load is not found: a test must fail, or an assertion of the source. */
+async function runTest(mutant: Mutant, root: string, file: string): Promise<Result> {
+  const args = ["test", "--quiet", "--no-check", "--fail-fast", "--allow-all", file];
+  const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args,
+    cwd: root,
+    env: { NO_COLOR: "1" },
+  }).output();
+  const output = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+  const failure = /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ?? /this must be (?:true|known).*/.exec(output)?.[0];
+  return {
+    mutant,
+    isFound: failure !== undefined,
+    seed: undefined,
+    runs: 1,
+    text: failure ?? "no test failed",
+  };
 }
 
 /** Each job keeps one copy of the source for all its mutants, so that Deno transpiles only the edited files again. */
 async function withCopy(use: (root: string) => Promise<void>): Promise<void> {
   const root = await Deno.makeTempDir({ prefix: "kv-mutant-" });
   try {
-    for (const { name } of Deno.readDirSync(ROOT)) {
-      const path = COPIED.find((each) => each.split("/")[0] === name);
-      if (path !== undefined) cpSync(`${ROOT}/${path}`, `${root}/${path}`, { recursive: true });
-    }
+    for (const path of COPIED) cpSync(`${ROOT}/${path}`, `${root}/${path}`, { recursive: true });
     await use(root);
   } finally {
     await Deno.remove(root, { recursive: true });
@@ -124,13 +141,13 @@ async function main(): Promise<number> {
       const result = await tryMutant(mutant, root, { ...seeds, before: hints[mutant.name] });
       results.push(result);
       if (flags.record) record(result);
-      const outcome = `${result.seed === undefined ? "NOT FOUND" : "found"} in ${result.runs} runs`;
+      const outcome = `${result.isFound ? "found" : "NOT FOUND"} in ${result.runs} runs`;
       console.log(`${mutant.name.padEnd(58)} ${outcome.padEnd(22)} ${result.text}`);
     }
   };
   const jobs = Math.min(queue.length, Number(flags.jobs ?? 2));
   await Promise.all(Array.from({ length: jobs }, () => withCopy(work)));
-  const missed = results.filter(({ seed }) => seed === undefined);
+  const missed = results.filter(({ isFound }) => !isFound);
   for (const { mutant, text } of missed) console.log(`NOT FOUND: ${mutant.name} (${mutant.why}): ${text}`);
   console.log(`${results.length - missed.length} of ${results.length} mutants found`);
   return results.length > 0 && missed.length === 0 ? 0 : 1;

@@ -1,0 +1,21 @@
+/** What a mutant is. */
+
+/** A source edit. `find` must occur exactly once in the file. */
+export interface Edit {
+  /** Relative to the project root. */
+  readonly file: string;
+  readonly find: string;
+  readonly replace: string;
+}
+
+export interface Mutant extends Edit {
+  readonly name: string;
+  /** Further edits, where redundant checks would otherwise mask the bug. */
+  readonly also?: readonly Edit[];
+  /** The effect by which the simulation can detect it. */
+  readonly why: string;
+  /** The profile that exposes it best; see `Plan`. */
+  readonly profile?: string;
+  /** A test file that must fail with the mutant. It is run instead of seeds. */
+  readonly test?: string;
+}
