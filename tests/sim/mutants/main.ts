@@ -82,7 +82,8 @@ async function runTest(mutant: Mutant, root: string, file: string): Promise<Resu
     env: { NO_COLOR: "1" },
   }).output();
   const output = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-  const failure = /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ?? /this must be (?:true|known).*/.exec(output)?.[0];
+  const failure = /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ??
+    /this must be (?:true|known).*/.exec(output)?.[0];
   return {
     mutant,
     isFound: failure !== undefined,

@@ -221,4 +221,20 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     why: "a deposed holder returns stale values",
     test,
   },
+  {
+    name: "a replica commits another epoch's record",
+    file: "core/replication/replica.ts",
+    find: "if (engine.epochAt(slot, lsn) === epoch) recent.add(",
+    replace: "recent.add(",
+    why: "replicas differ",
+    test: "tests/unit/replication/replica_test.ts",
+  },
+  {
+    name: "a node of the last release is admitted",
+    file: "core/master/members.ts",
+    find: "level < ring.level);",
+    replace: "level < 0);",
+    why: "it acknowledges records that it ignores",
+    test: "tests/unit/master/members_test.ts",
+  },
 ];
