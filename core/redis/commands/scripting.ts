@@ -159,7 +159,7 @@ function loadLibrary(session: ClientSession, args: Args): Promise<Reply> {
   const options = args.slice(2, -1);
   const unknown = options.find((option) => option.toLowerCase() !== "replace");
   if (unknown !== undefined) throw new CommandError(`ERR Unknown option given: ${unknown}`);
-  return changeLibraries(session, args, options.length > 0 ? "replace" : "append", args.slice(-1));
+  return changeLibraries(session, args, options.length > 0 ? "replace" : "load", args.slice(-1));
 }
 
 async function deleteLibrary(session: ClientSession, args: Args): Promise<Reply> {

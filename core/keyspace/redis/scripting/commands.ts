@@ -94,7 +94,7 @@ function read(session: Session, [, subject = "", action, text = ""]: Args): Repl
 }
 
 function change(session: Session, [, , action = "", ...rest]: Args): Reply {
-  if (action === "append" || action === "replace" || action === "flush") {
+  if (["load", "append", "replace", "flush"].includes(action)) {
     return loadLibraries(session, action, rest).join(" ");
   }
   if (action !== "delete") throw syntaxError();

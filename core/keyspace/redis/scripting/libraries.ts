@@ -64,7 +64,8 @@ export function readCatalog(context: Context): LibraryInfo[] {
 /**
  * Adds all of the libraries, or none, and returns their names.
  *
- * @param policy for existing libraries: "append" refuses one of the same name, "replace" replaces it, "flush" deletes all
+ * @param policy for existing libraries: "load" and "append" refuse one of the same name, each in Redis' words; "replace"
+ * replaces it; "flush" deletes all
  */
 export function loadLibraries(session: Session, policy: string, codes: readonly string[]): string[] {
   const before = readCatalog(session);
@@ -76,7 +77,7 @@ export function loadLibraries(session: Session, policy: string, codes: readonly 
     const { name, functions } = runtimeFor(session).library(session, sha, code);
     const others = after.filter((library) => library.name !== name);
     if (others.length < after.length && policy !== "replace") {
-      throw new CommandError(`ERR Library '${name}' already exists`);
+      throw new CommandError(`ERR Library ${policy === "load" ? `'${name}'` : name} already exists`);
     }
     for (const library of others) {
       session.spend(1 + (library.functions.length >> 3));
