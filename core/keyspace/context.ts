@@ -63,8 +63,8 @@ export interface Context {
    * are accounted for already. Throws an {@link Abort} when the command has used up its budget.
    */
   spend(units: number): void;
-  /** Sends the message when the command commits. Returns the number of subscribers. */
-  publish(channel: string, message: string): number;
+  /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */
+  publish(channel: string, message: string, isSharded?: boolean): number;
   /** Sends a keyspace notification when the command commits, if one is wanted. `kind` is Redis' class letter, such as `$`. */
   notify(kind: string, event: string, space: number, key: string): void;
   /** Ends this run, and runs the command again when the promise has settled. */

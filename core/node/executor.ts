@@ -5,17 +5,16 @@
 
 import type { KeyView, ReadCommand } from "../keyspace/command.ts";
 import { rowName, RowType } from "../keyspace/rows.ts";
-import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
-import { timeOfUuidV7 } from "../platform/system.ts";
 import type { CommitWaiter } from "../replication/appender.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { Uncommitted } from "../replication/pending.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
-import type { Waiter, WriteIdentity, WriteRequest } from "../replication/write.ts";
+import type { Waiter, WriteRequest } from "../replication/write.ts";
 import { fnv1a32, fnv1a32Binary } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -23,6 +22,7 @@ import type { FileLock } from "../storage/entries/data_files.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { SlotTransactions } from "../txn/slot_transactions.ts";
 import type { Transactions } from "../txn/transactions.ts";
+import { WriteIdValidator } from "./write_ids.ts";
 
 /** A write as a front end hands it in, not yet validated. */
 export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
@@ -50,18 +50,10 @@ const TOO_LATE = new KvError(
   "unavailable",
   "the node was too busy to start before the deadline; nothing was done",
 );
-/**
- * How far the timestamp of a client ID may lie ahead. Once a slot has evicted a client, new clients need higher IDs, so an
- * ID near the maximum would lock them all out.
- */
-const ID_AHEAD_MS_MAX = 10 * 366 * 24 * 3_600_000;
-/** An earlier wall clock is wrong: many machines start at 1970 until they have reached a time server. */
-const LEAST_WALL_MS = Date.UTC(2026, 0);
 
 /** Every operation of a client passes through here, so this is where the limits are enforced. */
 export class Executor {
-  /** The last client ID that passed validation. Most writes of a message share it. */
-  #validClientId: string | undefined;
+  readonly #writeIds: WriteIdValidator;
   readonly #view = new CommittedView();
 
   constructor(
@@ -71,7 +63,9 @@ export class Executor {
     private readonly uncommitted: Uncommitted,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax">,
     private readonly clock: Clock,
-  ) {}
+  ) {
+    this.#writeIds = new WriteIdValidator(clock);
+  }
 
   /** @param mayWait whether the read may wait briefly for a slot that is not being served */
   read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
@@ -87,7 +81,7 @@ export class Executor {
     const { command, value, condition, clientId, sequence, lowestUnfinished, retry, ttlMs } = write;
     const keyBytesMax = command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
     const fault = keyFault(write.key, keyBytesMax) ?? this.#valueFault(value) ?? ttlFault(ttlMs) ??
-      this.#identityFault(write);
+      this.#writeIds.fault(write);
     if (fault !== undefined) return writer.failed(fault);
     const [key, hash] = [readBinary(write.key), fnv1a32(write.key)];
     // Spelled out: a spread would cost more than the rest of this method.
@@ -226,17 +220,6 @@ export class Executor {
       `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
     );
   }
-
-  #identityFault({ clientId, sequence }: WriteIdentity): KvError | undefined {
-    if (clientId === "" && sequence === 0) return undefined;
-    if (clientId !== this.#validClientId) {
-      const fault = clientIdFault(bytesFromBinary(clientId), this.clock.wallMs());
-      if (fault !== undefined) return new KvError("invalid", fault);
-      this.#validClientId = clientId;
-    }
-    if (Number.isSafeInteger(sequence) && sequence >= 1) return undefined;
-    return new KvError("invalid", `the sequence is ${sequence}; it counts a client's writes from 1`);
-  }
 }
 
 interface Read {
@@ -276,16 +259,4 @@ function keyFault(key: Uint8Array, bytesMax: number): KvError | undefined {
 function ttlFault(ttlMs: number): KvError | undefined {
   if (ttlMs <= TTL_MS_MAX) return undefined;
   return new KvError("invalid", `the TTL is ${ttlMs} ms, over the limit of ${TTL_MS_MAX} ms (100 years)`);
-}
-
-function clientIdFault(id: Uint8Array, wallMs: number): string | undefined {
-  if (id.length !== 16) return `the client id has ${id.length} bytes; a UUID has 16`;
-  if (id[6]! >> 4 !== 7 || id[8]! >> 6 !== 2) {
-    return "the client id is not a UUID version 7 (RFC 9562); generate a new one whenever the client starts";
-  }
-  const createdMs = timeOfUuidV7(id);
-  if (createdMs <= Math.max(wallMs, LEAST_WALL_MS) + ID_AHEAD_MS_MAX) return undefined;
-  const [created, now] = [createdMs, wallMs].map((ms) => new Date(ms).toISOString().slice(0, -14));
-  return `the timestamp of the client id is ${created}, but the server's date is ${now}; ` +
-    "correct the clock of the client's machine, and restart the client";
 }

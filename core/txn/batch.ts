@@ -22,7 +22,7 @@ export interface Atomic {
    *
    * @param touched the keys that this call has accessed so far
    */
-  run(context: Context, touched?: () => IteratorObject<RowName>): Uint8Array;
+  run(context: Context, touched: () => IteratorObject<RowName>): Uint8Array;
 }
 
 /**

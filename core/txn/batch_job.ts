@@ -206,7 +206,7 @@ export class BatchJob implements Waiting {
   #replayer(): Waiter {
     const done = (outcome: number) => {
       if (outcome !== Outcome.Replied) return this.#reply(outcome, []);
-      const { slot, identity: { clientId } } = this.batch;
+      const { slot, kind, identity: { clientId } } = this.batch;
       let row: Uint8Array | undefined;
       try {
         row = this.parts.engine.readRow(slot, Space.Replies, clientId)?.value;
@@ -215,7 +215,11 @@ export class BatchJob implements Waiting {
       }
       if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
       this.fail(
-        new KvError("outcome-unknown", "the batch has run, but its reply is no longer kept", { slot }),
+        new KvError(
+          kind === "inquiry" ? "client-forgotten" : "outcome-unknown",
+          "the batch has run, but its reply is no longer kept",
+          { slot },
+        ),
       );
     };
     return { done, failed: (error) => this.fail(error) };

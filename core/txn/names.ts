@@ -3,8 +3,6 @@
 import { GROUP_BIT, groupOf } from "../keyspace/groups.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 
-export { groupOf };
-
 /** A key's `RowName`, or a group: the same with {@link GROUP_BIT} in the space, and the group's prefix for the key. */
 export type Name = string;
 

@@ -1,16 +1,18 @@
 /** One run of a batch: executes its commands on an overlay, within one turn, and says what became of each. */
 
 import { Abort, type Context, Refusal } from "../keyspace/context.ts";
+import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { rangeOf } from "../ring/keys.ts";
 import { errorToDetail } from "../rpc/errors.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Atomic, Batch, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
-import { groupOf, type Name, slotOfName } from "./names.ts";
+import { type Name, slotOfName } from "./names.ts";
 import { type Miss, MISSED, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
@@ -122,7 +124,7 @@ export class Run implements RunHooks {
     rows.next();
     let outcome: Uint8Array | Abort;
     try {
-      outcome = command.run(this.#context);
+      outcome = command.run(this.#context, () => rows.claims.keys());
     } catch (error) {
       // The storage has failed, which concerns the whole batch.
       if (error instanceof KvError) throw error;
@@ -206,11 +208,21 @@ export class Run implements RunHooks {
       nowMs: Math.floor(clock.wallMs()),
       random: () => random.number(),
       spend: (units) => this.spend(units),
-      publish: (channel, message) => {
+      publish: (channel, message, isSharded) => {
         if (this.isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
+        if (channel.length > KEY_BYTES_MAX) {
+          throw new Refusal(
+            "too-large",
+            `the channel has ${channel.length} bytes, over the limit of ${KEY_BYTES_MAX}`,
+          );
+        }
+        const refusal = this.caller.refusal("write", bytesFromBinary(channel));
+        if (refusal !== undefined) {
+          throw new Refusal("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
+        }
         this.spend(2 + (message.length >> 8));
-        this.messages.push((to) => to.publish(channel, message));
-        return subscribers().count(channel);
+        this.messages.push((to) => to.publish(channel, message, isSharded));
+        return subscribers().count(channel, isSharded);
       },
       notify: (kind, event, space, key) => {
         if (subscribers().wants(kind)) this.messages.push((to) => to.notify(kind, event, space, key));

@@ -10,4 +10,11 @@ export const PUBLISH_COMMANDS: readonly RedisCommand[] = [
     group: "pubsub",
     run: (session, [, channel, message]) => session.publish(channel!, message!),
   },
+  {
+    name: "spublish",
+    arity: 3,
+    flags: ["pubsub", "fast", "may_replicate"],
+    group: "pubsub",
+    run: (session, [, channel, message]) => session.publish(channel!, message!, true),
+  },
 ];

@@ -33,7 +33,7 @@ export function atomicOf(unit: RedisUnit): Atomic {
   const run: Atomic["run"] = (context, touched) => {
     const rows = awaited === undefined ? undefined : withoutOtherTypes(context.rows, calls[0] ?? [], awaited);
     const completion = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
-    if (keys.length === 1 && touched?.().every((key) => key === keys[0])) completion.confined = true;
+    if (keys.length === 1 && touched().every((key) => key === keys[0])) completion.confined = true;
     return Completion.encode(completion).finish();
   };
   return { keys, connection, age, stay, run: multi || calls.length > 0 ? run : locate };

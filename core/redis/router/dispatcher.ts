@@ -5,7 +5,7 @@ import type { Cancel, World } from "../../platform/ports.ts";
 import { backoffMs } from "../../platform/system.ts";
 import { REQUEST_BYTES_MAX, UNITS_MAX } from "../../keyspace/redis/unit.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
-import { isTransient, PATIENCE_MS, refusal, tryAgain, unknown } from "./errors.ts";
+import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
 import type { Job } from "./job.ts";
 import type { Link } from "./link.ts";
 import type { Links } from "./links.ts";
@@ -288,7 +288,7 @@ export class Dispatcher {
       this.#cancelSweep?.();
       this.#cancelSweep = undefined;
     }
-    const overdueMs = this.ports.clock.monotonicMs() - PATIENCE_MS;
+    const overdueMs = this.ports.clock.monotonicMs() - this.links.timeoutMs;
     for (const line of this.#active) {
       if (line.progressMs > overdueMs) continue;
       for (const job of line.jobs) {

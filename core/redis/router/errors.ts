@@ -4,9 +4,6 @@ import { CommandError } from "../../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../../platform/bytes.ts";
 import type { KvError } from "../../platform/errors.ts";
 
-/** A command that makes no progress for this long fails. A failover takes less. */
-export const PATIENCE_MS = 5000;
-
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
   return errorOf(code === "forbidden" ? "NOPERM" : "ERR", message);

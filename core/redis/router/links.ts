@@ -9,6 +9,9 @@ import { keyOf, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring
 import { Link, type LinkListener } from "./link.ts";
 import type { Published } from "../../../proto/gen/kv/v1/redis.ts";
 
+/** A failover takes less. */
+const TIMEOUT_MS = 5000;
+
 const UPGRADE_FIRST = new KvError(
   "refused",
   "Redis commands need every server to run this version of kv: finish the upgrade (see kv status)",
@@ -35,6 +38,11 @@ export class Links implements RingListener, LinkListener {
   constructor(private readonly options: ClientOptions) {
     this.#source = new RingSource(options);
     this.#source.start(this);
+  }
+
+  /** A request that makes no progress for this long fails. */
+  get timeoutMs(): number {
+    return this.options.timeoutMs ?? TIMEOUT_MS;
   }
 
   get needsRing(): boolean {

@@ -9,7 +9,7 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Backend, CensusFilter, Done, Lane, LaneListener, Topic, Unit } from "../backend.ts";
 import { type Blocker, Blocking } from "./blocking.ts";
 import { Dispatcher, type Line } from "./dispatcher.ts";
-import { PATIENCE_MS, refusal, tryAgain } from "./errors.ts";
+import { refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
 import { Links } from "./links.ts";
@@ -73,7 +73,10 @@ class Router implements Backend {
         resolve(new Map(found.map(({ name, count }) => [readBinary(name), count])));
       });
     };
-    const cancel = this.clock.after(PATIENCE_MS, () => reject(tryAgain(links.trouble(links.slotOf("")))));
+    const cancel = this.clock.after(
+      this.links.timeoutMs,
+      () => reject(tryAgain(links.trouble(links.slotOf("")))),
+    );
     ask();
     return promise.finally(() => (isOver = true, cancel()));
   }

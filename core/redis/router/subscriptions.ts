@@ -10,7 +10,7 @@ import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Cancel, Clock } from "../../platform/ports.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import type { Done, LaneListener, Topic } from "../backend.ts";
-import { PATIENCE_MS, refusal, tryAgain } from "./errors.ts";
+import { refusal, tryAgain } from "./errors.ts";
 import type { KeyspaceEvents } from "./keyspace_events.ts";
 import type { Link } from "./link.ts";
 import type { Links } from "./links.ts";
@@ -110,7 +110,7 @@ export class Subscriptions {
   }
 
   #change(subscriber: Subscriber | undefined, names: readonly Name[], done: Done<undefined>): void {
-    const cancelTimer = this.clock.after(PATIENCE_MS, () => {
+    const cancelTimer = this.clock.after(this.links.timeoutMs, () => {
       const late = [...this.links.owners].find((link) => (this.#confirmed.get(link) ?? -1) < change.version);
       const reason = late?.lastError?.message ?? (late && `${late.node.address} does not answer`);
       this.#fail(change, tryAgain(reason ?? this.links.trouble(undefined)));

@@ -1,6 +1,7 @@
 /** Commands through a router, on a simulated cluster: batches, order, failovers and outcomes. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { Transport } from "../../../../core/platform/ports.ts";
 import { BatchKind } from "../../../../proto/gen/kv/v1/redis.ts";
 import { textOf } from "../../storage/world.ts";
 import { world } from "./world.ts";
@@ -153,4 +154,21 @@ Deno.test("a router that the slot has forgotten goes on under a new client ID", 
   await call("incr n");
   for (const _ of range(5)) await stage.pass(2), await run(connect(newRouter()).send("incr n"));
   assertEquals(await call("incr n"), "7");
+});
+
+Deno.test("while older servers are in the cluster, commands are refused at once", async () => {
+  const { connect, newRouter, run, transport } = await world();
+  const atLevel2: Transport = {
+    call: (...what) => transport.call(...what),
+    listen: (...what) => transport.listen(...what),
+    close: () => {},
+    stream: (to, method, replies) =>
+      transport.stream(to, method, {
+        ...replies,
+        message: (message) => replies.message({ ...message, level: 2 }),
+      }),
+  };
+  const connection = connect(newRouter({ transport: atLevel2 }));
+  const replies = await run(Promise.all([connection.send("get a"), connection.subscribe("channel", "c")]));
+  for (const reply of replies) assertMatch(reply, /^ERR .*finish the upgrade/);
 });
