@@ -5,6 +5,8 @@ import type { Job } from "./job.ts";
 import type { Links } from "./links.ts";
 
 const REMEMBERED_MAX = 10_000;
+/** A request may name keys of any length. Longer routes are not worth their memory. */
+const ROUTE_BYTES_MAX = 1024;
 /** After this many redirects a job runs where it is. */
 const REDIRECTS_MAX = 2;
 
@@ -57,6 +59,7 @@ function routeOf({ keys: [first = "", second], isScripted, name }: Job): string 
 }
 
 function remember<T>(map: Map<string, T>, key: string, value: T): void {
+  if (key.length > ROUTE_BYTES_MAX) return;
   map.delete(key);
   map.set(key, value);
   if (map.size > REMEMBERED_MAX) map.delete(map.keys().next().value!);
