@@ -299,9 +299,10 @@ export class Dispatcher {
   }
 
   #giveUp(line: Line, job: Job): void {
-    if (job.isWriteInFlight && (job.isLastAttempt || job.patience === "unless-in-flight")) return;
+    if (job.isWriteInFlight && job.patience === "unless-in-flight") return;
+    // One more sweep lets an owner that replies say that nothing was done.
+    if (job.isWriteInFlight && !job.isLastAttempt) return void (job.isLastAttempt = true);
     const reason = this.links.trouble(this.routes.slotFor(job), job.lastReason);
-    job.isLastAttempt = true;
     if (job.isWriteInFlight) return job.report(unknown(reason));
     job.finish(tryAgain(reason));
     this.#wake(line);

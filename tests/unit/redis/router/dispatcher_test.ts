@@ -1,6 +1,8 @@
 /** Commands through a router, on a simulated cluster: batches, order, failovers and outcomes. */
 
+import { createHash } from "node:crypto";
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { resetScripting } from "../../../../core/keyspace/redis/scripting/runtime.ts";
 import type { Transport } from "../../../../core/platform/ports.ts";
 import { BatchKind } from "../../../../proto/gen/kv/v1/redis.ts";
 import { textOf } from "../../storage/world.ts";
@@ -71,6 +73,21 @@ Deno.test("commands reach their owners in batches", async (t) => {
     assertEquals(await exec(["set w2 1", "del w2"]), "aborted");
     assertEquals(await exec([]), "2; nil");
   });
+
+  await t.step(
+    "a script's text goes only to an owner that lacks it, and a redirect is remembered",
+    async () => {
+      await resetScripting();
+      const text = "redis.call('incr', KEYS[1]) return redis.call('incr', 'jobs:mail:id')";
+      const sha = createHash("sha1").update(text).digest("hex");
+      const evaluate = () => run(connect().send(`evalsha ${sha} 1 jobs:mail:wait`, { scripts: [text] }));
+      const replies = [await evaluate(), await evaluate()];
+      const before = batches.length;
+      assertEquals([...replies, await evaluate()], ["1", "2", "3"]);
+      const sent = batches.slice(before).map(({ slot, units }) => [slot, units[0]!.scripts.length]);
+      assertEquals(sent, [[slotOf("jobs:mail:"), 0]]);
+    },
+  );
 
   await t.step("a reply may exceed a message, and a request beyond the limit is refused", async () => {
     const [keys, value] = [keysBeside("big", "big", 6), "v".repeat(1 << 20)];
@@ -171,4 +188,15 @@ Deno.test("while older servers are in the cluster, commands are refused at once"
   const connection = connect(newRouter({ transport: atLevel2 }));
   const replies = await run(Promise.all([connection.send("get a"), connection.subscribe("channel", "c")]));
   for (const reply of replies) assertMatch(reply, /^ERR .*finish the upgrade/);
+});
+
+Deno.test("a write that needs a key of an unavailable slot is TRYAGAIN, since its own slot replies", async () => {
+  const { call, stage } = await world({ copies: 1 });
+  const keys = range(40).map((i) => `k${i}`).sort((a, b) =>
+    stage.cluster.slotOf(a) - stage.cluster.slotOf(b)
+  );
+  const [here, away] = [keys[0]!, keys.find((key) => stage.ownerOf(key) !== stage.ownerOf(keys[0]!))!];
+  stage.ownerOf(away).pause();
+  assertMatch(await call(`incr ${here}; incr ${away}`), /^TRYAGAIN /);
+  assertEquals(await call(`get ${here}`), "nil");
 });
