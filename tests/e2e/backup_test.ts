@@ -52,7 +52,7 @@ Deno.test("backup: all keys come back in a new cluster, and no version does", as
   );
   const { ttlMs } = JSON.parse((await run(["get", "soon", "--output", "json"])).out);
   assert(ttlMs > 60_000 && ttlMs <= 600_000, `${ttlMs}`);
-  // Somebody else gets the lock. Its version must not be the one that bob still knows.
+  // Another client acquires the lock. Its version must differ from the one that bob still has.
   assertEquals((await run(["put", "lock", "carol"])).code, 0);
   for (let version = lockVersion; version < lockVersion + 3; version++) {
     assertEquals((await run(["put", "lock", "bob", "--if-version", `${version}`])).code, 1);

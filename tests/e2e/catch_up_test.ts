@@ -1,4 +1,7 @@
-/** A standby copies a data node with many keys: what it tells of it, and how little it fetches when it was there before. */
+/**
+ * A standby catches up with a data node that has many keys: the progress that it reports, and how little it fetches
+ * after a restart.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Client } from "../../core/client/api.ts";
@@ -11,7 +14,7 @@ import { Ensemble } from "./harness/zookeepers.ts";
 const KEYS = 400_000;
 const AT_ONCE = 2000;
 const VALUE = "v".repeat(100);
-/** Makes each transfer here take longer than the 2 s after which a node tells of it. */
+/** Makes each transfer here take longer than the 2 s after which a node logs its progress. */
 const TRANSFER_BYTES_PER_SECOND = 4 << 20;
 
 async function putKeys(client: Client, count: number, value = VALUE): Promise<void> {
@@ -34,12 +37,12 @@ function told({ process: { err } }: Server, words: string, field: string): numbe
   return lines.flatMap((line) => new RegExp(` ${field}=([\\d.]+)`).exec(line)?.[1] ?? []).map(Number);
 }
 
-/** Bytes of whole copies that came, by its last words. */
+/** The bytes received as snapshots, according to its last log message. */
 async function bytesFetched(server: Server): Promise<number> {
   return await eventually("it says that it has caught up", () => told(server, "caught up", "bytes").at(-1));
 }
 
-Deno.test("a standby tells how it catches up, goes on where it was, and fetches what it lacks", async (t) => {
+Deno.test("a standby reports its catch-up, resumes it, and fetches only what it lacks", async (t) => {
   await using folder = await TempFolder.make();
   await using ensemble = await Ensemble.start(folder.path, 1);
   const nodeFlags = ["--transfer-bytes-per-second", String(TRANSFER_BYTES_PER_SECOND)];
@@ -51,7 +54,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
   const [owner] = cluster.dataNodes;
   let whole = 0;
 
-  await t.step("bytes, slots and time to go, on standard error and by kv status", async () => {
+  await t.step("bytes, slots and remaining time, on standard error and in kv status", async () => {
     const transfer = await eventually("a transfer is under way", async () => {
       const status = await statusOf(observer, owner!);
       const transfer = status?.followers[0]?.transfer;
@@ -64,7 +67,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
     whole = await bytesFetched(standby);
     assert(whole > KEYS * VALUE.length, `${whole}`);
     const left = told(standby, "catching up", "bytesLeft");
-    // Many slots come together, so two lines may tell the same.
+    // Many slots arrive together, so two lines may show the same figures.
     assert(left.length >= 3 && left.every((bytes, i) => i === 0 || bytes <= left[i - 1]!), `${left}`);
     assert(left.at(-1)! < left[0]!, `${left}`);
     const slots = told(standby, "catching up", "slotsLeft");
@@ -73,7 +76,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
     console.log(`all: ${whole} bytes; left ${left}; slots ${slots}`);
   });
 
-  await t.step("back after a restart it gets only the records that it lacks", async () => {
+  await t.step("after a restart it gets only the records that it lacks", async () => {
     await standby.process.kill();
     await putKeys(observer.client, AT_ONCE, "short");
     standby.startAgain();
@@ -82,7 +85,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
     assertEquals(told(standby, "catching up", "bytes"), [], standby.process.err);
   });
 
-  await t.step("back after the owner's restart too, it gets no value twice", async () => {
+  await t.step("after the owner has restarted too, it gets no value twice", async () => {
     await standby.process.kill();
     await putKeys(observer.client, AT_ONCE, "other");
     owner!.process.signal("SIGTERM");
@@ -97,7 +100,7 @@ Deno.test("a standby tells how it catches up, goes on where it was, and fetches 
     assert(bytes < whole - KEYS * VALUE.length * 0.9, `${bytes} of ${whole}`);
   });
 
-  await t.step("killed in the middle it goes on with the slots that it does not have", async () => {
+  await t.step("killed halfway, it resumes with the slots that it lacks", async () => {
     await standby.process.kill();
     const second = await cluster.addStandby();
     await eventually(

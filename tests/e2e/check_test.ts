@@ -37,7 +37,7 @@ Deno.test("kv bench check", async (t) => {
     assertMatch(run.out, /\nverdict: passed\n$/);
   });
 
-  await t.step("nobody answers: exit code 3", async () => {
+  await t.step("no server replies: exit code 3", async () => {
     const { code, out } = await runKv(["bench", "check", "--addr", "127.0.0.1:1", "--timeout-ms", "700"]);
     assertEquals([code, out], [3, ""]);
   });

@@ -58,14 +58,14 @@ Deno.test("commands without a cluster", async (t) => {
     assertEquals(code, 3);
     assertMatch(err, /no server answers at 127\.0\.0\.1:1 /);
   });
-  await t.step("bytes that are no text are refused, and not stored as others", async () => {
+  await t.step("arguments that are not UTF-8 are refused, and not stored as other bytes", async () => {
     const { code, err } = await runKv(["get"], { via: ["sh", "-c", '"$0" "$@" "$(printf "k\\377")"'] });
     assertEquals(code, 2);
     assertMatch(err, /not UTF-8/);
   });
 });
 
-Deno.test("a cluster that cannot print goes on; a command whose reader has gone ends", async () => {
+Deno.test("a cluster that cannot print keeps running; a command whose output is closed exits", async () => {
   await using folder = await TempFolder.make();
   await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`], {
     via: ["sh", "-c", 'exec "$0" "$@" > /dev/full'],
@@ -131,12 +131,15 @@ Deno.test("commands on a cluster", async (t) => {
     const masters = (text: string) => text.match(/^master \S+ (active|waiting)/gm)?.sort();
     assertEquals(masters(told.out), masters(out), "a data node tells the masters");
   });
-  await t.step("status: a first address that accepts and never answers makes nobody dead", async () => {
-    using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    const first = `127.0.0.1:${(silent.addr as Deno.NetAddr).port}`;
-    const { code, out } = await runKv(["status", "--addr", `${first},${addr}`, "--timeout-ms", "2000"]);
-    assertEquals(code, 0, out);
-    assertMatch(out, new RegExp(`^verdict: degraded\\n.* not ${first}, which hangs$`, "m"));
-    assertEquals(out.match(/^data .* label (0|68),/gm)?.length, 2, out);
-  });
+  await t.step(
+    "status: a first address that accepts but never replies does not make other servers look dead",
+    async () => {
+      using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+      const first = `127.0.0.1:${(silent.addr as Deno.NetAddr).port}`;
+      const { code, out } = await runKv(["status", "--addr", `${first},${addr}`, "--timeout-ms", "2000"]);
+      assertEquals(code, 0, out);
+      assertMatch(out, new RegExp(`^verdict: degraded\\n.* not ${first}, which hangs$`, "m"));
+      assertEquals(out.match(/^data .* label (0|68),/gm)?.length, 2, out);
+    },
+  );
 });

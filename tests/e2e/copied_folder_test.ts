@@ -1,4 +1,4 @@
-/** Somebody copies the folder of a data node, and starts another one on the copy. Nothing may be lost by that. */
+/** An operator copies the directory of a data node, and starts a second node on the copy. No data may be lost. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
@@ -9,7 +9,7 @@ import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = 1000;
 
-Deno.test("a copy of a data node's folder is refused while the original runs, and nothing is lost", async () => {
+Deno.test("a copy of a data node's directory is refused while the original runs, and nothing is lost", async () => {
   await using folder = await TempFolder.make();
   await using ensemble = await Ensemble.start(folder.path, 1);
   await using cluster = await Cluster.start({

@@ -28,7 +28,7 @@ Deno.test("a cluster with TLS admits only its users, and only to their keys", as
     assertEquals(code, 0, err);
   };
 
-  await t.step("a stranger hears at once what is missing", async () => {
+  await t.step("an unauthenticated client gets an immediate error that names what is missing", async () => {
     const { code, err } = await runKv(["get", "a", "--addr", addr]);
     assertEquals(code, 3);
     assertMatch(err, /because it uses TLS: set KV_TLS/);
@@ -66,7 +66,7 @@ Deno.test("a cluster with TLS admits only its users, and only to their keys", as
     await session.close();
     certificates.close();
   });
-  await t.step("a user that is removed is out, and its watch ends", async () => {
+  await t.step("a removed user is refused, and its watch ends", async () => {
     const tls = ["env", `KV_TLS=${certs}/alice`];
     await using watch = new KvProcess(["watch", "a/", "--addr", addr], { via: tls });
     await watch.line(/a\/1/);

@@ -108,29 +108,32 @@ Deno.test("under load", async (t) => {
     }
   });
 
-  await t.step("a folder in use is refused with a clear error", async () => {
+  await t.step("a directory in use is refused with a clear error", async () => {
     const { args } = cluster.dataNodes[0]!;
     await using twin = new KvProcess([...args, "--zk", ensemble.addresses, "--root", cluster.root]);
     assertEquals(await twin.ended(), 6, twin.err);
     assert(twin.err.includes(`${folder.path}/data0`), twin.err);
   });
 
-  await t.step("a signal ends a node in good order, a second one at once; both keep its data", async () => {
-    using client = openClient(cluster.masterAddresses);
-    const [node] = cluster.dataNodes;
-    const { ref } = (await client.ring()).nodes.find(({ address }) => address === node!.address)!;
-    for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
-      // A stopped process gets all of them at once, when it goes on.
-      node!.process.signal("SIGSTOP");
-      for (const signal of signals) node!.process.signal(signal);
-      node!.process.signal("SIGCONT");
-      assertEquals(await node!.process.ended(), signals.length === 1 ? 0 : 130);
-      await cluster.restart(node!);
-      assertEquals((await client.ring()).nodes.some((each) => each.ref.id === ref.id), true);
-      await using load = new Load(client);
-      await load.more(SOME);
-      await load.stop();
-      assertEquals(load.failures, []);
-    }
-  });
+  await t.step(
+    "one signal shuts a node down gracefully, a second one at once; both keep its data",
+    async () => {
+      using client = openClient(cluster.masterAddresses);
+      const [node] = cluster.dataNodes;
+      const { ref } = (await client.ring()).nodes.find(({ address }) => address === node!.address)!;
+      for (const signals of [["SIGTERM"], ["SIGTERM", "SIGINT"]] as const) {
+        // A stopped process gets all of them at once, when it resumes.
+        node!.process.signal("SIGSTOP");
+        for (const signal of signals) node!.process.signal(signal);
+        node!.process.signal("SIGCONT");
+        assertEquals(await node!.process.ended(), signals.length === 1 ? 0 : 130);
+        await cluster.restart(node!);
+        assertEquals((await client.ring()).nodes.some((each) => each.ref.id === ref.id), true);
+        await using load = new Load(client);
+        await load.more(SOME);
+        await load.stop();
+        assertEquals(load.failures, []);
+      }
+    },
+  );
 });

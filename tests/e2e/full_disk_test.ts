@@ -6,7 +6,7 @@ import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
 const isRoot = Deno.uid() === 0;
 const VALUE = new Uint8Array(512 * 1024).fill(0x76);
 
-/** A file system in memory, mounted below a temporary folder. */
+/** A file system in memory, mounted below a temporary directory. */
 class SmallDisk implements AsyncDisposable {
   private constructor(readonly folder: TempFolder, readonly path: string) {}
 
@@ -31,7 +31,7 @@ async function command(name: string, args: string[]): Promise<void> {
 
 const LIMITS = ["--segment-bytes", "2097152", "--checkpoint-bytes", "2097152", "--reserve-bytes", "2097152"];
 
-/** Takes all room that is left. */
+/** Fills the remaining disk space. */
 async function takeAllRoom(path: string): Promise<void> {
   using file = await Deno.create(path);
   const bytes = new Uint8Array(64 * 1024);
@@ -45,7 +45,7 @@ async function takeAllRoom(path: string): Promise<void> {
 for (const toTheLastByte of [false, true]) {
   const how = toTheLastByte ? "filled to the last byte by others" : "filled by writes, down to the reserve";
   Deno.test({
-    name: `full disk, ${how}: writes are refused, reads go on, nothing is lost, room ends it`,
+    name: `full disk, ${how}: writes are refused, reads continue, nothing is lost, and free space ends it`,
     ignore: !isRoot,
     fn: () => fillAndMakeRoom(toTheLastByte),
   });
@@ -75,7 +75,7 @@ async function fillAndMakeRoom(toTheLastByte: boolean): Promise<void> {
     assert(await fill(addr) < 40);
     assertEquals((await runKv(["get", "key-0", "--raw", "--addr", addr])).out.length, VALUE.length);
     const status = await eventually("kv status tells of it", async () => {
-      // A checkpoint may have given back some room.
+      // A checkpoint may have freed some space.
       await fill(addr);
       const told = await runKv(["status", "--addr", addr]);
       return told.code === 3 ? told : undefined;
@@ -87,7 +87,7 @@ async function fillAndMakeRoom(toTheLastByte: boolean): Promise<void> {
     await Deno.remove(ballast);
     const again = await runKv(["put", "after", "1", "--addr", addr]);
     assertEquals(again.code, 0, again.err);
-    // Copies that had no room for a write were given up, and come back.
+    // Replicas without space for a write were dropped, and are rebuilt.
     await eventually("all is well", async () => (await runKv(["status", "--addr", addr])).code === 0);
     await up.kill();
   }

@@ -28,7 +28,7 @@ Deno.test("data nodes come and go under load", async (t) => {
   await inSync(observer, cluster.nodes, 3);
   await keys.fill(KEYS);
 
-  /** Takes the step under load: no promise is broken, and every key that is there is found. */
+  /** Runs the step under load: no guarantee is violated, and every existing key is found. */
   const step = (name: string, change: () => Promise<void>) =>
     t.step(name, async () => {
       const load = { addr, rate: CHECKED_PER_SECOND, seconds: 600, output: "json" };
@@ -76,7 +76,7 @@ Deno.test("data nodes come and go under load", async (t) => {
     await inSync(observer, cluster.nodes.filter((node) => node !== second), 2);
   });
 
-  await step("it joins again on its old folder", async () => {
+  await step("it joins again on its old directory", async () => {
     await cluster.restart(second);
     await inSync(observer, cluster.nodes, 2);
   });

@@ -1,4 +1,4 @@
-/** Real processes, each on a network host of its own: what cuts do, and that they heal. */
+/** Real processes, each in its own network namespace: the effects of partitions, and recovery from them. */
 
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
@@ -8,7 +8,7 @@ import { networkTest } from "./harness/network.ts";
 import { eventually, runKv, TempFolder } from "./harness/process.ts";
 import { ZooKeepers } from "./harness/zookeepers.ts";
 
-networkTest("processes that are cut off", import.meta.url, async (network, t) => {
+networkTest("network partitions", import.meta.url, async (network, t) => {
   await using folder = await TempFolder.make();
   await using ensemble = await ZooKeepers.start(network, folder.path);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, network });
@@ -42,7 +42,7 @@ networkTest("processes that are cut off", import.meta.url, async (network, t) =>
     await observer.client.put("after", "the change of masters");
   });
 
-  await t.step("a one-way cut between two hosts leaves the others as they are", async () => {
+  await t.step("a one-way partition between two hosts leaves the others as they are", async () => {
     const [from, to] = [cluster.dataNodes[0]!, ensemble.members[0]!];
     from.host!.block(to.host);
     await observer.client.put("c", "on the first data node");

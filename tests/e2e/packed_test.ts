@@ -13,7 +13,7 @@ async function firstBytes(path: string, length: number): Promise<string> {
   return new TextDecoder().decode(bytes);
 }
 
-/** Runs it with nothing in its environment but a cache folder. */
+/** Runs it with nothing in its environment but a cache directory. */
 async function version(program: string, cache: string) {
   const command = new Deno.Command(program, {
     args: ["--version"],
@@ -25,7 +25,7 @@ async function version(program: string, cache: string) {
 }
 
 Deno.test({
-  name: "packed: starts in an empty environment, also twice at once, and keeps one private folder",
+  name: "packed: starts in an empty environment, also twice at once, and keeps one private directory",
   ignore: !packed,
   async fn() {
     await using folder = await TempFolder.make();
@@ -42,7 +42,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "packed: a damaged file is refused and leaves nothing that would be run",
+  name: "packed: a corrupt file is refused and leaves nothing that would be run",
   ignore: !packed,
   async fn() {
     await using folder = await TempFolder.make();
@@ -98,7 +98,7 @@ Deno.test("packed: of many first starts at once, none takes from another what it
   }
 });
 
-Deno.test("packed: what is missing from the cache folder is put there again", async () => {
+Deno.test("packed: what is missing from the cache directory is put there again", async () => {
   await using folder = await TempFolder.make();
   const program = await packLittle(folder.path);
   const whole = { code: 0, out: "kv 1\n", err: "" };
@@ -130,7 +130,7 @@ Deno.test({
   },
 });
 
-/** Name of the one folder that was unpacked. */
+/** Name of the one directory that was unpacked. */
 function hashIn(cache: string): string {
   return [...Deno.readDirSync(`${cache}/kv`)][0]!.name;
 }

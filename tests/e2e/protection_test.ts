@@ -1,4 +1,4 @@
-/** Nodes die, and come back or not: in the end every slot has its copies again. */
+/** Nodes die, and restart or not: in the end every slot has all its replicas again. */
 
 import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
@@ -33,7 +33,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
   const before = placesIn(await observer.client.ring());
 
   for (const server of [...cluster.nodes, ...cluster.nodes]) {
-    await t.step(`${server.name}: all is as before, with ${COPIES} copies of each slot`, async () => {
+    await t.step(`${server.name}: all is as before, with ${COPIES} replicas of each slot`, async () => {
       const { version } = await observer.client.ring();
       await server.process.kill();
       await eventually(
@@ -47,7 +47,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
   }
 
   await t.step(
-    "a restart of all, one after the other: no operation fails, and two copies stay in sync",
+    "a rolling restart: no operation fails, and two replicas stay in sync",
     async () => {
       await using load = new Load(observer.client);
       await load.more(SOME);
@@ -69,7 +69,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
   });
 });
 
-Deno.test("four data nodes alone: both nodes with copies of a slot go for good, one after the other", async () => {
+Deno.test("four data nodes without standbys: both nodes with replicas of a slot die for good, one after the other", async () => {
   const copies = 2;
   await using folder = await TempFolder.make();
   await using ensemble = await Ensemble.start(folder.path, 1);

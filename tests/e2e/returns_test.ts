@@ -1,4 +1,4 @@
-/** A node comes back with less than it had. Another one has everything, so nothing may be lost. */
+/** A node restarts with less data than it had. Another one has everything, so nothing may be lost. */
 
 import { assertEquals } from "@std/assert";
 import { cpSync, rmSync } from "node:fs";
@@ -40,7 +40,7 @@ async function startPair(nodeFlags: readonly string[] = []) {
   };
 }
 
-/** Power fails, after all keys got the value "after". The folder of `node` is put back from before that. */
+/** Power fails after all keys got the value "after". The directory of `node` is restored to an earlier state. */
 async function loseNewest(
   { folder, cluster, client, owner, standby, untilInSync }: Awaited<ReturnType<typeof startPair>>,
   node: Server,
@@ -77,7 +77,7 @@ Deno.test("power fails, and the log of the data node has lost its end: its stand
   assertEquals(KEYS.filter((_, i) => found[i] === undefined), []);
 });
 
-Deno.test("power fails, and the standby comes back first, on an older folder: it waits for the data node", async () => {
+Deno.test("power fails, and the standby comes back first, on an older directory: it waits for the data node", async () => {
   await using pair = await startPair();
   const { client, owner, standby } = pair;
   await loseNewest(pair, standby);
@@ -94,7 +94,7 @@ Deno.test("power fails, and the standby comes back first, on an older folder: it
   assertEquals(KEYS.filter((_, i) => text.decode(found[i]?.value) !== "after"), []);
 });
 
-Deno.test("the only copy that comes back in time is an older one: what the other has is kept, and brought back", async () => {
+Deno.test("the only replica that returns in time is stale: the other's writes are quarantined, and brought back", async () => {
   await using pair = await startPair(["--wait-for-copies-ms", "1000"]);
   const { cluster, client, owner, standby, untilInSync } = pair;
   await loseNewest(pair, owner);

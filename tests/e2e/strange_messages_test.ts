@@ -1,4 +1,4 @@
-/** Programs of others send messages that nobody would expect. Each gets an answer that can be read, and no server ends. */
+/** Third-party clients send unexpected messages. Each gets a decodable reply, and no server exits. */
 
 import { assertEquals } from "@std/assert";
 import { KvProcess, TempFolder } from "./harness/process.ts";
@@ -39,7 +39,7 @@ function strange<T>(message: T, random: SeededRandom): T {
   return other(message) as T;
 }
 
-/** The methods for programs, each with a message that makes sense. */
+/** The client-facing methods, each with a valid message. */
 function requests() {
   const [key, value] = [BYTES[1]!, BYTES[3]!];
   const clientId = new Uint8Array(16);
@@ -90,7 +90,7 @@ function stream(
   });
 }
 
-Deno.test("strange messages: each gets an answer that can be read, and no server ends", async () => {
+Deno.test("unexpected messages: each gets a decodable reply, and no server exits", async () => {
   const seed = systemRandom.uuid();
   const random = new SeededRandom(seed);
   await using folder = await TempFolder.make();

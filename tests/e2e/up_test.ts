@@ -176,7 +176,7 @@ Deno.test("kv up --zookeeper: killed, its processes end by themselves and keep t
     await using up = new KvProcess(args);
     const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
     assertEquals(code, 0, err);
-    // The master, too, has these addresses among its words; the ensemble itself has not.
+    // The master, too, has these addresses among its arguments; the ensemble itself has not.
     const processes = () => running(ensemble.addresses);
     assertEquals((await processes()).length, 4, "kv up, a master, two data nodes");
     await up.kill();
@@ -192,7 +192,10 @@ Deno.test("kv up --zookeeper: killed, its processes end by themselves and keep t
   });
 });
 
-/** The processes, below /proc, that have this text among their words. By grep, which any machine has and may read there. */
+/**
+ * The processes, below /proc, that have this text among their arguments. By grep, which any machine has and may
+ * read there.
+ */
 async function running(text: string): Promise<string[]> {
   const script = 'printf "%s" "$TEXT" | grep -lsF -f - /proc/[0-9]*/cmdline';
   const { stdout } = await new Deno.Command("sh", { args: ["-c", script], env: { TEXT: text } }).output();

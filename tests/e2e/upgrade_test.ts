@@ -1,4 +1,4 @@
-/** The servers of a cluster are replaced in turn by those of a newer version, while programs read and write. */
+/** The servers of a cluster are replaced in turn by those of a newer version, while clients read and write. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync, existsSync, symlinkSync } from "node:fs";

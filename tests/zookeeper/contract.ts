@@ -18,13 +18,13 @@ export interface Subject extends AsyncDisposable {
   readonly world: LockWorld;
   /** A path below which this test alone works; it exists. */
   readonly root: string;
-  /** Has the servers end the session as if its client had been silent. */
+  /** Makes the servers expire the session, as if its client had been silent. */
   expire(session: Session): Promise<void>;
   /**
-   * Breaks connections at random moments, calls under way included, until called with false; absent: cannot be done.
+   * Breaks connections at random moments, calls in flight included, until called with false; absent: cannot be done.
    */
   readonly disturb?: (on: boolean) => void;
-  /** Lets virtual time go on until the test is done. */
+  /** Advances virtual time until the test is done. */
   drive<T>(test: Promise<T>): Promise<T>;
 }
 
@@ -64,7 +64,7 @@ export function hint(): { changed: () => void; called: Promise<void> } {
   return { changed: resolve, called: promise };
 }
 
-/** Looks until `found`, woken by watches; a read may be a moment old. */
+/** Polls until `found`, woken by watches; a read may be slightly stale. */
 export async function eventually(look: (changed: () => void) => Promise<boolean>): Promise<void> {
   for (;;) {
     const { changed, called } = hint();
@@ -154,7 +154,7 @@ export function coordinatorContract(name: string, setUp: SetUp): void {
     await session.close();
   });
 
-  test("of many that compare the same version one wins", async ({ coordinator, root }) => {
+  test("of many concurrent writes with the same expected version, one wins", async ({ coordinator, root }) => {
     const sessions = await Promise.all(Array.from({ length: 5 }, () => coordinator.open()));
     await sessions[0]!.create(`${root}/a`, "", "persistent");
     const results = await Promise.allSettled(
@@ -302,7 +302,7 @@ export function coordinatorContract(name: string, setUp: SetUp): void {
     const count = () => void calls++;
     for (let i = 0; i < 20; i++) await watcher.get(`${root}/a`, count);
     for (let i = 0; i < 3; i++) await writer.set(`${root}/a`, "x", i);
-    // What is told in order arrives in order: once the last change is seen, the first was told.
+    // Notifications arrive in order: once the last change is seen, the first was delivered.
     await eventually(async (changed) => (await watcher.get(`${root}/a`, changed))?.stat.version === 3);
     assertEquals(calls <= 1, true);
     await writer.close();

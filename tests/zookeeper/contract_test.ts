@@ -32,7 +32,7 @@ class ProxiedCoordinator implements Coordinator {
     let session: Session | undefined;
     try {
       session = await zookeeperCoordinator({ servers: [proxy.address], ...limits, ...world }).open();
-      // Its server may lag behind: the answer to a transaction comes after all that was committed before.
+      // Its server may lag behind: the reply to a transaction comes after all that was committed before.
       await session.transaction([{ kind: "check", path: this.root }]);
       this.proxies.set(session.id, proxy);
       return session;
@@ -53,7 +53,7 @@ class ProxiedCoordinator implements Coordinator {
     proxy.cut(false);
   }
 
-  /** Breaks a connection every 100 ms, half of them after losing answers for a while. */
+  /** Breaks a connection every 100 ms, half of them after dropping replies for a while. */
   disturb(): () => void {
     return systemClock.every(100, () => {
       const proxies = [...this.proxies.values()];

@@ -29,7 +29,7 @@ export function lockContract(name: string, setUp: SetUp): void {
     await Promise.all(sessions.map((session) => session.close()));
   });
 
-  test("one that waits may give up, at any moment", async ({ coordinator, root, world }) => {
+  test("a waiter may give up at any moment", async ({ coordinator, root, world }) => {
     const session = await coordinator.open();
     const lockPath = `${root}/lock`;
     const held = new LockRequest(session, world, lockPath, "held");
@@ -130,8 +130,7 @@ async function takeTurn(subject: Subject, lockPath: string, counter: string, nam
 }
 
 async function addOnce(session: Session, lock: LockRequest, counter: string, name: string): Promise<void> {
-  // Reads may be old, and the write may have been carried out though its answer was lost: look again until it is
-  // there.
+  // Reads may be stale, and the write may have been applied although its reply was lost: poll until it is there.
   for (;;) {
     const node = await session.get(counter);
     assert(node !== undefined);
@@ -160,7 +159,7 @@ async function retried<T>(world: LockWorld, action: () => Promise<T>): Promise<T
   }
 }
 
-/** No node of any request stays in the line. All go with their sessions at the latest. */
+/** No request leaves its znode in the queue. At the latest, each is removed with its session. */
 async function eventuallyEmpty(world: LockWorld, session: Session, lockPath: string): Promise<void> {
   while ((await retried(world, () => session.children(lockPath))).length > 0) await world.clock.sleep(50);
 }

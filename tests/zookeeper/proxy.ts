@@ -30,9 +30,7 @@ export class Proxy implements AsyncDisposable {
     for (const link of this.#links) link.close();
   }
 
-  /**
-   * From now on the answers of the servers are lost; what clients send still arrives. For present connections only.
-   */
+  /** From now on the servers' replies are dropped; client requests still arrive. For existing connections only. */
   loseAnswers(): void {
     for (const link of this.#links) link.deaf = true;
   }

@@ -132,7 +132,7 @@ Deno.test("restore: users come back, and never have more rights on the way", asy
   assertEquals((await source.ring()).users, [changed, BOSS]);
 });
 
-Deno.test("backup: a non-admin is told that the users are missing", async () => {
+Deno.test("backup: a non-admin is warned that the users are missing", async () => {
   const source = new MemoryCluster();
   source.admin.copies = () => Promise.reject(new KvError("forbidden", "for admins"));
   await using backup = await backupOf(source);

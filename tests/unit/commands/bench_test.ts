@@ -81,7 +81,7 @@ Deno.test("concurrent: a writer and three numbered readers, then the dump", asyn
   assertStringIncludes(after!, "    key: bench:os value: 97 label: 5\n");
 });
 
-Deno.test("an operation that fails is printed with its error, the rest is done, and the exit code tells", async () => {
+Deno.test("an operation that fails is printed with its error, the others run, and the exit code shows it", async () => {
   const client = await withKeys();
   client.failing.set("bench:ca", new KvError("unavailable", "slot 76 is unavailable"));
   const { code, stdout } = await kv(client, ["bench", "sequential"]);
@@ -96,7 +96,7 @@ Deno.test("an operation that fails is printed with its error, the rest is done, 
   assertEquals([both.code, both.stderr], [6, "no dump\n"], "the first error counts");
 });
 
-/** A clock that stands still but for sleeping, and for `operationMs` at each look. */
+/** A clock that advances only by sleeping, and by `operationMs` at each reading. */
 function steppingClock(operationMs: number): Clock {
   let nowMs = 0;
   const unused = () => {
@@ -145,7 +145,7 @@ Deno.test("crazyloop prints each outcome and a running tally, up to its count", 
   assertMatch(printed, /\noperations: 11 errors: 0 longest pause: \d+ ms\nput key/);
 });
 
-Deno.test("crazyloop: a pause lasts from the first failed try to the next success", async () => {
+Deno.test("crazyloop: a pause lasts from the first failed attempt to the next success", async () => {
   const client = new FakeClient();
   for (const key of ["bench:ds", "bench:ca"]) client.failing.set(key, new KvError("unavailable", "down"));
   const { tally } = await loop(client, steppingClock(0), { count: 4 });
@@ -153,7 +153,7 @@ Deno.test("crazyloop: a pause lasts from the first failed try to the next succes
   assertEquals(tallyText(tally), "operations: 4 errors: 2 longest pause: 200 ms\n");
 });
 
-Deno.test("crazyloop ends with its time, and when it is stopped", async () => {
+Deno.test("crazyloop ends after its duration, and when it is stopped", async () => {
   assertEquals((await loop(new FakeClient(), steppingClock(0), { seconds: 1 })).tally.operations, 10);
   const stopped = await loop(new FakeClient(), steppingClock(0), {}, Promise.resolve());
   assertEquals(stopped.tally.errors, 0);
@@ -199,7 +199,7 @@ for (
   });
 }
 
-/** `kv bench check` against clusters that are sound, and against some that are not: each must be convicted of its fault. */
+/** `kv bench check` against correct clusters, and against faulty ones, whose faults it must detect. */
 
 const OPTIONS: RunOptions = {
   rate: 3000,
@@ -234,7 +234,7 @@ abstract class Faulty extends FakeClient {
     return ++this.puts % 10 === 0 ? this.fault(key, value, options) : super.put(key, value, options);
   }
 
-  /** A put that is carried out as it should be. */
+  /** A put that is executed correctly. */
   carryOut(key: string, value: string, options?: WriteOptions): Promise<WriteResult> {
     return super.put(key, value, options);
   }
@@ -261,7 +261,7 @@ class Doubling extends Faulty {
 }
 
 class Stale extends FakeClient {
-  /** By key, what a put that has been answered has replaced. */
+  /** By key, the value that an acknowledged put has replaced. */
   readonly #before = new Map<string, Listed>();
   #gets = 0;
   #stale = 0;
@@ -282,7 +282,7 @@ class Stale extends FakeClient {
   }
 }
 
-/** Answers those who ask by an old ring as if nothing had been written, or refuses. */
+/** Replies to requests with an old ring as if nothing had been written, or refuses them. */
 class Deposed extends FakeClient {
   constructor(private readonly refuses: boolean) {
     super();
@@ -296,7 +296,7 @@ class Deposed extends FakeClient {
   }
 }
 
-/** Leaves out a change now and then. */
+/** Drops a change now and then. */
 class Silent extends FakeClient {
   override watch(what: Parameters<FakeClient["watch"]>[0]): ReturnType<FakeClient["watch"]> {
     const changes = super.watch(what);
@@ -317,7 +317,7 @@ class FailingAfterAll extends Faulty {
   }
 }
 
-/** Sound: every other write that it knows nothing of happens, some of them later. */
+/** Correct: every second write with an unknown outcome is applied, some of them later. */
 class Forgetful extends Faulty {
   #adds = 0;
 
@@ -334,7 +334,7 @@ class Forgetful extends Faulty {
   }
 }
 
-Deno.test("check: a sound cluster passes, at the rate asked for, and is left without the keys", async () => {
+Deno.test("check: a correct cluster passes, at the rate asked for, and is left without the keys", async () => {
   const client = new FakeClient();
   const { verdict, kept } = await run(client);
   assertEquals([verdict.outcome, verdict.unread, verdict.keys, verdict.failed], ["passed", 0, 20, 0]);
@@ -342,7 +342,7 @@ Deno.test("check: a sound cluster passes, at the rate asked for, and is left wit
   assertEquals(asked.length, verdict.operations);
   assert(asked.length < kept.length, "some values go by themselves");
   const ofLoad = asked.filter(({ client }) => client !== "list" && client !== "last").length;
-  // Fewer than 900 where the machine is so busy that the load stands still for long.
+  // Fewer than 900 where the machine is so busy that the load stalls for long.
   assert(ofLoad > 600 && ofLoad <= 902, `${ofLoad} operations`);
   assert(verdict.told! > 100, `${verdict.told} changes told`);
   assertEquals(
@@ -363,27 +363,27 @@ Deno.test("check: the keys are left when that is asked for", async () => {
   assert(client.entries.size > 0);
 });
 
-Deno.test("check: a watch that leaves out changes is convicted", async () => {
+Deno.test("check: a watch that drops changes is detected", async () => {
   const { verdict } = await run(new Silent());
   assertEquals([verdict.outcome, Object.values(verdict.violations)], ["violated", [0, 0, 0, 0]]);
   assertMatch(verdict.mistold[0]!.reason, /^version \d+ was (skipped before version \d+|never reported)$/);
 });
 
-Deno.test("check: a cluster that loses writes is convicted", async () => {
+Deno.test("check: a cluster that loses writes is detected", async () => {
   const { verdict } = await run(new Losing());
   assertEquals(verdict.outcome, "violated");
-  // Where nothing is written over it, a lost write looks like reads that were stale.
+  // Unless it is overwritten, a lost write looks like stale reads.
   const { lost, stale } = verdict.violations;
   assert(lost + stale > 0, JSON.stringify(verdict.violations));
 });
 
-Deno.test("check: a cluster that applies retries twice is convicted", async () => {
+Deno.test("check: a cluster that applies retries twice is detected", async () => {
   const { verdict } = await run(new Doubling(), { durationMs: 1500 });
   assertEquals(verdict.outcome, "violated");
   assert(verdict.violations.duplicated > 0, JSON.stringify(verdict.violations));
 });
 
-Deno.test("check: a cluster that gives stale answers is convicted", async () => {
+Deno.test("check: a cluster that serves stale reads is detected", async () => {
   // Long enough for a busy machine.
   const { verdict } = await run(new Stale(), { durationMs: 1500 });
   assertEquals(verdict.outcome, "violated");
@@ -396,13 +396,13 @@ Deno.test("check: a node that has lost its keys must refuse, and that is no fail
   assertEquals([outcome, failed], ["passed", 0]);
 });
 
-Deno.test("check: a cluster that does what it says it has not done is convicted", async () => {
+Deno.test("check: a cluster that applies a write that it reported as not done is detected", async () => {
   const { verdict } = await run(new FailingAfterAll());
   assertEquals(verdict.outcome, "violated");
   assertStringIncludes(verdict.examples.map(({ reason }) => reason).join("\n"), "a failed write is visible");
 });
 
-Deno.test("check: unknown outcomes, happened or not, early or late, are no violation", async () => {
+Deno.test("check: unknown outcomes, applied or not, early or late, are no violation", async () => {
   const { verdict } = await run(new Forgetful());
   assertEquals(verdict.outcome, "passed", JSON.stringify(verdict.examples));
   assert(verdict.unknown > 5, `${verdict.unknown} unknown`);
@@ -421,7 +421,7 @@ Deno.test("check: a key that cannot be read in the end, or no answer at all, is 
   assertEquals((await run(client, { durationMs: 50 })).verdict.outcome, "unreachable");
 });
 
-Deno.test("check: a history that cannot be kept ends the run", async () => {
+Deno.test("check: a history that cannot be saved ends the run", async () => {
   let error: unknown;
   await runCheck(OPTIONS, {
     clock: systemClock,
@@ -477,7 +477,7 @@ Deno.test("kv bench check: the text ends with the verdict", async () => {
   assertMatch(stdout, /\nlinearizable: yes\nverdict: passed\n$/);
 });
 
-Deno.test("mix: weights are read and followed, mistakes are named", () => {
+Deno.test("mix: weights are parsed and followed, and errors are named", () => {
   const random = new SeededRandom("mix");
   const drawn = Array.from(
     { length: 1000 },

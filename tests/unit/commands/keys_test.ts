@@ -11,7 +11,7 @@ async function run(client: FakeClient, words: string[], input: string | Uint8Arr
   return [code, stdout, stderr];
 }
 
-Deno.test("put, get and del say what became of it", async () => {
+Deno.test("put, get and del print their result", async () => {
   const client = new FakeClient();
   assertEquals(await run(client, ["get", "a"]), [1, "", "not found\n"]);
   assertEquals(await run(client, ["put", "a", "1"]), [0, "created\n", ""]);
@@ -23,7 +23,7 @@ Deno.test("put, get and del say what became of it", async () => {
   assertEquals(await run(client, ["put", "", "x"]), [2, "", "kv: the key is empty\n"]);
 });
 
-Deno.test("put - takes standard input byte for byte, and get gives it back so", async () => {
+Deno.test("put - reads standard input byte for byte, and get returns it unchanged", async () => {
   const client = new FakeClient();
   const value = new Uint8Array([0, 255, 10, 13, 10, 128]);
   assertEquals(await run(client, ["put", "b", "-"], value), [0, "created\n", ""]);
@@ -103,7 +103,7 @@ function client(): { client: FakeClient; told: Told } {
   return { client, told };
 }
 
-Deno.test("explain: hash, slot, label, owner, copies, epoch, file, version", async () => {
+Deno.test("explain: hash, slot, label, owner, replicas, epoch, file, version", async () => {
   const { client: fake } = client();
   await fake.put("c", "1");
   assertEquals(await kv(fake, ["explain", "c"]).then(({ code, stdout }) => [code, stdout]), [
@@ -132,7 +132,7 @@ copies:
   assertEquals(copies[2], { node: ref("t"), name: "standby t:1", inSync: false });
 });
 
-Deno.test("explain: a slot on its way, a key without a value, an owner that does not answer", async () => {
+Deno.test("explain: a slot in transfer, a missing key, an owner that does not reply", async () => {
   const { client: fake, told } = client();
   told.change((entry, slot) => slot === 34 ? { ...entry, owner: ref("b"), isr: [ref("b")] } : entry);
   fake.ringChanges = told.ring;
@@ -151,7 +151,7 @@ Deno.test("explain: a slot on its way, a key without a value, an owner that does
   ]);
 });
 
-Deno.test("explain: a slot that nobody owns", async () => {
+Deno.test("explain: a slot without an owner", async () => {
   const { client: fake, told } = client();
   told.change(() => ({ owner: undefined, epoch: 0, isr: [], isrSeq: 0 }));
   fake.ringChanges = told.ring;

@@ -35,7 +35,7 @@ Deno.test("nothing typed: the overview on standard error, and exit code 2", asyn
 });
 
 for (const [name, load] of COMMANDS) {
-  Deno.test(`help of ${name} tells usage, flags and examples, and every example can be typed`, async () => {
+  Deno.test(`help of ${name} shows usage, flags and examples, and every example parses`, async () => {
     const command = await load();
     const { code, stdout } = await kv(client, ["help", name]);
     assertEquals(code, 0);
@@ -44,7 +44,7 @@ for (const [name, load] of COMMANDS) {
     assertEquals(stdout.split("\n").filter((line) => line.length > 102 && !line.startsWith("  $ ")), []);
     assert(command.examples.length > 0);
     const settings = settingFlags(name);
-    // Whoever talks to a cluster can say how long that may take.
+    // Every command that talks to a cluster has a timeout flag.
     const isClient = command.flags.some((flag) => flag.name === "addr") && name !== "master";
     if (isClient && !["data", "standby"].includes(name)) assert([...settings].includes("timeout-ms"));
     for (const flag of [...command.flags.map((flag) => flag.name), ...settings]) {
@@ -210,7 +210,7 @@ Deno.test("plain text stands on a line as it is", () => {
   }
 });
 
-Deno.test("text of several lines, and bytes that are no text, are quoted so that the shell reads them back", () => {
+Deno.test("text of several lines, and binary values, are quoted so that the shell reads them back", () => {
   assertEquals(oneLine(bytes('a\n"b"\t\\')), '"a\\n\\"b\\"\\t\\\\"');
   assertEquals(oneLine(bytes("\x1b[31m")), '"\\x1b[31m"');
   assertEquals(oneLine(new Uint8Array([0xff, 0x41, 0])), '"\\xffA\\x00"');
@@ -226,7 +226,7 @@ Deno.test("text of several lines, and bytes that are no text, are quoted so that
   }
 });
 
-Deno.test("output is unambiguous, and has nothing that a terminal obeys", () => {
+Deno.test("output is unambiguous, and has no terminal control sequences", () => {
   assertEquals(oneLine(bytes('"a\\nb"')), String.raw`"\"a\\nb\""`);
   assertEquals(oneLine(bytes("a\u202eb")), String.raw`"a\xe2\x80\xaeb"`);
   assertEquals(["a", "a b", "", "'a", "it's"].map((text) => oneWord(bytes(text))), [

@@ -18,7 +18,7 @@ Deno.test("the words of the opening and of the prompt", () => {
   assertEquals(PROMPT, "kv@ds$ ");
 });
 
-Deno.test("from a pipe: the answers alone", async () => {
+Deno.test("from a pipe: only the results", async () => {
   const { code, stdout, stderr } = await kv(
     new FakeClient(),
     ["shell", "--addr", ":9666"],
@@ -27,7 +27,7 @@ Deno.test("from a pipe: the answers alone", async () => {
   assertEquals([code, stdout, stderr], [0, "created\n1\n", ""]);
 });
 
-Deno.test("a session: every answer and the dump as they should stand", async () => {
+Deno.test("a session: the exact text of every result and of the dump", async () => {
   const lines = [
     "get a",
     "put a 1",
@@ -79,7 +79,7 @@ Deno.test("errors do not end it; the exit code is that of the first one", async 
   assertStringIncludes(result.stderr, "Usage: kv put KEY VALUE");
 });
 
-Deno.test("from a pipe: it ends when nobody can read the answers", async () => {
+Deno.test("from a pipe: it exits when its output is closed", async () => {
   const client = new FakeClient();
   const out = () => {
     throw new Deno.errors.BrokenPipe();
@@ -163,7 +163,7 @@ Deno.test("a line that is not UTF-8 is refused with its number, the others are d
   assertEquals([first.code, first.stdout], [0, "created\n"]);
 });
 
-Deno.test("a line without end is not read without end", async () => {
+Deno.test("an endless line is not read without bound", async () => {
   const io = { ...recordingIo(), stdin: () => endless() };
   const code = await program(["shell"], io, () => Promise.resolve(new FakeClient()));
   assertEquals(code, 2);
@@ -322,7 +322,7 @@ Deno.test("lines are there in the next run, the oldest first, and readable for t
   }
 });
 
-Deno.test("the file does not grow for ever", () => {
+Deno.test("the history file is bounded", () => {
   const folder = Deno.makeTempDirSync();
   try {
     const path = `${folder}/history`;

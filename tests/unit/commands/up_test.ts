@@ -119,7 +119,7 @@ for (
   });
 }
 
-Deno.test("a second kv up on a directory is told so, and not that ports are taken", async () => {
+Deno.test("a second kv up on a directory reports that, and not that ports are taken", async () => {
   const folder = Deno.makeTempDirSync();
   const release = holdFolder(folder);
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });

@@ -257,7 +257,7 @@ for (let seed = 1; seed <= 20; seed++) {
   );
 }
 
-Deno.test("simulated: a process that is cut off is suspended, then expired; its nodes go in time", async () => {
+Deno.test("simulated: a process that is partitioned is suspended, then expired; its nodes go in time", async () => {
   const sim = new SimWorld(1);
   await sim.drive((async () => {
     const mine = await sim.coordinator(sim.process("mine")).open();
@@ -275,7 +275,7 @@ Deno.test("simulated: a process that is cut off is suspended, then expired; its 
   })());
 });
 
-Deno.test("simulated: a short cut and an outage of any length leave the session alive", async () => {
+Deno.test("simulated: a short partition and an outage of any length leave the session alive", async () => {
   const sim = new SimWorld(2);
   await sim.drive((async () => {
     const session = await sim.coordinator(sim.process("mine")).open();
@@ -292,7 +292,7 @@ Deno.test("simulated: a short cut and an outage of any length leave the session 
   })());
 });
 
-Deno.test("simulated: a server without its leader says that all is well while the session ends elsewhere", async () => {
+Deno.test("simulated: a server without its leader looks healthy while the session ends elsewhere", async () => {
   const sim = new SimWorld(8, { servers: 2 });
   await sim.drive((async () => {
     const mine = await sim.coordinator(sim.process("mine")).open();
@@ -345,7 +345,7 @@ Deno.test("simulated: a lost reply may hide a committed write, and each write is
   assertEquals(writes, ["mine /a 0 1", "mine /a 1 2"]);
 });
 
-Deno.test("simulated: a server that lags shows old data, a compare-and-set is decided on the new", async () => {
+Deno.test("simulated: a server that lags serves stale reads, but a compare-and-set sees the latest data", async () => {
   const sim = new SimWorld(5, { servers: 2, lagMsMax: 0 });
   await sim.drive((async () => {
     const sessions: Session[] = [];
@@ -379,7 +379,7 @@ Deno.test("simulated: a lock is not given up because a server that lags does not
     const world = { clock: new SimClock(process, sim.random), random: sim.random, log: silent };
     const lock = new LockRequest(session, world, "/lock", "mine");
     await lock.acquired;
-    // One server shows the lock, the other does not even show its folder: go there.
+    // One server shows the lock, the other does not even show its parent znode: go there.
     do {
       sim.ensemble.settings.lossBefore = 1;
       await reached(session, "suspended");
@@ -395,7 +395,7 @@ Deno.test("simulated: a lock is not given up because a server that lags does not
   })());
 });
 
-Deno.test("simulated: the same seed goes the same way", async () => {
+Deno.test("simulated: the same seed gives the same run", async () => {
   const run = async () => {
     const sim = new SimWorld(6, { lossBefore: 0.1, lossAfter: 0.1 });
     await sim.drive((async () => {
@@ -407,7 +407,7 @@ Deno.test("simulated: the same seed goes the same way", async () => {
   assertEquals(await run(), await run());
 });
 
-/** A false server: it accepts connections, and `serve` answers them. */
+/** A fake server: it accepts connections, and `serve` replies to them. */
 class FakeServer implements AsyncDisposable {
   readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   readonly #connections: Deno.TcpConn[] = [];
@@ -464,9 +464,9 @@ function packet(...words: number[]): Uint8Array {
   return new Uint8Array(view.buffer);
 }
 
-/** The answer to a connect request: protocol 0, time limit 3000 ms, session 7, a password of 16 bytes. */
+/** The reply to a connect request: protocol 0, timeout 3000 ms, session 7, a password of 16 bytes. */
 const WELCOME = packet(0, 3000, 0, 7, 16, 1, 2, 3, 4);
-/** The same with time limit 0: the session that was to be taken up has ended. */
+/** The same with timeout 0: the session to be resumed has expired. */
 const EXPIRED = packet(0, 0, 0, 0, 16, 0, 0, 0, 0);
 
 async function answerConnect(connection: Deno.TcpConn, answer: Uint8Array): Promise<void> {
@@ -531,7 +531,7 @@ for (const [what, answer] of Object.entries(badAnswers)) {
   });
 }
 
-Deno.test("zookeeper: a session that cannot be taken up again is expired", async () => {
+Deno.test("zookeeper: a session that cannot be resumed is expired", async () => {
   let connections = 0;
   await using server = new FakeServer(async (connection) => {
     await answerConnect(connection, ++connections === 1 ? WELCOME : EXPIRED);

@@ -1,4 +1,4 @@
-/** Copies that come back by themselves, on a simulated cluster. */
+/** Automatic re-replication, on a simulated cluster. */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Config } from "../../../core/platform/config.ts";
@@ -7,7 +7,7 @@ import { Stage } from "../../sim/stories/stage.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, i) => `key${i}`);
 
-/** A cluster at rest, in which each key has its own name as value. */
+/** A quiescent cluster in which each key has its own name as value. */
 async function standing(dataNodes: number, standbys: number, config: Partial<Config> = {}): Promise<Stage> {
   const script = () => Promise.resolve();
   const stage = new Stage({ name: "deaths", about: "", masters: 1, dataNodes, standbys, script, config });
@@ -25,7 +25,7 @@ function settled(stage: Stage): Promise<void> {
   return stage.until("all is in its place", () => differences(stage.cluster).length === 0, 90_000);
 }
 
-Deno.test("copies: after every death and return, each slot has three copies, and owners and roles are as at first", async () => {
+Deno.test("replicas: after every crash and restart, each slot has three replicas, and the original owners and roles", async () => {
   const stage = await standing(3, 2);
   const { rings, nodes } = stage.cluster;
   const places = () => {
@@ -52,7 +52,7 @@ Deno.test("copies: after every death and return, each slot has three copies, and
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("copies: of four data nodes alone, three go for good, 15 s apart, and the last one has every key", async () => {
+Deno.test("replicas: of four data nodes without standbys, three die 15 s apart, and the last one has every key", async () => {
   const stage = await standing(4, 0);
   for (const name of ["data2", "data4", "data1"]) {
     stage.machine(name).kill("process");
@@ -62,7 +62,7 @@ Deno.test("copies: of four data nodes alone, three go for good, 15 s apart, and 
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("copies: in a rolling restart no write waits for a dead node, and each slot keeps two copies", async () => {
+Deno.test("replicas: in a rolling restart no write waits for a dead node, and each slot keeps two replicas", async () => {
   const stage = await standing(3, 1);
   const { rings, nodes, scheduler } = stage.cluster;
   let fewest = Infinity;
@@ -90,7 +90,7 @@ Deno.test("copies: in a rolling restart no write waits for a dead node, and each
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("copies: one that has just become in sync takes over at once", async () => {
+Deno.test("replicas: one that has just joined the in-sync set can take over at once", async () => {
   const script = () => Promise.resolve();
   const stage = new Stage({ name: "just in sync", about: "", masters: 1, standbys: 1, script });
   const { scheduler, rings } = stage.cluster;
@@ -108,7 +108,7 @@ Deno.test("copies: one that has just become in sync takes over at once", async (
   assertEquals(scheduler.nowMs - startMs < 1500, true, `it took ${scheduler.nowMs - startMs} ms`);
 });
 
-Deno.test("copies: one whose disk was full for writes is made anew when there is room again", async () => {
+Deno.test("replicas: one that was dropped for a full disk is rebuilt when there is space again", async () => {
   const stage = new Stage({
     ...{ name: "full", about: "", masters: 1, dataNodes: 1, standbys: 1, script: () => Promise.resolve() },
     config: {
@@ -136,7 +136,7 @@ Deno.test("copies: one whose disk was full for writes is made anew when there is
   await stage.until("all copies are in sync again", isWhole, 120_000);
 });
 
-Deno.test("copies: masters that are to have fewer take away none that minInSync still asks for", async () => {
+Deno.test("replicas: lowering the replication factor removes none that minInSync still needs", async () => {
   const config = { copies: 3, minInSync: 3 };
   const stage = await standing(1, 2, config);
   const { cluster } = stage;

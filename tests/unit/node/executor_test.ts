@@ -25,7 +25,9 @@ import { messageWith } from "../rpc/messages.ts";
 
 const MIB = 1 << 20;
 
-/** Answers each get with a value that its key tells, at once, or when told to; a put with the length of its value. */
+/**
+ * Replies to a get with a value derived from its key, at once or on demand; to a put with the length of its value.
+ */
 class Answering {
   executed = 0;
   readonly waiting: (() => void)[] = [];
@@ -47,7 +49,7 @@ class Answering {
   }
 }
 
-/** Takes the messages of a stream, as long as there is room. */
+/** Receives the messages of a stream until its buffer is full. */
 class Sent {
   readonly messages: number[] = [];
   room = Infinity;
@@ -114,7 +116,7 @@ for (const [count, bytes] of [[64, MIB], [128, 64 << 10], [4, 2 * MIB]] as const
   });
 }
 
-Deno.test("operate: gets of 1 MiB that are answered all at the same time, later, are all answered", async () => {
+Deno.test("operate: gets of 1 MiB that all complete later, at the same time, all get their replies", async () => {
   const operations = new Answering(MIB, "when told");
   const get = operations.read.bind(operations);
   operations.read = (command, key, reader) => {
@@ -138,7 +140,7 @@ Deno.test("operate: 20 puts of 1 MiB at once", async () => {
   assert(replies.every(({ version }) => version === MIB));
 });
 
-Deno.test("operate: while the client takes nothing no operation is begun, and no message read", () => {
+Deno.test("operate: while the client does not read, no operation is started and no message is read", () => {
   const [operations, sent] = [new Answering(MIB, "at once"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   sent.room = 3;
@@ -154,7 +156,7 @@ Deno.test("operate: while the client takes nothing no operation is begun, and no
   assertEquals([operations.executed, sent.messages.length, sent.paused], [128, 128, false]);
 });
 
-Deno.test("operate: what was begun before the client stopped to take answers goes out in small messages", async () => {
+Deno.test("operate: replies to operations started before the client stopped reading go out in small messages", async () => {
   const [operations, sent] = [new Answering(100 << 10, "when told"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   stream.message(gets(200));
@@ -172,7 +174,7 @@ Deno.test("operate: what was begun before the client stopped to take answers goe
   ]);
 });
 
-Deno.test("operate: of gets that all wait only so many are begun, and then no message is read", async () => {
+Deno.test("operate: the number of waiting gets is bounded, and at the bound no message is read", async () => {
   const [operations, sent] = [new Answering(1, "when told"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   for (let i = 0; i < 2; i++) stream.message(gets(200));
@@ -185,7 +187,7 @@ Deno.test("operate: of gets that all wait only so many are begun, and then no me
   assertEquals([operations.executed, sent.paused], [400, false]);
 });
 
-Deno.test("operate: a stream that has much to do leaves turns of the event loop to others", () => {
+Deno.test("operate: a busy stream yields the event loop to others", () => {
   const [operations, sent, clock] = [new Answering(1, "at once"), new Sent(), new TestClock()];
   const stream = new OperateStream(operations, clock, sent);
   for (let i = 0; i < 20; i++) stream.message(gets(130));
@@ -198,7 +200,7 @@ Deno.test("operate: a stream that has much to do leaves turns of the event loop 
 });
 
 for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [48, 48]]] as const) {
-  Deno.test(`operate: a stream that asks for much has less under way while another one sends, too: ${disks} disks`, async () => {
+  Deno.test(`operate: a busy stream gets a smaller window while another one is active: ${disks} disks`, async () => {
     const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
     const open = () => new OperateStream(operations, clock, new Sent(), senders);
     const [greedy, modest] = [open(), open()];
@@ -226,7 +228,7 @@ for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [
   });
 }
 
-Deno.test("operate: the replies of all streams leave before one of them begins further writes", async () => {
+Deno.test("operate: the replies of all streams are sent before any of them starts further writes", async () => {
   const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
   const begunAtReply: number[] = [];
   const sent = Object.assign(new Sent(), { send: () => begunAtReply.push(operations.executed) > 0 });
@@ -238,7 +240,7 @@ Deno.test("operate: the replies of all streams leave before one of them begins f
   assertEquals([begunAtReply, operations.executed], [[193, 193], 201]);
 });
 
-Deno.test("operate: the time that a caller still waits counts from the arrival of the message", () => {
+Deno.test("operate: a request's timeout counts from the arrival of its message", () => {
   const untilMs: number[] = [];
   const note = (caller: { untilMs: number }) => void untilMs.push(caller.untilMs);
   const operations = {
@@ -252,7 +254,7 @@ Deno.test("operate: the time that a caller still waits counts from the arrival o
   assertEquals(untilMs, [105, Infinity]);
 });
 
-Deno.test("operate: few gets wait for slots to be served, so that those of other slots do not wait behind them", () => {
+Deno.test("operate: few gets may wait for unserved slots, so that gets of other slots are not blocked", () => {
   const mayWait: boolean[] = [];
   const operations = {
     read: (_command: unknown, _key: Uint8Array, _reader: Reader, waits = true) => void mayWait.push(waits),
@@ -266,7 +268,7 @@ Deno.test("operate: few gets wait for slots to be served, so that those of other
 /** The operations of a node that owns every slot and executes all that reaches the owner. */
 async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["read"]> => undefined) {
   const engine = await openOn(new SimDisk(clock, seeded(3)));
-  /** Gets that wait for the slot to be served, or for the copies to confirm. */
+  /** Gets that wait for the slot to be served, or for the followers to confirm. */
   const waiting: (() => void)[] = [];
   const owner = {
     read,
@@ -301,7 +303,7 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
 }
 
 for (const why of ["to be confirmed", "for the slot to be served"]) {
-  Deno.test(`operations: gets that waited ${why} read no values while the client takes none`, async () => {
+  Deno.test(`operations: gets that waited ${why} read no values while the client does not read`, async () => {
     const clock = new TestClock();
     let [read, isServed] = [0, why === "to be confirmed"];
     const { engine, operations, owner, waiting } = await operationsOf(clock, () => {
@@ -325,7 +327,7 @@ for (const why of ["to be confirmed", "for the slot to be served"]) {
   });
 }
 
-Deno.test("executor: a get reads its value after the prefetch, and only while the client takes answers", async () => {
+Deno.test("executor: a get reads its value after the prefetch, and only while the client reads replies", async () => {
   const clock = new TestClock();
   let read = 0;
   const { engine, operations } = await operationsOf(
@@ -344,7 +346,7 @@ Deno.test("executor: a get reads its value after the prefetch, and only while th
   await engine.close();
 });
 
-Deno.test("executor: a write that waits for its file's lock until nobody waits for it is not executed", async () => {
+Deno.test("executor: a write whose deadline passes while it waits for its file's lock is not executed", async () => {
   const clock = new TestClock();
   const { engine, write, answers } = await operationsOf(clock);
   const lock = engine.lockOf(fnv1a32(bytesOf("k")));
@@ -360,7 +362,7 @@ Deno.test("executor: a write that waits for its file's lock until nobody waits f
   await engine.close();
 });
 
-Deno.test("executor: a client id that is no UUID version 7, or from a far future, is refused", async () => {
+Deno.test("executor: a client ID that is not a UUIDv7, or is from the far future, is refused", async () => {
   const clock = new TestClock();
   clock.wallAheadMs = Date.UTC(2030, 0);
   const { engine, write } = await operationsOf(clock);
@@ -370,7 +372,7 @@ Deno.test("executor: a client id that is no UUID version 7, or from a far future
   for (const clientId of [idAt(0), idAt(clock.wallMs() + years)]) {
     assertEquals(write({ clientId, sequence: 1 }), "done");
   }
-  // Nobody could draw an id above this one, once its slot has forgotten it.
+  // Once a slot had evicted this ID, no client could generate a higher one.
   const highest = `${"\xff".repeat(6)}\x7f\xff\xbf${"\xff".repeat(7)}`;
   const refused: [string, string][] = [
     ["\xff".repeat(16), "UUID version 7"],
@@ -384,13 +386,13 @@ Deno.test("executor: a client id that is no UUID version 7, or from a far future
     const answer = write({ clientId, sequence: 1 });
     assert(answer.startsWith("invalid: ") && answer.includes(said), `${said}: ${answer}`);
   }
-  // The clock of this machine has lost its battery: that is no fault of the clients.
+  // The server's clock is far behind, as with a dead battery. Clients are not refused for that.
   clock.wallAheadMs = 0;
   assertEquals(write({ clientId: idAt(Date.UTC(2030, 0)), sequence: 1 }), "done");
   await engine.close();
 });
 
-Deno.test("executor: what a newer client asks for and is not known here is refused, and done in no other way", async () => {
+Deno.test("executor: an unknown request of a newer client is refused, and not executed as something else", async () => {
   const { engine, operations, answers } = await operationsOf(new TestClock());
   const replies: Reply[] = [];
   const outgoing = {

@@ -1,4 +1,4 @@
-/** Nodes that go while clients read and write, on a simulated cluster. */
+/** Nodes that leave while clients read and write, on a simulated cluster. */
 
 import { assert, assertEquals } from "@std/assert";
 import { pathsBelow } from "../../../core/cluster/registry.ts";
@@ -21,7 +21,7 @@ import { ringOf, World } from "../client/world.ts";
 
 const KEY = "b";
 
-Deno.test("leaving: a standby serves as a copy until another one has what it has", async () => {
+Deno.test("leaving: a standby stays a replica until its replacement has caught up", async () => {
   const story = { name: "a standby leaves", about: "", masters: 1, script: () => Promise.resolve() };
   const stage = new Stage(story);
   const { network, rings } = stage.cluster;
@@ -53,7 +53,7 @@ Deno.test("leaving: a standby serves as a copy until another one has what it has
   assertEquals(copies(), ["data1", "standby2"]);
 });
 
-Deno.test("leaving: one that the master has marked ends too when all masters go away, and keeps what it has", async () => {
+Deno.test("leaving: a node marked as leaving exits even if all masters die, and keeps its data", async () => {
   const stage = new Stage({ name: "no master", about: "", masters: 1, script: () => Promise.resolve() });
   const { cluster } = stage;
   const copies = () => stage.inSync(cluster.slotOf(KEY));
@@ -78,7 +78,7 @@ Deno.test("leaving: one that the master has marked ends too when all masters go 
   assertEquals(said.filter((text) => text.includes("no master answers")).length, 1, said.join("\n"));
 });
 
-Deno.test("leaving: one goes while two come: every key stays where it can be read, and all is in its place in the end", async () => {
+Deno.test("leaving: one node leaves while two join; every key stays readable, and placement converges", async () => {
   const story = { name: "comings and goings", about: "", dataNodes: 4, script: () => Promise.resolve() };
   const stage = new Stage(story);
   const { cluster } = stage;
@@ -110,7 +110,7 @@ Deno.test("leaving: one goes while two come: every key stays where it can be rea
   assertEquals(cluster.violations, []);
 });
 
-Deno.test("leaving: one that a master has dropped waits until owners have, one whose earlier process is listed does not", () => {
+Deno.test("leaving: a dropped node waits until the owners drop it too; one whose earlier process is listed does not", () => {
   const node = (id: string, incarnation: number, leaving = false) => (
     { ref: { id, incarnation }, address: `${id}:1`, label: 0, leaving }
   );
@@ -130,7 +130,7 @@ Deno.test("leaving: one that a master has dropped waits until owners have, one w
   }
 });
 
-/** A data node with a key that was started again while there was no master: the ring lists the process before. */
+/** A data node with a key, restarted while there was no master: the ring lists its previous incarnation. */
 async function unlisted() {
   const stage = new Stage({ name: "not listed", about: "", masters: 1, script: () => Promise.resolve() });
   for (const name of ["client1", "master1", "data1"]) {
@@ -153,7 +153,7 @@ async function unlisted() {
   return { stage, machine, said };
 }
 
-Deno.test("leaving: one that is told to stop before it is listed again ends, and keeps what it has", async () => {
+Deno.test("leaving: a node that is stopped before the ring lists it again exits, and keeps its data", async () => {
   const { stage, machine, said } = await unlisted();
   machine.retired = true;
   void machine.program!.leave();
@@ -166,7 +166,7 @@ Deno.test("leaving: one that is told to stop before it is listed again ends, and
   assertEquals((await stage.get(KEY)).kind, "value");
 });
 
-Deno.test("leaving: one that is not listed again yet refuses to be drained, and is listed when there is a master", async () => {
+Deno.test("leaving: a node that the ring does not list yet refuses a drain, and is listed once there is a master", async () => {
   const { stage, machine } = await unlisted();
   const { self, address } = machine.program!;
   const { transport } = stage.cluster.clients[0]!.program!.world;
@@ -180,7 +180,7 @@ Deno.test("leaving: one that is not listed again yet refuses to be drained, and 
   assertEquals((await stage.get(KEY)).kind, "value");
 });
 
-Deno.test("stopping: a node that is stopped while it starts unlocks its folder, and leaves neither session nor port", async () => {
+Deno.test("stopping: a node that is stopped while it starts unlocks its directory, and leaves neither session nor port", async () => {
   const world = new World();
   const process = new SimProcess(world.scheduler, "d1");
   const random = new SeededRandom("d1");

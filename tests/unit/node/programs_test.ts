@@ -17,7 +17,7 @@ import { SimTransport } from "../../sim/world/transport.ts";
 import { bytesOf, textOf } from "../storage/world.ts";
 import { cluster } from "./cluster.ts";
 
-Deno.test("programs: a value goes when its time is over, whoever owns it then, and a sum keeps the first time", async () => {
+Deno.test("programs: a key expires on time under any owner, and an add keeps the original TTL", async () => {
   const { stage, client, run } = await cluster();
   await run(client.put("lock", "me", { ttlMs: 3000, ifAbsent: true }));
   assertEquals(await run(client.add("calls", 1, { ttlMs: 2000 })).then(({ sum }) => sum), 1);
@@ -31,12 +31,12 @@ Deno.test("programs: a value goes when its time is over, whoever owns it then, a
   assertEquals((await run(client.put("lock", "you", { ifAbsent: true, ttlMs: 500 }))).outcome, "created");
   assertEquals([await run(client.get("calls")), (await run(client.add("calls"))).sum], [undefined, 1]);
   await stage.pass(1000);
-  // Nobody has asked for it: the sweep has deleted it on all copies.
+  // No client has read the key: the expiry scan has deleted it on all replicas.
   assertEquals(await run(client.count("")), 1);
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("programs: a watch tells what is there and then each change in order, while owners fail", async () => {
+Deno.test("programs: a watch reports the existing keys and then each change in order, while owners fail", async () => {
   const { stage, client, run } = await cluster();
   for (const key of ["a:1", "a:2", "b:1"]) await run(client.put(key, "0"));
   const seen: string[] = [];
@@ -75,7 +75,7 @@ Deno.test("programs: a watch tells what is there and then each change in order, 
 
 for (const killsOwner of [false, true]) {
   const how = killsOwner ? ", and its owner fails" : "";
-  Deno.test(`programs: a snapshot has a slot as it was at one moment, while keys come and go${how}`, async () => {
+  Deno.test(`programs: a snapshot of a slot is consistent while keys are created and deleted${how}`, async () => {
     const { stage, client, run } = await cluster();
     const slot = stage.cluster.slotOf("key0");
     const keys = Array.from({ length: 4000 }, (_, i) => `key${i}`)
@@ -91,7 +91,7 @@ for (const killsOwner of [false, true]) {
     const snapshot = client.snapshot(slot, { timeoutMs: 20_000 }).finally(() => isDone = true);
     for (let i = 0; !isDone; i++) {
       if (killsOwner && i === 2) stage.ownerOf("key0").kill("process");
-      // By turns keys that were told, that are yet to be told, and that were not there.
+      // Alternates between keys already sent, keys not yet sent, and new keys.
       const key = keys[[i, 149 - i % 150, 150 + i % 20][i % 3]! % 170]!;
       if (i % 2 === 1) versions.set(key, (await run(client.put(key, "new"))).version);
       else await run(client.delete(key)).then(() => versions.delete(key));
@@ -104,7 +104,7 @@ for (const killsOwner of [false, true]) {
   });
 }
 
-Deno.test("programs: a snapshot takes all news of a reply, as an older server sends them", async () => {
+Deno.test("programs: a snapshot takes all events of a reply, as an older server sends them", async () => {
   const { stage, client, run } = await cluster();
   const ring = await run(client.ring());
   const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
@@ -122,7 +122,7 @@ Deno.test("programs: a snapshot takes all news of a reply, as an older server se
   assertEquals(found.map(({ key }) => textOf(key)), ["a", "b"]);
 });
 
-Deno.test("programs: a watch in any order is told the keys of its range, and no others", async () => {
+Deno.test("programs: an unordered watch gets the keys of its range, and no others", async () => {
   const { stage, client, run } = await cluster();
   const slot = stage.cluster.slotOf("a0");
   const keys = Array.from({ length: 900 }, (_, i) => `${"abc"[i % 3]}${i}`)
@@ -145,7 +145,7 @@ Deno.test("programs: a watch in any order is told the keys of its range, and no 
   assertEquals(told.sort(), keys.filter((key) => key.startsWith("b")).sort());
 });
 
-Deno.test("programs: keys that change before a slow watcher has heard of all are told in order, and to the end", async () => {
+Deno.test("programs: keys that change during a slow watcher's initial scan are reported in order, and completely", async () => {
   const { stage, client, run } = await cluster();
   const slot = stage.cluster.slotOf("key0");
   const keys = Array.from({ length: 1000 }, (_, i) => `key${i}`)
@@ -170,7 +170,7 @@ Deno.test("programs: keys that change before a slow watcher has heard of all are
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("programs: a lock has one holder at a time; one that dies or is cut off lets the next one in, with a higher token", async () => {
+Deno.test("programs: a lock has one holder; if it dies or is partitioned, the next gets a higher fencing token", async () => {
   const { stage, client, run } = await cluster();
   const first = await run(client.lock("job", { ttlMs: 2000 }));
   const second = client.lock("job", { ttlMs: 2000 });
@@ -195,7 +195,7 @@ Deno.test("programs: a lock has one holder at a time; one that dies or is cut of
   assertEquals(stage.cluster.violations, []);
 });
 
-Deno.test("programs: any server takes calls on single keys, and passes them on; a write needs an id, or says that it does not", async () => {
+Deno.test("programs: any server accepts and forwards unary calls; a write needs an ID, or must opt out", async () => {
   const { stage, run } = await cluster();
   const { network, scheduler, masters, nodes, violations } = stage.cluster;
   const transport = new SimTransport(network, new SimProcess(scheduler, "in another language"));

@@ -1,4 +1,4 @@
-/** An owner whose machine was paused by its host: neither of its clocks has seen that. */
+/** An owner whose virtual machine was paused, unnoticed by both of its clocks. */
 
 import { assert, assertEquals } from "@std/assert";
 import type { Config } from "../../../core/platform/config.ts";
@@ -67,11 +67,11 @@ async function oldAnswers(reads: Config["reads"]): Promise<{ old: number; refuse
   return seen;
 }
 
-Deno.test("reads: after a pause that no clock has seen, leased ones may be old for most of promiseMs", async () => {
+Deno.test("reads: after a pause that no clock shows, leased reads may be stale for most of the lease duration", async () => {
   const { old, refused } = await oldAnswers("leased");
   assert(old > 20 && old < 100 && refused === 200 - old, `${old} old, ${refused} refused`);
 });
 
-Deno.test("reads: after a pause that no clock has seen, confirmed ones are refused", async () => {
+Deno.test("reads: after a pause that no clock shows, confirmed reads are refused", async () => {
   assertEquals(await oldAnswers("confirmed"), { old: 0, refused: 200 });
 });

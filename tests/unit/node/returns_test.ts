@@ -1,4 +1,4 @@
-/** A node comes back with less than it had, on a simulated cluster. */
+/** A node restarts with less data than it had, on a simulated cluster. */
 
 import { assert, assertEquals } from "@std/assert";
 import type { DataNode } from "../../../core/node/data_node.ts";
@@ -10,8 +10,8 @@ import { Stage } from "../../sim/stories/stage.ts";
 const KEYS = Array.from({ length: 20 }, (_, i) => `key${i}`);
 
 /**
- * Two copies had "second" in all keys, or all keys were deleted, and were killed. The data node comes back with "first", and
- * the standby is late.
+ * Two replicas had "second" in all keys, or had deleted all keys, and were killed. The data node restarts with
+ * "first", and the standby is late.
  */
 class LateCopy {
   readonly stage: Stage;
@@ -35,7 +35,7 @@ class LateCopy {
     if (deleted) { for (const key of KEYS) await late.stage.delete(key); }
     else await late.put("second");
     if (deleted) {
-      // Then its checkpoint has all, and no log is left.
+      // Its checkpoint then covers everything, and no log is left.
       await late.stage.pass(5000);
       void late.standby.program!.stop();
       await late.stage.until("the standby has stopped", () => !late.standby.alive);
@@ -76,7 +76,7 @@ class LateCopy {
     await stage.until(`${copies} copies are in sync`, each, 90_000);
   }
 
-  /** The standby says that it has set aside its copies of all these slots. */
+  /** The standby logs that it has quarantined its replicas of all these slots. */
   async isTold(): Promise<void> {
     const { stage, standby } = this;
     const { transport } = stage.cluster.clients[0]!.program!.world;
@@ -87,7 +87,7 @@ class LateCopy {
     assertEquals(told, [...slots].toSorted((a, b) => a - b));
   }
 
-  /** All that the standby alone had lies in its folder aside/. */
+  /** Everything that only the standby had is in its aside/ directory. */
   async isKept(): Promise<void> {
     await this.isTold();
     const disk = this.standby.disk!.copy();
@@ -100,7 +100,7 @@ class LateCopy {
   }
 }
 
-Deno.test("returns: nobody overwrites writes that only a late copy has: it keeps them aside, and says so", async () => {
+Deno.test("returns: writes that only a late replica has are not overwritten: it quarantines and reports them", async () => {
   const late = await LateCopy.happened();
   const { cluster } = late.stage;
   const waitsUntilMs = cluster.scheduler.nowMs + cluster.plan.config.waitForCopiesMs;
@@ -118,7 +118,7 @@ Deno.test("returns: nobody overwrites writes that only a late copy has: it keeps
   await late.isKept();
 });
 
-Deno.test("returns: the same if the late copy has no keys: deletes were lost", async () => {
+Deno.test("returns: the same if the late replica has no keys: deletes were lost", async () => {
   const late = await LateCopy.happened({ deleted: true });
   await late.serves();
   await late.start("standby1");
@@ -126,7 +126,7 @@ Deno.test("returns: the same if the late copy has no keys: deletes were lost", a
   await late.isTold();
 });
 
-Deno.test("returns: the same if the ring still has the late copy in sync, because no master was there", async () => {
+Deno.test("returns: the same if the ring still has the late replica in sync, because no master was there", async () => {
   const late = await LateCopy.happened();
   const { stage } = late;
   const { cluster } = stage;
@@ -144,7 +144,7 @@ Deno.test("returns: the same if the ring still has the late copy in sync, becaus
   await late.isKept();
 });
 
-Deno.test("returns: the same if the lone owner was started again, and another copy came and went", async () => {
+Deno.test("returns: the same if the owner restarted after its unclean election, and another replica came and went", async () => {
   const late = await LateCopy.happened();
   await late.serves();
   late.data.kill("process");
@@ -159,7 +159,7 @@ Deno.test("returns: the same if the lone owner was started again, and another co
   await late.isKept();
 });
 
-Deno.test("returns: the same if the late copy had left the in-sync set, and the owner was started twice", async () => {
+Deno.test("returns: the same if the late replica had left the in-sync set, and the owner was started twice", async () => {
   const late = await LateCopy.happened({ wasOut: true });
   await late.serves();
   late.data.kill("process");

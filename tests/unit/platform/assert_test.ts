@@ -12,7 +12,7 @@ Deno.test("assert: a bug is reported even if a caller catches all errors", () =>
     try {
       step();
     } catch {
-      // As a caller does who expects other errors.
+      // Like a caller that expects other errors.
     }
   };
   assertEquals(bugOf(swallowed(() => assert(2 <= 1, "2 <= 1"))), "this must be true, and is not: 2 <= 1");

@@ -1,7 +1,7 @@
 import { assert } from "@std/assert";
 import { Bug } from "../../../core/platform/assert.ts";
 
-/** Runs what must be a bug, without its usual end of the process. Returns the bug's message. */
+/** Runs code that must fail an assertion, without exiting the process. Returns the assertion's message. */
 export function bugOf(action: () => void): string {
   const reported: unknown[] = [];
   const listener = (event: ErrorEvent) => {

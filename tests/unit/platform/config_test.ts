@@ -57,7 +57,7 @@ Deno.test("config: every default is within its own bounds, and survives as a fla
   assertEquals(parseConfig("msn: 13\nlevels: 3\n", "cfg.yaml", flags), defaultConfig());
 });
 
-Deno.test("config: replicas counts followers, and 0 makes room for every standby", () => {
+Deno.test("config: replicas counts followers, and 0 allows for every standby", () => {
   const factor = (text: string, standbys: number, flags = {}) =>
     replicationFactor(parseConfig(text, "cfg.yaml", flags), standbys);
   assertEquals([factor("", 5), factor("replicas: 1", 5), factor("replicas: 100", 5)], [3, 2, 101]);
@@ -134,7 +134,7 @@ Deno.test("config: aliases, nesting and unknown keys cannot make the work or the
   assertEquals(problemsOf(Array.from({ length: 5000 }, (_, i) => `key${i}: 1\n`).join("")).length, 11);
 });
 
-Deno.test("config: flags go before the file, the file before defaults", () => {
+Deno.test("config: flags override the file, and the file overrides defaults", () => {
   const text = "msn: 13\nlevels: 3\nzk:\n  - zoo1:2181\n  - zoo2:2181\n";
   const config = parseConfig(text, "cfg.yaml", {
     msn: "17",

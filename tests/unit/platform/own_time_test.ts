@@ -3,7 +3,7 @@ import { OwnTime, Patience } from "../../../core/platform/own_time.ts";
 import type { Cancel } from "../../../core/platform/ports.ts";
 import { TestClock } from "../storage/world.ts";
 
-/** Calls back only when the test says so, as behind an event loop that is busy. */
+/** Fires only on demand, as behind a busy event loop. */
 class BusyClock extends TestClock {
   #fire = () => {};
 
@@ -18,7 +18,7 @@ class BusyClock extends TestClock {
   }
 }
 
-Deno.test("own time: the longest pause is told for a minute or two, then the next longest", () => {
+Deno.test("own time: the longest pause is reported for a minute or two, then the next longest", () => {
   const clock = new BusyClock();
   const time = new OwnTime(clock);
   for (const ms of [50, 300, 100]) clock.turnAfter(ms);
@@ -31,7 +31,7 @@ Deno.test("own time: the longest pause is told for a minute or two, then the nex
   time.stop();
 });
 
-Deno.test("patience: who answered slowly may be silent for longer, for a while", () => {
+Deno.test("patience: a node that replied slowly may be silent for longer, for a while", () => {
   const patience = new Patience();
   patience.answered(5, 0);
   assertEquals(patience.ms(400, 0), 400);

@@ -27,7 +27,7 @@ Deno.test("page cache: it is cold for a while after many slow reads, and not aft
   assertEquals(cache.isCold, false);
 });
 
-Deno.test("page cache: few prefetches run at once, only so many wait, and those that fail hold up nobody", async () => {
+Deno.test("page cache: running and queued prefetches are bounded, and a failed one blocks no other", async () => {
   const { cache, read } = reading();
   read(12, 1);
   let [running, most, ended] = [0, 0, 0];
@@ -44,7 +44,7 @@ Deno.test("page cache: few prefetches run at once, only so many wait, and those 
   assertEquals([cache.isCold, most, ended], [true, 16, 1025]);
 });
 
-Deno.test("page cache: nobody is sent behind a prefetch that hangs", async () => {
+Deno.test("page cache: no read is queued behind a prefetch that hangs", async () => {
   const { clock, cache, read } = reading();
   read(12, 1);
   const meanwhile: boolean[] = [];

@@ -1,4 +1,4 @@
-/** An owner judges old copies, and the node that has them deletes them. */
+/** Orphaned replicas: the owner decides which may be deleted, and the node that has them deletes them. */
 
 import type { ReplicateReply } from "../../../proto/gen/kv/v1/cluster.ts";
 import { assert, assertEquals, assertThrows } from "@std/assert";
@@ -80,14 +80,14 @@ async function owning(lineage = 0) {
   return { engine, owner, adopt, self };
 }
 
-/** A log of so many records, the last ones of these epochs. */
+/** A log of this many records, the last of which have these epochs. */
 function position(committedLsn: number, runEpochs: number[], runLsns: number[]): SlotPosition {
   return { slot: SLOT, epoch: 4, committedLsn, damaged: false, runEpochs, runLsns };
 }
 
 const GOOD = position(2, [2, 4], [3, 4]);
 
-Deno.test("old copies: an owner refuses what it does not serve just so, and whom it counts or is about to", async () => {
+Deno.test("orphans: an owner refuses for a slot that it does not serve as named, and for a current or proposed member", async () => {
   const { engine, owner, adopt } = await owning();
   const ask = (copy: SlotPosition | undefined, isrSeq = ISR_SEQ) =>
     whyKept(owner, ASKER, { position: copy, isrSeq, aside: false });
@@ -115,7 +115,7 @@ Deno.test("old copies: an owner refuses what it does not serve just so, and whom
   await engine.close();
 });
 
-Deno.test("old copies: an owner refuses while one that is to have a copy has none yet", async () => {
+Deno.test("orphans: an owner refuses while a node that should have a replica has none yet", async () => {
   const { engine, owner, adopt } = await owning();
   const ask = (copy: SlotPosition) =>
     whyKept(owner, ASKER, { position: copy, isrSeq: ISR_SEQ, aside: false });
@@ -130,7 +130,7 @@ Deno.test("old copies: an owner refuses while one that is to have a copy has non
   await engine.close();
 });
 
-Deno.test("old copies: an owner refuses a copy with records that its history lacks, or may lack", async () => {
+Deno.test("orphans: an owner refuses for a replica with records that its own history lacks, or may lack", async () => {
   const { engine, owner } = await owning();
   const ask = (copy: SlotPosition) =>
     whyKept(owner, ASKER, { position: copy, isrSeq: ISR_SEQ, aside: false });
@@ -147,7 +147,7 @@ Deno.test("old copies: an owner refuses a copy with records that its history lac
   await engine.close();
 });
 
-Deno.test("old copies: an owner keeps a copy of an earlier lineage, until that lies aside", async () => {
+Deno.test("orphans: an owner keeps a replica of an earlier lineage until it is quarantined", async () => {
   const { engine, owner } = await owning(3);
   const ask = (runEpochs: number[], aside = false) =>
     whyKept(owner, ASKER, { position: position(2, runEpochs, [3, 4]), isrSeq: ISR_SEQ, aside });
@@ -164,7 +164,7 @@ const nodeAt = (id: string, label: number): RingNode => ({
 });
 const [A, B] = [nodeAt("a", 0), nodeAt("b", 6)];
 
-/** Two nodes; a has a copy of every slot, and by the ring of version 1 b owns them all. */
+/** Two nodes; a has a replica of every slot, and by the ring of version 1 b owns them all. */
 async function two() {
   const world = new World();
   const start = async ({ ref, address }: RingNode) => {
@@ -200,12 +200,12 @@ async function two() {
   return { world, a, b, held };
 }
 
-/** b owns all, and a is to own nothing. */
+/** b owns every slot, and a is assigned none. */
 function ring(version: number, fields: Partial<Ring> = {}): Ring {
   return { ...ringOf(version, [{ ...A, leaving: true }, B], () => B), ...fields };
 }
 
-Deno.test("leftovers: copies go when two looks have found them without use, and their owner agrees", async () => {
+Deno.test("orphans: a replica is deleted when two scans have found it unused, and its owner agrees", async () => {
   const { world, a, b, held } = await two();
   for (const { rings } of [a, b]) rings.offer(ring(1));
   await world.runMs(5000);
@@ -216,7 +216,7 @@ Deno.test("leftovers: copies go when two looks have found them without use, and 
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("leftovers: nothing goes while the node is not listed, is wanted, or its owner knows another ring", async () => {
+Deno.test("orphans: nothing is deleted while the node is unlisted or wanted, or the owner has another ring", async () => {
   const { world, a, b, held } = await two();
   const unlisted = ring(1, { nodes: [B] });
   for (const { rings } of [a, b]) rings.offer(unlisted);
@@ -236,7 +236,7 @@ Deno.test("leftovers: nothing goes while the node is not listed, is wanted, or i
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("leftovers: an owner that asks for the copy meanwhile, or a later one, keeps it", async () => {
+Deno.test("orphans: a replica stays if its owner, or a later one, asks for it meanwhile", async () => {
   const { world, a, b } = await two();
   const { engine, rings, copies: { ownership, replica } } = a;
   rings.offer(ring(1));
@@ -256,7 +256,7 @@ Deno.test("leftovers: an owner that asks for the copy meanwhile, or a later one,
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("replica: a question that the network held back until its stream was replaced changes nothing", async () => {
+Deno.test("replica: a query that the network delayed until its stream was replaced changes nothing", async () => {
   const { world, a, b } = await two();
   a.rings.offer(ring(1));
   const refused: string[] = [];
@@ -280,7 +280,7 @@ Deno.test("replica: a question that the network held back until its stream was r
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("leftovers: an owner says which of the copies may be deleted; a request for another process is refused", async () => {
+Deno.test("orphans: an owner names the replicas that may be deleted; a request for another incarnation is refused", async () => {
   const { world, a, b } = await two();
   for (const { rings } of [a, b]) rings.offer(ring(1));
   await world.runMs(1000);
@@ -296,7 +296,7 @@ Deno.test("leftovers: an owner says which of the copies may be deleted; a reques
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("leftovers: a node that has left is rid of its copies at once, and does not wait for an owner that is silent", async () => {
+Deno.test("orphans: a node that has left deletes its replicas at once, and does not wait for a silent owner", async () => {
   const { world, a, b, held } = await two();
   const left = ring(1, { nodes: [B] });
   a.rings.offer(left);
@@ -315,7 +315,7 @@ Deno.test("leftovers: a node that has left is rid of its copies at once, and doe
   for (const { copies } of [a, b, again.a, again.b]) copies.stop();
 });
 
-Deno.test("leftovers: a node that has left keeps what others are to have first, and says so", async () => {
+Deno.test("orphans: a node that has left keeps the replicas that others still need, and logs that", async () => {
   const { world, a, b, held } = await two();
   const { ref } = nodeAt("s", 0);
   const left = ring(1, { nodes: [B], standbys: [{ ref, address: "s:1", leaving: false }] });
@@ -329,7 +329,7 @@ Deno.test("leftovers: a node that has left keeps what others are to have first, 
   for (const { copies } of [a, b]) copies.stop();
 });
 
-Deno.test("snapshots: what came of one is deleted with the session; where there is no room, so is a useless copy", async () => {
+Deno.test("snapshots: a partial one is deleted with its session; on a full disk, so is an unusable replica", async () => {
   const { world, a, b } = await two();
   const disk = a.engine.options.disk as SimDisk;
   const incoming = () => disk.paths().filter((path) => path.includes("/incoming/")).length;

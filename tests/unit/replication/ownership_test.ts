@@ -1,4 +1,4 @@
-/** Rings and messages make one truth of who owns a slot. */
+/** Rings and replication messages together determine who owns a slot. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KvError } from "../../../core/platform/errors.ts";
@@ -30,7 +30,7 @@ async function owning() {
   });
   const node = (ref: typeof self) => ({ ref, address: `${ref.id}:1`, label: 0, leaving: false });
   const [own, other] = [node(self), node({ id: "other", incarnation: 1 })];
-  /** All slots are this process's; `epoch` of the one that is looked at, or it is the other node's. */
+  /** This process owns all slots. The slot under test has `epoch`, or belongs to the other node. */
   const ring = (version: number, epoch: number | "other"): Ring => {
     const all = ringOf(version, [own, other], (slot) => slot === SLOT && epoch === "other" ? other : own);
     const slots = all.slots.map((entry, slot) =>
@@ -47,7 +47,7 @@ async function owning() {
   return { clock, engine, ownership, ring, refusal };
 }
 
-Deno.test("ownership: a message about a slot or an epoch that there is not is refused, and ends nothing", async () => {
+Deno.test("ownership: a message about a nonexistent slot or epoch is refused, and deposes no owner", async () => {
   const { engine, ownership } = await owning();
   const epochs: readonly number[] = [];
   assertEquals(assertThrows(() => ownership.heard(SETTINGS.msn, 4), KvError).code, "invalid");
@@ -70,7 +70,7 @@ Deno.test("ownership: an owner that only a message has deposed is unavailable un
   await engine.close();
 });
 
-Deno.test("ownership: while the ring is behind what a message told, nobody serves the slot here", async () => {
+Deno.test("ownership: while the ring lags behind the epoch of a message, this node does not serve the slot", async () => {
   const { engine, ownership, ring, refusal } = await owning();
   ownership.heard(SLOT, 7);
   // As after an operator has accepted a ring that does not know of epoch 7.
@@ -101,7 +101,7 @@ async function serving() {
   return { engine, ownership, answers, write };
 }
 
-Deno.test("ownership: answers leave before their writes are applied, and each is given once", async () => {
+Deno.test("ownership: replies are sent before their writes are applied, and each only once", async () => {
   const { engine, ownership, answers, write } = await serving();
   const versions = () => [1, 2].map((slot) => engine.versionOf(slot, `k${slot}`, slot));
   const seen: unknown[] = [];
@@ -114,7 +114,7 @@ Deno.test("ownership: answers leave before their writes are applied, and each is
   await engine.close();
 });
 
-Deno.test("ownership: a write under way in one slot brings no forgotten client back in another", async () => {
+Deno.test("ownership: a write in flight in one slot does not restore an evicted client in another", async () => {
   const { engine, answers, write } = await serving();
   const [first, ...others] = ["a", "b", "c"].map((letter) => letter.repeat(16)) as [string, string, string];
   for (const clientId of [first, ...others]) {
@@ -128,7 +128,7 @@ Deno.test("ownership: a write under way in one slot brings no forgotten client b
   await engine.close();
 });
 
-Deno.test("ownership: a damaged copy ends its owner, and clients hear why", async () => {
+Deno.test("ownership: a corrupt replica closes its owner, and clients get the reason", async () => {
   const { engine, ownership, ring, refusal } = await owning();
   engine.distrust(SLOT, "unlike the others");
   await Promise.resolve();
@@ -138,7 +138,7 @@ Deno.test("ownership: a damaged copy ends its owner, and clients hear why", asyn
   await engine.close();
 });
 
-Deno.test("ownership: a start begins with a promise for every slot, and one slot's release frees no other", async () => {
+Deno.test("ownership: a starting node assumes a granted lease for every slot, and releasing one frees no other", async () => {
   const { clock, engine, ownership } = await owning();
   const { promiseMs } = ownership;
   assert(promiseMs > 0);

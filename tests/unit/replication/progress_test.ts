@@ -1,4 +1,6 @@
-/** The pure parts of replication: where logs part, who counts, what is asked of the master, what is kept. */
+/**
+ * The pure parts of replication: where logs diverge, the in-sync set, proposals to the master, and recent records.
+ */
 
 import { assert, assertEquals } from "@std/assert";
 import { Uncommitted } from "../../../core/replication/pending.ts";
@@ -56,10 +58,10 @@ function position(epochs: readonly number[], committedLsn: number): SlotPosition
   return { slot: 0, epoch: 9, committedLsn, damaged: false, runEpochs, runLsns };
 }
 
-Deno.test("fork: logs part behind the last record with the same epoch, as comparing all records says", () => {
+Deno.test("fork: logs diverge after the last record with the same epoch, as comparing all records says", () => {
   const random = new SeededRandom(3);
   for (let run = 0; run < 3000; run++) {
-    // Two logs with one history up to some point, epochs rising, and different epochs behind it.
+    // Two logs with a common prefix of rising epochs, and different epochs after it.
     const shared: number[] = [];
     for (let epoch = 1; shared.length < 4;) random.below(3) === 0 ? epoch++ : shared.push(epoch);
     const last = shared.at(-1)!;
@@ -80,7 +82,7 @@ Deno.test("fork: logs part behind the last record with the same epoch, as compar
   }
 });
 
-Deno.test("fork: is found where both logs have skipped billions of LSNs behind it", () => {
+Deno.test("fork: is found where both logs have skipped billions of LSNs after it", () => {
   // Both have LSNs 1 to 5 of epoch 1. Then their owner skipped in that epoch, and ours in epoch 2.
   let looks = 0;
   const epochAt = (lsn: number) => {
@@ -91,7 +93,7 @@ Deno.test("fork: is found where both logs have skipped billions of LSNs behind i
   assertEquals(forkOf({ lastLsn: 4e9 + 7, committedLsn: 2, epochAt }, theirs), 5);
 });
 
-Deno.test("fork: a follower that has committed what we do not have is of another history", () => {
+Deno.test("fork: a follower that has committed records that the owner lacks has another history", () => {
   const known = { lastLsn: 5, committedLsn: 5, epochAt: (lsn: number) => lsn === 5 ? 2 : undefined };
   assertEquals(forkOf(known, position([1, 1, 1, 1, 3, 3, 3], 7)), undefined);
 });
@@ -120,7 +122,7 @@ Deno.test("in sync: a proposed follower that the ring does not want any more cou
   assertEquals(set.followers, []);
 });
 
-Deno.test("in sync: a member that was restarted has promised nothing and acknowledged nothing", () => {
+Deno.test("in sync: a restarted member has granted no lease and acknowledged nothing", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A], 0);
   set.leaseRenewed(set.followers[0]!, 100, 100);
@@ -131,7 +133,7 @@ Deno.test("in sync: a member that was restarted has promised nothing and acknowl
   assertEquals([set.leaseUntilMs, set.ackedLsn()], [0, 0]);
 });
 
-Deno.test("progress: a more complete copy is asked again when its owner has begun all the same", () => {
+Deno.test("progress: a more complete replica is queried again when its owner has started regardless", () => {
   const owner = { ...OWNER, isUnconfirmed: true };
   const progress = new Progress(owner, A, 0);
   progress.inRing = true;
@@ -144,7 +146,7 @@ Deno.test("progress: a more complete copy is asked again when its owner has begu
   assertEquals(progress.ask(0), true);
 });
 
-Deno.test("uncommitted: a slot that holds little is not stopped by those that hold all, up to twice the bound", () => {
+Deno.test("uncommitted: a slot with a small backlog is not blocked by those that fill the bound, up to twice the bound", () => {
   const held = new Uncommitted(64_000);
   const bytes = held.take(63_000);
   assertEquals([held.mayTake(63_000), held.mayTake(0)], [true, true]);
@@ -157,7 +159,7 @@ Deno.test("uncommitted: a slot that holds little is not stopped by those that ho
   assertEquals(held.mayTake(0), true);
 });
 
-Deno.test("due: what was there so long ago, by the marks; time that this process was held up does not count", () => {
+Deno.test("due: the marks give the log position of a given time ago; pauses of this process do not count", () => {
   const due = new DueMarks();
   assertEquals(due.through(5000, 1000), 0);
   for (const [lsn, atMs] of [[3, 0], [3, 150], [7, 300], [9, 450]] as const) due.note(lsn, atMs, 2000);
@@ -206,7 +208,7 @@ Deno.test("changes: broken members leave first, followers that caught up enter, 
   assertEquals(change(0, 1000), silent);
 });
 
-Deno.test("changes: a node that gets whole copies enters when it has all, or if the owner is alone", () => {
+Deno.test("changes: a node that receives snapshots enters when it has all, or if the owner is the only member", () => {
   const set = new InSyncSet(OWNER, SELF);
   const alive = { downSinceMs: undefined, leaseUntilMs: 900, phase: "streaming", ackedLsn: 4 };
   const change = (fetching: NodeRef[]) =>
@@ -218,7 +220,7 @@ Deno.test("changes: a node that gets whole copies enters when it has all, or if 
   assertEquals(change([B]), B);
 });
 
-Deno.test("changes: the owner before stays in sync until the new one serves", () => {
+Deno.test("changes: the previous owner stays in sync until the new one serves", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A], 0);
   const alive = { downSinceMs: undefined, leaseUntilMs: 900, phase: "streaming", ackedLsn: 4 };
@@ -229,7 +231,7 @@ Deno.test("changes: the owner before stays in sync until the new one serves", ()
   assertEquals(change("serving")?.kind, ProposalKind.REMOVE);
 });
 
-Deno.test("changes: a node that leaves does not wait for a dead one, if a second copy stays", () => {
+Deno.test("changes: a node that leaves does not wait for a dead one, if a second replica stays", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A, B), [A, B, C], 0);
   const alive = { downSinceMs: undefined, leaseUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
@@ -243,7 +245,7 @@ Deno.test("changes: a node that leaves does not wait for a dead one, if a second
   assertEquals(removed([A], [A]), undefined, "c is catching up");
 });
 
-Deno.test("changes: a copy that is refused, or not wanted any more, is removed, and holds up no other", () => {
+Deno.test("changes: a replica that is refused or no longer wanted is removed, and blocks no other", () => {
   const set = new InSyncSet(OWNER, SELF);
   set.adopt(entry(5, A), [A, B, C], 0);
   const alive = { downSinceMs: undefined, leaseUntilMs: 9000, phase: "streaming", ackedLsn: 4 };
@@ -269,7 +271,7 @@ Deno.test("changes: a copy that is refused, or not wanted any more, is removed, 
   assertEquals(change(2500), { kind: ProposalKind.ADD, follower: b }, "a second later it is proposed anew");
 });
 
-Deno.test("batch: records come back as they were", () => {
+Deno.test("batch: records survive a round trip", () => {
   const records = Array.from({ length: 50 }, (_, i) => record(i % 3, 2, i + 1));
   assertEquals([...recordsOf(joined(records.map(encoded)))].map(fieldsOf), records);
 });
@@ -309,7 +311,7 @@ const OWNER_NODE = { id: "a", incarnation: 1 };
 const OTHER = { id: "b", incarnation: 1 };
 const SLOT = 1;
 
-Deno.test("progress: who lacks only what is in memory gets that, though its own last record is not", async () => {
+Deno.test("progress: a follower that lacks only recent records gets them from memory, even if its last one is not there", async () => {
   const clock = new TestClock();
   const engine = await openOn(new SimDisk(clock, seeded(7)));
   const recent = new RecentRecords(256);
@@ -356,7 +358,7 @@ Deno.test("progress: who lacks only what is in memory gets that, though its own 
   };
   assertEquals(catchUp({}), { kind: "log", afterLsn: old, afterEpoch: 1 });
 
-  // A copy that was replaced has acknowledged what the next one may lack.
+  // A replaced replica has acknowledged records that its replacement may lack.
   assertEquals([progress.next()?.lsn, progress.next()], [later, undefined]);
   progress.acked(later, clock.monotonicMs());
   assertEquals([catchUp({}).kind, progress.ackedLsn], ["log", old]);
@@ -364,7 +366,7 @@ Deno.test("progress: who lacks only what is in memory gets that, though its own 
   await engine.close();
 });
 
-Deno.test("progress: what the full disk takes back from the owner's log is asked for anew, and not acknowledged", async () => {
+Deno.test("progress: records that a full disk rolls back from the owner's log are queried again, and not acknowledged", async () => {
   const clock = new TestClock();
   const disk = new SimDisk(clock, seeded(7));
   const engine = await openOn(disk, { syncNowBytesMax: 0 });
@@ -418,7 +420,7 @@ async function world() {
   return { clock, engine, change, rounds: new Rounds(clock) };
 }
 
-Deno.test("rounds: what nobody waits for goes together, the rest at once", async () => {
+Deno.test("rounds: hand-overs that nothing waits for are batched, the others go at once", async () => {
   const { clock, engine, change, rounds } = await world();
   const superfluous = change(0, ProposalKind.REMOVE);
   const broken = change(1, ProposalKind.REMOVE, "it cannot be reached");

@@ -1,4 +1,4 @@
-/** Which members an owner wants to be rid of, and that it does not blame others for its own sleep. */
+/** Which members an owner proposes to remove, and that it does not blame followers for its own pauses. */
 
 import { assert, assertEquals, fail } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
@@ -107,7 +107,7 @@ async function owning(config?: Partial<Config>) {
   return all;
 }
 
-Deno.test("a copy that the master refuses is removed at once, and proposed again a second later", async () => {
+Deno.test("a replica that the master refuses is removed at once, and proposed again a second later", async () => {
   const { slots, ...rest } = ring();
   const ringOf = (isrSeq: number) => ({
     ...rest,
@@ -132,7 +132,7 @@ Deno.test("a copy that the master refuses is removed at once, and proposed again
   assert(removedAfterMs! < 20 && addedAfterMs! >= 1000, `${removedAfterMs} ms, ${addedAfterMs} ms`);
 });
 
-Deno.test("without a master writes are held off once for hand-overs, which follow when it is back", async () => {
+Deno.test("without a master, writes are held only once for hand-overs, which follow when it is back", async () => {
   const first = ring();
   const [holds, handedOver] = [[] as number[], new Set<number>()];
   let isMasterThere = false;
@@ -151,10 +151,10 @@ Deno.test("without a master writes are held off once for hand-overs, which follo
   await world.runUntil(() => handedOver.size > 0);
 });
 
-Deno.test("an owner that was held up itself wants to be rid of nobody", async () => {
+Deno.test("an owner that was paused itself proposes no removal", async () => {
   const { world, owner, asked } = await owning();
   for (const pausedMs of [450, 700, 1000, 2000, 5000]) {
-    // While a heartbeat is under way. An event loop looks at the time before it looks for answers.
+    // A heartbeat is in flight. The event loop runs timers before it polls for replies.
     world.network.onMessage = ({ reply }) => reply || owner.pause();
     world.network.settings.latencyMsMin = 100;
     await world.runUntil(() => owner.paused);
@@ -167,7 +167,7 @@ Deno.test("an owner that was held up itself wants to be rid of nobody", async ()
   }
 });
 
-Deno.test("an owner that is held up now and then still finds the member that is silent", async () => {
+Deno.test("an owner that is paused now and then still detects a silent member", async () => {
   const { world, owner, standby, asked } = await owning();
   standby.pause();
   for (let i = 0; i < 20; i++) {
@@ -180,7 +180,7 @@ Deno.test("an owner that is held up now and then still finds the member that is 
   assertEquals(new Set(asked.map(({ kind }) => kind)), new Set([ProposalKind.REMOVE]));
 });
 
-Deno.test("a slot with more to send than the follower takes does not keep the others waiting", async () => {
+Deno.test("a slot with more to send than the follower accepts does not starve the others", async () => {
   const { world, copies, asked } = await owning();
   world.network.settings.latencyMsMin = 50;
   let busy = true;
@@ -195,7 +195,7 @@ Deno.test("a slot with more to send than the follower takes does not keep the ot
   assertEquals(asked, []);
 });
 
-Deno.test("a copy for which the follower's disk has no room is sent less and less often, and people are told once", async () => {
+Deno.test("a replica that does not fit on the follower's disk is retried with backoff, and logged once", async () => {
   const { standbys, ...first } = ringOf(1, [OWNER], () => OWNER);
   const { world, copies, disk, offer } = await cluster({ ...first, standbys, writer: MASTER }, unwilling);
   await world.run(new Promise<void>((done) => put(copies, 0, 1000, done)));
@@ -236,7 +236,7 @@ Deno.test("a slot is copied once, however much is written to others meanwhile", 
   assertEquals(sent, 1, "copies");
 });
 
-Deno.test("while a whole slot is on its way, records gather unless a write waits for them", async () => {
+Deno.test("while a snapshot is in progress, records are batched unless a write waits for them", async () => {
   const { standbys, ...first } = ringOf(1, [OWNER], () => OWNER);
   const config = { transferBytesPerSecond: 1 << 20 };
   let answer = unwilling;
@@ -290,7 +290,7 @@ Deno.test("reads of all slots that wait to be confirmed share heartbeats, one af
   ask();
   assertEquals(answered, 0);
   await world.runMs(10);
-  // The first left in the moment of the reads, as far as the clock can tell, so it proves nothing.
+  // The first heartbeat has the same timestamp as the reads, so it proves nothing.
   assertEquals([answered, sent], [3 * MSN, 2 * 2], "each heartbeat has an answer");
 });
 
@@ -322,7 +322,7 @@ function follower() {
   return { world, process, known, suspected, watch };
 }
 
-Deno.test("owner watch: an owner is suspected once it is silent, but not by one who is in sync with none of its slots", async () => {
+Deno.test("owner watch: a silent owner is suspected, but only by a follower that is in sync with one of its slots", async () => {
   const { world, known, suspected, watch } = follower();
   watch.heard(WATCHED_OWNER.ref);
   await world.runMs(400);
@@ -330,7 +330,7 @@ Deno.test("owner watch: an owner is suspected once it is silent, but not by one 
   await world.runMs(500);
   assert(suspected.length > 0);
 
-  // What it was in sync with has been handed over: that the owner says nothing any more is no wonder.
+  // The slots that the follower was in sync with were handed over, so the owner's silence is expected.
   known.ring = ringWith(2, 0);
   watch.broken(WATCHED_OWNER.ref);
   suspected.length = 0;
@@ -339,7 +339,7 @@ Deno.test("owner watch: an owner is suspected once it is silent, but not by one 
   watch.stop();
 });
 
-Deno.test("owner watch: a follower that was held up itself suspects nobody", async () => {
+Deno.test("owner watch: a follower that was paused itself suspects no owner", async () => {
   const { world, process, suspected, watch } = follower();
   for (const pausedMs of [450, 700, 1000, 5000]) {
     watch.heard(WATCHED_OWNER.ref);
@@ -347,7 +347,7 @@ Deno.test("owner watch: a follower that was held up itself suspects nobody", asy
     process.pause();
     await world.runMs(pausedMs);
     process.resume();
-    // An event loop looks at the time before it looks for messages.
+    // The event loop runs timers before it polls for messages.
     await world.runMs(100);
     assertEquals(suspected, [], `after ${pausedMs} ms`);
   }
@@ -356,7 +356,7 @@ Deno.test("owner watch: a follower that was held up itself suspects nobody", asy
   watch.stop();
 });
 
-Deno.test("catching up: sums up what all owners send, tells now and then, and when all has come", () => {
+Deno.test("catching up: sums what all owners send, and logs progress periodically and at the end", () => {
   const clock = new TestClock();
   const lines: unknown[] = [];
   const catching = new CatchingUp(clock, (_, message, fields) => lines.push([message, fields]));

@@ -42,12 +42,12 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
   return { engine, owner, disk, clock, self };
 }
 
-Deno.test("slot owner: a retry that changes nothing is logged, and an earlier sending that comes late finds its answer", async () => {
+Deno.test("slot owner: a retry that changes nothing is logged, and a delayed earlier attempt gets the same result", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   owner.write(put(1, { clientId: "" }), collect(answers));
   await nextGroup(engine);
-  // The retry of sequence 7 finds a value; then the key is deleted, and the first sending of 7 arrives.
+  // The retry of sequence 7 finds a value; then the key is deleted, and the first attempt of 7 arrives.
   owner.write(put(7, { condition: { absent: true }, retry: true }), collect(answers));
   await nextGroup(engine);
   owner.write(put(1, { command: COMMANDS.delete, clientId: "" }), collect(answers));
@@ -59,7 +59,7 @@ Deno.test("slot owner: a retry that changes nothing is logged, and an earlier se
   await engine.close();
 });
 
-Deno.test("slot owner: a write that waits is answered once for each of its sendings, and executed once", async () => {
+Deno.test("slot owner: a pending write is executed once, and each of its attempts gets a reply", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   owner.write(put(1), collect(answers));
@@ -73,7 +73,7 @@ Deno.test("slot owner: a write that waits is answered once for each of its sendi
   await engine.close();
 });
 
-Deno.test("slot owner: another write under the id of a former one is refused and not executed, the same write is answered", async () => {
+Deno.test("slot owner: a different write with a used ID is refused and not executed; the same write gets its result", async () => {
   const { engine, owner, disk } = await newOwner();
   const answers: string[] = [];
   const others: Partial<WriteRequest>[] = [
@@ -92,7 +92,7 @@ Deno.test("slot owner: another write under the id of a former one is refused and
   const refused = others.map(() => "invalid");
   const created = `${Outcome.Created} 2`;
   assertEquals(answers, [...refused, created, ...refused, created]);
-  // The client has finished it: nobody who knows that sends it for the first time.
+  // The client has marked it as finished, so this cannot be a first attempt.
   owner.write(put(2, { lowestUnfinished: 2 }), collect(answers));
   await nextGroup(engine);
   answers.length = 0;
@@ -121,7 +121,7 @@ Deno.test("slot owner: a migrated result has no request hash, and still answers 
   await engine.close();
 });
 
-Deno.test("slot owner: conditions are decided on what was appended, and answered when that is committed", async () => {
+Deno.test("slot owner: conditions are evaluated on the appended state, and the reply waits for its commit", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   owner.write(put(1), collect(answers));
@@ -134,7 +134,7 @@ Deno.test("slot owner: conditions are decided on what was appended, and answered
   await engine.close();
 });
 
-Deno.test("slot owner: of too many clients the longest idle are forgotten, and their retries have no known outcome", async () => {
+Deno.test("slot owner: of too many clients the longest idle are evicted, and their retries have an unknown outcome", async () => {
   const { engine, owner } = await newOwner(4);
   const answers: string[] = [];
   const client = (n: number) => `client-${n}`.padEnd(16, "-");
@@ -151,7 +151,7 @@ Deno.test("slot owner: of too many clients the longest idle are forgotten, and t
   await engine.close();
 });
 
-Deno.test("slot owner: of a client that never says what it has finished the latest results are kept, on all copies", async () => {
+Deno.test("slot owner: a client that never marks writes as finished keeps its latest results, on all replicas", async () => {
   const { engine, owner, disk } = await newOwner();
   const answers: string[] = [];
   const last = 2 * RESULTS_MAX;
@@ -174,7 +174,7 @@ Deno.test("slot owner: of a client that never says what it has finished the late
   await again.close();
 });
 
-Deno.test("slot owner: held it takes no writes, closed it cannot say what became of writes under way", async () => {
+Deno.test("slot owner: while held it accepts no writes; once closed, writes in flight have an unknown outcome", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   owner.hold(100);
@@ -187,7 +187,7 @@ Deno.test("slot owner: held it takes no writes, closed it cannot say what became
   await engine.close();
 });
 
-Deno.test("slot owner: what comes while it is held is tried once more, after the hold, when it closes, or after a while", async () => {
+Deno.test("slot owner: a request during a hold is retried once: after the hold, on close, or after a timeout", async () => {
   const { engine, owner, clock } = await newOwner();
   const answers: string[] = [];
   const tries: string[] = [];
@@ -218,7 +218,7 @@ Deno.test("slot owner: what comes while it is held is tried once more, after the
   await engine.close();
 });
 
-Deno.test("slot owner: what waits is tried as soon as reads are answered, though writes need more copies in sync", async () => {
+Deno.test("slot owner: waiting requests are retried once reads are served, even if writes need more in-sync replicas", async () => {
   const { engine, owner, self } = await newOwner(10, 2);
   const answers: string[] = [];
   const tries: string[] = [];
@@ -232,7 +232,7 @@ Deno.test("slot owner: what waits is tried as soon as reads are answered, though
   await engine.close();
 });
 
-Deno.test("slot owner: a client that is being forgotten is refused before that is committed, and the one that writes stays", async () => {
+Deno.test("slot owner: a client being evicted is refused before the eviction commits, and the writing client stays", async () => {
   const { engine, owner } = await newOwner(4);
   const answers: string[] = [];
   const client = (n: number) => `client-${n}`.padEnd(16, "-");
@@ -241,7 +241,7 @@ Deno.test("slot owner: a client that is being forgotten is refused before that i
     await nextGroup(engine);
   }
   answers.length = 0;
-  // Too many: the oldest go with the record that comes before this write, but not the client that writes.
+  // Too many clients: the record before this write evicts the oldest, but not the client that writes.
   owner.write(put(2, { clientId: client(0) }), collect(answers));
   owner.write(put(1, { clientId: client(0), retry: true }), collect(answers));
   owner.write(put(2, { clientId: client(1) }), collect(answers));
@@ -262,7 +262,7 @@ Deno.test("slot owner: a client that is being forgotten is refused before that i
   await engine.close();
 });
 
-Deno.test("slot owner: what is refused because the copy is damaged was not appended, and a read tells nothing", async () => {
+Deno.test("slot owner: a write refused for a corrupt replica was not appended, and a read returns no data", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   const before = engine.slot(SLOT).lastLsn;
@@ -279,7 +279,7 @@ Deno.test("slot owner: what is refused because the copy is damaged was not appen
   await engine.close();
 });
 
-Deno.test("slot owner: while too much waits for its commit, writes are refused before they are appended", async () => {
+Deno.test("slot owner: while the uncommitted backlog is too large, writes are refused before they are appended", async () => {
   const { engine, owner } = await newOwner(10, 1, 10_000);
   const answers: string[] = [];
   const errors: KvError[] = [];
@@ -301,7 +301,7 @@ Deno.test("slot owner: while too much waits for its commit, writes are refused b
   assertEquals([answers, engine.slot(SLOT).lastLsn], [[], lastLsn]);
   await nextGroup(engine);
   assertEquals(answers.length, 3);
-  // Who waits for what is under way counts, too.
+  // Requests that wait for a write in flight count too.
   answers.length = 0;
   for (let i = 0; i < 100; i++) owner.write(put(6, { retry: true }), collect(answers));
   assertEquals(new Set(answers), new Set(["unavailable"]));
@@ -312,7 +312,7 @@ Deno.test("slot owner: while too much waits for its commit, writes are refused b
   await engine.close();
 });
 
-Deno.test("slot owner: after the machine was suspended no promise counts, wherever the wall clock is set then", async () => {
+Deno.test("slot owner: after a suspend of the machine no lease is valid, whatever the wall clock then shows", async () => {
   const { engine, owner, clock, self } = await newOwner();
   const other = { id: "other", incarnation: 1 };
   owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
@@ -329,7 +329,7 @@ Deno.test("slot owner: after the machine was suspended no promise counts, wherev
   await engine.close();
 });
 
-Deno.test("slot owner: an answer to be confirmed waits for heartbeats of all others that were sent after it was asked for", async () => {
+Deno.test("slot owner: a confirmed read waits until all followers acknowledge a heartbeat sent after it arrived", async () => {
   let asked = 0;
   const { engine, owner, clock, self } = await newOwner(10, 1, 1 << 20, () => asked++);
   const answers: string[] = [];
@@ -368,7 +368,7 @@ Deno.test("slot owner: an answer to be confirmed waits for heartbeats of all oth
 const add = (sequence: number, by: string, fields: Partial<WriteRequest> = {}) =>
   put(sequence, { command: COMMANDS.add, value: bytesFromBinary(by), ...fields });
 
-/** Collects "outcome version told" or the error's code. */
+/** Collects "outcome version replyValue", or the error's code. */
 function collectTold(answers: string[]): Waiter {
   return {
     done: (outcome, version, _epoch, told) =>
@@ -377,7 +377,7 @@ function collectTold(answers: string[]): Waiter {
   };
 }
 
-Deno.test("slot owner: adds that come together cost one sync, and each retry is told its own sum, also after a restart", async () => {
+Deno.test("slot owner: concurrent adds share one fsync, and each retry gets its own sum, also after a restart", async () => {
   const { engine, owner, disk } = await newOwner();
   const answers: string[] = [];
   for (const [i, by] of ["5", "-7", "40"].entries()) owner.write(add(i + 1, by), collectTold(answers));
@@ -393,7 +393,7 @@ Deno.test("slot owner: adds that come together cost one sync, and each retry is 
   await again.close();
 });
 
-Deno.test("slot owner: nothing is added to what is no number, nor beyond what a number holds", async () => {
+Deno.test("slot owner: an add to a value that is not a number, or one that overflows, is refused", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   const value = (text: string) => ({ value: bytesFromBinary(text) });
@@ -414,7 +414,7 @@ Deno.test("slot owner: nothing is added to what is no number, nor beyond what a 
   await engine.close();
 });
 
-Deno.test("slot owner: a write whose condition does not hold is told the value that is there, unless it is long", async () => {
+Deno.test("slot owner: a write whose condition fails returns the current value, unless that is long", async () => {
   const { engine, owner } = await newOwner();
   const answers: string[] = [];
   const absent = { condition: { absent: true } } as const;

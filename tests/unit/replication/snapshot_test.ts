@@ -29,7 +29,7 @@ function newProgress(engine: Engine, clock: TestClock, slot: number): Progress {
   return new Progress(owner, { id: "b", incarnation: 1 }, 0);
 }
 
-/** A sender of two slots with so many values each, of which four make a part. */
+/** A sender of two slots with this many values each. Four values fill a part. */
 async function sending(bytesPerSecond: number, values = 10) {
   const budget = new TransferBudget(bytesPerSecond);
   const clock = new TestClock();
@@ -54,7 +54,7 @@ async function sending(bytesPerSecond: number, values = 10) {
   return { clock, disk, engine, sender, seen, budget };
 }
 
-Deno.test("snapshot sender: tells what is sent, what is left, and how fast", async () => {
+Deno.test("snapshot sender: reports what is sent, what is left, and the rate", async () => {
   const { clock, engine, sender, seen } = await sending(400_000);
   const told = [];
   while (sender.progress !== undefined) {
@@ -83,7 +83,7 @@ Deno.test("snapshot sender: what is sent over another link is taken from the sam
   await engine.close();
 });
 
-Deno.test("snapshot sender: twelve parts are under way at most", async () => {
+Deno.test("snapshot sender: at most twelve parts are in flight", async () => {
   const { clock, engine, sender, seen } = await sending(2e9, 40);
   for (let ms = 0; ms < 20; ms++) clock.advance(1);
   assertEquals(seen.sent, 12);
@@ -101,7 +101,7 @@ function write({ clock, sender }: Awaited<ReturnType<typeof sending>>, ms: numbe
   }
 }
 
-Deno.test("snapshot sender: while clients write, a part that is slow is followed by a rest", async () => {
+Deno.test("snapshot sender: while clients write, it throttles after a slow part", async () => {
   const world = await sending(2e9, 40);
   const { engine, sender, seen } = world;
   write(world, 20);
@@ -123,7 +123,7 @@ Deno.test("snapshot sender: while clients write, a part that is slow is followed
   await engine.close();
 });
 
-Deno.test("snapshot sender: while clients write, parts are small, and three are under way", async () => {
+Deno.test("snapshot sender: while clients write, parts are small, and three are in flight", async () => {
   const world = await sending(2e9, 80);
   const { clock, engine, sender, seen } = world;
   const sent = () => [seen.sent, Math.round(sender.progress!.bytesSent / 80_000)];
@@ -132,16 +132,16 @@ Deno.test("snapshot sender: while clients write, parts are small, and three are 
   sender.acked(2);
   write(world, 20);
   assertEquals(sent(), [5, 8]);
-  // Nobody has written for a while.
+  // No client has written for a while.
   clock.advance(100);
   sender.acked(3);
   for (let ms = 0; ms < 20; ms++) clock.advance(1);
-  // Twelve parts of four values are under way.
+  // Twelve parts of four values are in flight.
   assertEquals(sent(), [17, 56]);
   await engine.close();
 });
 
-Deno.test("snapshot sender: a value that has rotted ends its slot's snapshot, and is damage; other slots go on", async () => {
+Deno.test("snapshot sender: a corrupt value aborts its slot's snapshot and is reported; other slots continue", async () => {
   const { clock, disk, engine, sender, seen } = await sending(2e9);
   const told: number[] = [];
   engine.onDamage((slot) => told.push(slot));
@@ -157,7 +157,7 @@ Deno.test("snapshot sender: a value that has rotted ends its slot's snapshot, an
   await engine.close();
 });
 
-Deno.test("snapshot sender: results of more clients than a message holds go in several", async () => {
+Deno.test("snapshot sender: client results that exceed one message are split over several", async () => {
   const { clock, engine, sender, seen } = await sending(2e9);
   for (let ms = 0; ms < 20; ms++) clock.advance(1);
   seen.records.length = 0;

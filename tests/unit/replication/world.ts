@@ -8,7 +8,7 @@ import type { GrantedLeases, OwnerParts } from "../../../core/replication/slot_o
 import { SimDisk } from "../../sim/world/disk.ts";
 import { seeded } from "../storage/world.ts";
 
-/** This process has promised nothing to anybody. */
+/** This process has granted no leases. */
 export const NO_LEASES: GrantedLeases = {
   lapses: 0,
   promiseMs: 600,
@@ -24,7 +24,7 @@ export function clocksOn(clock: Clock, disk = new SimDisk(clock, seeded(1)), log
   return new SlotClocks({ clock, disk, log, folder: "/data", msn: 13 });
 }
 
-/** Nobody is told what an owner does. */
+/** Ignores the owner's events. */
 export function unheard(clock: Clock): Pick<OwnerParts, "began" | "committed" | "clocks"> {
   return { began: () => {}, committed: () => false, clocks: clocksOn(clock) };
 }

@@ -1,4 +1,4 @@
-/** The simulation itself: it can be replayed, its checks find what they are for, and its stories go as they did. */
+/** The simulation itself: it is deterministic, its checks detect violations, and its stories match their files. */
 
 import { assert, assertEquals } from "@std/assert";
 import { readdirSync } from "node:fs";
@@ -91,7 +91,7 @@ const EMPTY: LogView = {
   tail: [],
 };
 
-Deno.test("invariants: a copy of a later lineage that the power loss takes back was never there", () => {
+Deno.test("invariants: a replica of a later lineage that a power loss rolls back does not count", () => {
   const truth = new SlotTruth();
   truth.forced(1);
   let withdrawn = 0;
@@ -136,10 +136,10 @@ Deno.test("invariants: a copy of a later lineage that the power loss takes back 
 
 const KEY = "b";
 
-/** The checkers say this of a copy that was made to differ, until it is removed. */
+/** The checkers report this for a replica that was made to diverge, until it is removed. */
 const EXPECTED = /not the record that another log has there|gives a different state than in another replica/;
 
-/** A cluster of one data node and standbys in sync, and what its nodes say above the level info. */
+/** A cluster of one data node and standbys in sync, and what its nodes log above the level info. */
 async function standing(standbys: number): Promise<{ stage: Stage; said: string[] }> {
   const stage = new Stage({ name: "comparison", about: "", masters: 1, standbys, script: async () => {} });
   const { cluster } = stage;
@@ -166,7 +166,7 @@ async function inSync(stage: Stage): Promise<void> {
   );
 }
 
-/** As people are told of them. */
+/** As reported to the operator. */
 async function mismatches(stage: Stage): Promise<MismatchStatus[]> {
   let servers: readonly ServerStatus[] | undefined;
   void stage.cluster.clients[0]!.program!.client.status().then((told) => servers = told.servers);
@@ -181,7 +181,7 @@ function endOf(stage: Stage, said: readonly string[]): void {
 
 /**
  * From now on, puts of the value arrive at these machines as puts of another one, with good checksums: as if the
- * follower had applied them wrongly. Nothing but a comparison of copies can show it.
+ * follower had applied them wrongly. Nothing but a comparison of replicas can show it.
  */
 function spoil(cluster: Cluster, machines: readonly string[], value: string, instead: string): void {
   cluster.spoils = true;
@@ -201,7 +201,7 @@ function spoiled(records: Uint8Array, value: string, instead: string): Uint8Arra
   }));
 }
 
-Deno.test("comparison: copies that are the same stay, while writes go on", async () => {
+Deno.test("comparison: identical replicas stay, while writes continue", async () => {
   const { stage, said } = await standing(2);
   for (let i = 0; i < 60; i++) {
     await stage.put(`${KEY}${i % 5}`, `${i}`);
@@ -211,7 +211,7 @@ Deno.test("comparison: copies that are the same stay, while writes go on", async
   assert(stage.cluster.counts.get("replicas compared")! > 13);
 });
 
-Deno.test("comparison: of two copies the follower's goes, and is fetched from the owner", async () => {
+Deno.test("comparison: of two diverged replicas the follower's is dropped, and fetched from the owner", async () => {
   const { stage, said } = await standing(1);
   const { cluster } = stage;
   const owner = stage.ownerOf(KEY);
@@ -228,7 +228,7 @@ Deno.test("comparison: of two copies the follower's goes, and is fetched from th
   endOf(stage, said);
 });
 
-Deno.test("comparison: of three copies the one that differs goes, be it the owner's", async () => {
+Deno.test("comparison: of three replicas the one that differs is dropped, even the owner's", async () => {
   const { stage, said } = await standing(2);
   const owner = stage.ownerOf(KEY);
   spoil(stage.cluster, ["standby1", "standby2"], "2", "X");
@@ -265,12 +265,12 @@ Deno.test("simulation: every server message that a check looks for exists in the
 });
 
 for (const story of STORIES) {
-  Deno.test(`story: ${story.name} goes as its text says`, async () => {
+  Deno.test(`story: ${story.name} matches its text file`, async () => {
     assertEquals(differenceOf(story, await tell(story)), undefined);
   });
 }
 
-Deno.test("stories: the same twice is the same text", async () => {
+Deno.test("stories: two runs give the same text", async () => {
   const story = { ...STORIES.at(-1)!, standbys: 0 };
   assertEquals(await tell(story), await tell(story));
 });

@@ -29,7 +29,7 @@ function status(node: NodeRef, served: readonly number[] = [], ringVersion = 7):
   });
 }
 
-Deno.test("in sync: every slot is served, and its copies belong to processes that live", () => {
+Deno.test("in sync: every slot is served, and its replicas belong to live processes", () => {
   const owner = status(a, [0, 1]);
   assertEquals(lackIn(ring([a]), [owner], 1), undefined);
   assertEquals(lackIn(ring([a, b]), [owner, status(b)], 2), undefined);
@@ -54,7 +54,7 @@ function scene(busy: readonly Group[], retired: string | undefined = "data 9", d
   return { targets: TARGETS, busy: new Set(busy), data, retired, leftMs: Infinity };
 }
 
-Deno.test("faults: the same seed draws the same, and all kinds come", () => {
+Deno.test("faults: the same seed draws the same faults, and all kinds occur", () => {
   const draws = (seed: string) => {
     const random = new SeededRandom(seed);
     return Array.from({ length: 400 }, () => drawFault(random, scene([]))!);
@@ -65,7 +65,7 @@ Deno.test("faults: the same seed draws the same, and all kinds come", () => {
   assertEquals(new Set(draws("s").map(({ kind }) => kind)).size, 5 * KINDS.length + 5);
 });
 
-Deno.test("faults: the cluster grows and shrinks within bounds, and only who has left comes back", () => {
+Deno.test("faults: the cluster grows and shrinks within bounds, and only a node that has left returns", () => {
   const random = new SeededRandom("u");
   const kinds = (scene: Scene) => {
     const drawn = new Set(Array.from({ length: 400 }, () => drawFault(random, scene)!.kind));
@@ -76,13 +76,13 @@ Deno.test("faults: the cluster grows and shrinks within bounds, and only who has
   assertEquals(kinds(scene([], "data 9", 4)), ["drain data"]);
 });
 
-Deno.test("faults: what takes long does not begin shortly before the end", () => {
+Deno.test("faults: a long fault does not start shortly before the end", () => {
   const random = new SeededRandom("v");
   const kinds = Array.from({ length: 400 }, () => drawFault(random, { ...scene([]), leftMs: 10_000 })!.kind);
   assertEquals(kinds.filter((kind) => /^(old copy|restart all)/.test(kind)), []);
 });
 
-Deno.test("faults: a group that has not recovered is left alone, also as the other end of a cut", () => {
+Deno.test("faults: a group that has not recovered is left alone, also as the other end of a partition", () => {
   const random = new SeededRandom("t");
   for (let i = 0; i < 400; i++) {
     const fault = drawFault(random, scene(["copies"]))!;
@@ -113,12 +113,12 @@ Deno.test("an outage is the longest time without a success, on all slots togethe
   });
 });
 
-Deno.test("a gap that was over before the failure is none of it", () => {
+Deno.test("a gap that ended before the failure is not part of the outage", () => {
   const samples = [sample(1, 0), sample(1, 1000), sample(1, 1010), sample(1, 1040)];
   assertEquals(outage(samples, new Set([1]), 1020)["first operation again"], 30);
 });
 
-Deno.test("percentiles are values that were measured; the longest operation is looked for in the window", () => {
+Deno.test("percentiles are values that were measured; the longest operation is taken from the window", () => {
   assertEquals([50, 90, 99, 100].map((percent) => percentile([3, 1, 2, 4], percent)), [2, 4, 4, 4]);
   assertEquals(percentile([5], 50), 5);
   const samples = [{ ...sample(1, 10), startMs: 0 }, { ...sample(1, 20), startMs: 15 }];

@@ -3,7 +3,7 @@ import { sameRef } from "../../../core/ring/ring.ts";
 import { stepsOf, Transfer } from "../../sim/transfers/transfer.ts";
 
 for (const kind of ["join", "leave", "rebalance"] as const) {
-  Deno.test(`transfer: ${kind}, undisturbed: no slot is ever without a copy that it had`, async () => {
+  Deno.test(`transfer: ${kind}, undisturbed: no slot is ever short of a replica that it had`, async () => {
     const transfer = new Transfer(kind, 1);
     await transfer.prepare();
     const copies = 1 + transfer.ring.standbys.length;

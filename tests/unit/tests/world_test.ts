@@ -68,7 +68,7 @@ Deno.test("scheduler: events of one moment come in an order that the seed decide
   assertEquals(orders.size, 6);
 });
 
-Deno.test("scheduler: a paused process gets its events when it goes on, in their order; a killed one none", async () => {
+Deno.test("scheduler: a paused process gets its events when it resumes, in their order; a killed one none", async () => {
   const scheduler = schedulerOf(1);
   const sleeper = new SimProcess(scheduler, "sleeper");
   const victim = new SimProcess(scheduler, "victim");
@@ -88,7 +88,7 @@ Deno.test("scheduler: a paused process gets its events when it goes on, in their
   assert(!seen.includes("too late"));
 });
 
-Deno.test("scheduler: a process without the processor waits for its turn, and its clock goes on", async () => {
+Deno.test("scheduler: a process starved of CPU waits for its turn, while its clock advances", async () => {
   const scheduler = schedulerOf(1);
   const process = new SimProcess(scheduler, "p");
   const clock = new SimClock(process, new SeededRandom(1));
@@ -133,7 +133,7 @@ Deno.test("clock: runs at its rate, and a timer never fires before its time by t
   assert(Math.abs(scheduler.nowMs - 1000) < 0.01, String(scheduler.nowMs));
 });
 
-Deno.test("clock: a periodic timer goes on until it is cancelled", async () => {
+Deno.test("clock: a periodic timer repeats until it is cancelled", async () => {
   const scheduler = schedulerOf(1);
   const clock = new SimClock(new SimProcess(scheduler, "p"), new SeededRandom(1));
   let count = 0;
@@ -241,7 +241,7 @@ Deno.test("transport: calls are answered, and errors arrive as the same code wit
   assertEquals([error.code, error.fields.slot], ["wrong-owner", 3]);
 });
 
-Deno.test("transport: nobody listens, the address is taken, port 0 is free", async () => {
+Deno.test("transport: no listener, an address in use, and port 0", async () => {
   const fixture = new Fixture();
   const reply = fixture.call(1);
   await fixture.settle();
@@ -253,7 +253,7 @@ Deno.test("transport: nobody listens, the address is taken, port 0 is free", asy
   assert(one.address !== two.address && !one.address.endsWith(":0"));
 });
 
-Deno.test("transport: a lost call ends by its time limit, handled or not", async () => {
+Deno.test("transport: a lost call times out, handled or not", async () => {
   const outcomes = new Set<number>();
   for (let seed = 0; seed < 20; seed++) {
     const fixture = await new Fixture(seed).listen();
@@ -340,7 +340,7 @@ Deno.test("transport: a one-way partition lets the other direction through", asy
   await assertRejects(() => reply, UnreachableError);
 });
 
-Deno.test("transport: a server that stands still answers when it goes on; its peers may have given up", async () => {
+Deno.test("transport: a paused server replies when it resumes; its peers may have timed out", async () => {
   const fixture = await new Fixture().listen();
   const { received, outgoing } = fixture.stream();
   await fixture.settle();

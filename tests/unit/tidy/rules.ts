@@ -92,7 +92,7 @@ export function forbiddenImports({ path, imports }: Source): string[] {
   });
 }
 
-/** Files that import each other in a circle; an import of types counts, too. */
+/** Files that import each other in a cycle; an import of types counts, too. */
 export function importCircles(sources: readonly Source[]): string[] {
   const targets = new Map(sources.map(({ path, imports }) => [
     path,

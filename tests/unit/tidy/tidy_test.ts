@@ -84,7 +84,7 @@ Deno.test("tidy: no upward, sideways or outside import is overlooked", () => {
   assertEquals(complaints("core/ring/a.ts", 'import { b } from "../platform/b.ts"; import c from "c";'), 0);
 });
 
-Deno.test("tidy: the table of allowed imports has no circle", () => {
+Deno.test("tidy: the table of allowed imports has no cycle", () => {
   const reached = (from: string, seen: Set<string>): Set<string> => {
     for (const next of ALLOWED[from] ?? []) if (!seen.has(next)) reached(next, seen.add(next));
     return seen;
@@ -94,7 +94,7 @@ Deno.test("tidy: the table of allowed imports has no circle", () => {
   }
 });
 
-Deno.test("tidy: every folder of core is in the table of allowed imports", () => {
+Deno.test("tidy: every directory of core is in the table of allowed imports", () => {
   const folders = [...Deno.readDirSync(new URL("core/", ROOT))].filter(({ isDirectory }) => isDirectory);
   check(
     "folders of core",
@@ -102,7 +102,7 @@ Deno.test("tidy: every folder of core is in the table of allowed imports", () =>
   );
 });
 
-Deno.test("tidy: no files import each other in a circle", () => {
+Deno.test("tidy: there is no import cycle", () => {
   check("circles", importCircles(SOURCES));
   const a = sourceOf("core/ring/a.ts", 'import "./b.ts";');
   for (const back of ['export * from "./a.ts";', 'import type { A } from "./a.ts";']) {
@@ -129,7 +129,7 @@ Deno.test(`tidy: files have at most ${FILE_LINES_MAX} lines, functions ${FUNCTIO
   assertEquals(tooLong(sourceOf("a.ts", "a();\n".repeat(FILE_LINES_MAX + 1))).length, 1);
 });
 
-Deno.test("tidy: logic meets the world only at the ports", () => {
+Deno.test("tidy: logic reaches the outside world only through the ports", () => {
   check("world", SOURCES.flatMap(uncontrolledWorld));
   const ways = [
     "Date.now();",
