@@ -2,7 +2,7 @@
 
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";
-import type { NodeRef } from "../../../core/ring/ring.ts";
+import { type NodeRef, SKIP_STEP } from "../../../core/ring/ring.ts";
 import { CLIENT_ID_BYTES } from "../../../core/storage/entries/sessions.ts";
 import { type LogRecord, RecordKind } from "../../../core/storage/log/record.ts";
 
@@ -24,7 +24,7 @@ const LINEAGE_LSNS = 1_000_000_000;
 
 /** The LSN's place within its lineage. Places have no gaps, even where a write has skipped LSNs. */
 export function placeInLineage(lsn: number): number {
-  return lsn % LINEAGE_LSNS;
+  return lsn % SKIP_STEP;
 }
 
 /** The places of the records after `afterLsn`, through `throughLsn`. */
