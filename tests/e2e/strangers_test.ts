@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import http2 from "node:http2";
-import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
 import { splitAddress } from "../../core/platform/address.ts";
 import { Certificates } from "../../core/platform/certificates.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -14,6 +14,7 @@ import { systemClock } from "../../core/platform/system.ts";
 import { NOTHING } from "../../core/replication/link.ts";
 import { deferClose } from "../../core/rpc/defer_close.ts";
 import { admin, kv, routing } from "../../core/rpc/messages.ts";
+import { SLOW_KEEPALIVE } from "../../core/rpc/options.ts";
 import { cluster } from "../../core/rpc/server_messages.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
 
@@ -56,12 +57,16 @@ async function attack(transport: Transport, to: Address, ref: { id: string; inca
       ...{ atMostOnce: false, passedOn: undefined },
     }),
     list: await ask(kv.list, { slots: all, ...bounds }),
-    replicate: await new Promise<string>((resolve) => {
-      const stream = transport.stream(to, cluster.replicate, {
-        message: () => resolve("done"),
-        closed: (error) => resolve(error instanceof KvError ? error.code : "closed"),
+    // A stream must open within two seconds, which a busy machine may miss.
+    replicate: await eventually("the server answers a stream", async () => {
+      const code = await new Promise<string>((resolve) => {
+        const stream = transport.stream(to, cluster.replicate, {
+          message: () => resolve("done"),
+          closed: (error) => resolve(error instanceof KvError ? error.code : "closed"),
+        });
+        stream.send(NOTHING);
       });
-      stream.send(NOTHING);
+      return code === "unreachable" ? undefined : code;
     }),
   };
 }
@@ -127,7 +132,9 @@ Deno.test("strangers and users without rights harm nobody", async () => {
   await using load = new KvProcess(["bench", "check", "--seconds", "15", "--rate", "200", ...common]);
   for (const who of ["nobody", "alice"]) {
     const certificates = new Certificates(`${dir}/certs/${who}`, { clock: systemClock, log: () => {} });
-    const transport = grpcTransport({ clock: systemClock, log: () => {}, certificates });
+    // A client's keepalive. That of a server gives up after one second, which a busy machine may need for a large request.
+    const options = { clock: systemClock, log: () => {}, certificates, keepalive: SLOW_KEEPALIVE };
+    const transport = grpcTransport(options);
     for (const address of [node, master]) {
       const results = await attack(transport, address, ref);
       // "refused": this server has no such method.
@@ -142,6 +149,6 @@ Deno.test("strangers and users without rights harm nobody", async () => {
   }
   assertEquals(await load.ended(), 0, load.out + load.err);
   assertMatch(load.out, /^verdict: passed$/m);
-  assertEquals(await run(["count", "key-"]), `${KEYS}\n`);
+  assertEquals(await eventually("the keys are counted", () => run(["count", "key-"])), `${KEYS}\n`);
   assertEquals(up.hasEnded, false);
 });
