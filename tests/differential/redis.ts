@@ -28,7 +28,7 @@ export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<
     "--notify-keyspace-events",
     `E${EVENT_KINDS}`,
   ];
-  // A generator's mistake, such as a huge count, must not take the machine's memory.
+  // A bug in a generator, such as a huge count, must not take the machine's memory.
   const via = ["sh", "-c", 'ulimit -d 1000000; exec "$0" "$@"'];
   stack.use(new KvProcess(flags, { program: "redis-server", cwd, via }));
   const client = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));

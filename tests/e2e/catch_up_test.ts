@@ -39,7 +39,7 @@ function told({ process: { err } }: Server, words: string, field: string): numbe
 
 /** The bytes received as snapshots, according to its last log message. */
 async function bytesFetched(server: Server): Promise<number> {
-  return await eventually("it says that it has caught up", () => told(server, "caught up", "bytes").at(-1));
+  return await eventually("it logs that it has caught up", () => told(server, "caught up", "bytes").at(-1));
 }
 
 Deno.test("a standby reports its catch-up, resumes it, and fetches only what it lacks", async (t) => {
@@ -55,7 +55,7 @@ Deno.test("a standby reports its catch-up, resumes it, and fetches only what it 
   let whole = 0;
 
   await t.step("bytes, slots and remaining time, on standard error and in kv status", async () => {
-    const transfer = await eventually("a transfer is under way", async () => {
+    const transfer = await eventually("a transfer is in progress", async () => {
       const status = await statusOf(observer, owner!);
       const transfer = status?.followers[0]?.transfer;
       return (transfer?.bytesSent ?? 0) > 2 << 20 ? transfer : undefined;

@@ -110,7 +110,7 @@ Deno.test("packed: what is missing from the cache directory is put there again",
 
 Deno.test({
   name:
-    "packed: any user runs what root has unpacked for all, as in the container image; nobody runs another user's",
+    "packed: any user runs what root has unpacked for all, as in the container image; no user runs another user's",
   ignore: Deno.uid() !== 0,
   async fn() {
     await using folder = await TempFolder.make();

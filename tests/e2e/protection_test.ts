@@ -52,7 +52,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
       await using load = new Load(observer.client);
       await load.more(SOME);
       await cluster.restartInTurn(async ({ name }) => {
-        await eventually(`${COPIES - 1} copies of each slot without ${name}`, async () => {
+        await eventually(`${COPIES - 1} replicas of each slot without ${name}`, async () => {
           const { slots } = await observer.client.ring();
           return Math.min(...slots.map(({ isr }) => isr.length)) === COPIES - 1 || undefined;
         });

@@ -84,7 +84,7 @@ Deno.test("kv up: on a copy of a directory whose cluster runs it ends, and that 
   const addr = await serving(original);
   const before = await runKv(["put", "a", "before", "--addr", addr]);
   assertEquals(before.code, 0, before.err);
-  await eventually("no file goes while the folder is copied", () => {
+  await eventually("no file is deleted while the directory is copied", () => {
     cpSync(`${folder.path}/original`, `${folder.path}/copy`, { recursive: true });
     return true;
   });

@@ -1,4 +1,7 @@
-/** The files that released versions of kv have written, and what their clients were told. `make.ts` creates them. */
+/**
+ * The files that released versions of kv have written, and the replies that their clients got. `make.ts` creates
+ * them.
+ */
 
 import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";

@@ -96,7 +96,7 @@ export class Cluster {
   readonly #paths: Paths;
   /** Exit times of the processes that the master saw alive until then, and that were not leaving. */
   readonly #endedMs = new Map<string, number>();
-  /** Processes that were told to leave. */
+  /** Processes that were asked to leave. */
   readonly leaving = new WeakSet<Program>();
 
   constructor(readonly plan: Plan, readonly random: SeededRandom, readonly onTrace?: (line: string) => void) {

@@ -307,7 +307,7 @@ function wrongRoles(cluster: Cluster, { nodes }: Ring): string[] {
 
 function differencesOf(cluster: Cluster, slot: number, members: readonly string[]): string[] {
   const { invariants } = cluster;
-  // With fewer replicas than minInSync, the last records may stay uncommitted for ever.
+  // With fewer replicas than minInSync, the last records may stay uncommitted forever.
   const commits = mustBeWritable(cluster, slot);
   const found: string[] = [];
   let first: string | undefined;

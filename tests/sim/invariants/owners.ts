@@ -51,7 +51,7 @@ export function checkOwner(
   }
   if (owner.canAnswer !== copy.answers) {
     copy.answers = owner.canAnswer;
-    context.tell(owner.canAnswer ? `answers in epoch ${owner.epoch}` : "does not answer any more");
+    context.tell(owner.canAnswer ? `serves in epoch ${owner.epoch}` : "stops serving");
   }
   if (!owner.canAnswer || live.isMisled()) return;
   if (owner.epoch !== copy.answeredInEpoch) checkStart(view, owner, copy.committedAtStart, context);
@@ -68,7 +68,7 @@ export function checkOwner(
 /** The process no longer considers itself the owner. */
 export function leaveOwnership(copy: Copy, { tell }: OwnerContext): void {
   if (copy.ownEpoch === 0) return;
-  tell(`is not the owner any more, since epoch ${copy.ownEpoch}`);
+  tell(`is no longer the owner of epoch ${copy.ownEpoch}`);
   copy.ownEpoch = 0;
   copy.answers = false;
 }
@@ -81,8 +81,8 @@ function checkEpoch(
   { truth, violated, tell }: OwnerContext,
 ): void {
   copy.ownEpoch = epoch;
-  const log = startLsn > 0 ? `its log through ${startLsn}` : "and asks who has more";
-  tell(`takes itself for the owner in epoch ${epoch}, ${log}`);
+  const log = startLsn > 0 ? `with its log through LSN ${startLsn}` : "and looks for a longer log";
+  tell(`acts as the owner in epoch ${epoch}, ${log}`);
   const other = truth.appenders.get(epoch);
   truth.appenders.set(epoch, self);
   if (other !== undefined && !sameRef(other, self)) {

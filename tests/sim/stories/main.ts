@@ -5,14 +5,14 @@
 
 import { parseArgs } from "@std/cli";
 import { STORIES } from "./scripts.ts";
-import { type Story, tell } from "./stage.ts";
+import { play, type Story } from "./stage.ts";
 
 async function main(): Promise<number> {
   const flags = parseArgs(Deno.args, { string: ["only"], boolean: ["update"] });
   let bad = 0;
   for (const story of STORIES.filter(({ name }) => name.includes(String(flags.only ?? "")))) {
     try {
-      const text = await tell(story);
+      const text = await play(story);
       const difference = differenceOf(story, text);
       if (difference !== undefined && flags.update) Deno.writeTextFileSync(fileOf(story), text);
       else if (difference !== undefined) bad++;
@@ -45,7 +45,7 @@ export function differenceOf(story: Story, text: string): string | undefined {
   const at = is.findIndex((line, i) => line !== wanted[i]);
   if (at < 0 && is.length === wanted.length) return undefined;
   const line = at < 0 ? is.length : at;
-  return `line ${line + 1} is\n  ${is[line] ?? "(missing)"}\nand was to be\n  ${wanted[line] ?? "(missing)"}`;
+  return `line ${line + 1} is\n  ${is[line] ?? "(missing)"}\nbut should be\n  ${wanted[line] ?? "(missing)"}`;
 }
 
 if (import.meta.main) Deno.exit(await main());

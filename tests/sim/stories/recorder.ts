@@ -14,7 +14,7 @@ import {
 import type { Cluster } from "../cluster.ts";
 import type { Sent } from "../world/network.ts";
 
-const RELEASED = "serves no more";
+const RELEASED = "has released its ownership";
 
 /** Records the order of events but not their times, which would change with every small edit. */
 export class Recorder {
@@ -36,7 +36,7 @@ export class Recorder {
     };
     cluster.listeners.owner = (machine, slot, what) => this.write(`${machine} ${what}`, slot);
     cluster.listeners.said = (machine, level, text) => {
-      if (level !== "debug") this.write(`${machine} says: ${this.names.inText(text)}`);
+      if (level !== "debug") this.write(`${machine} logs: ${this.names.inText(text)}`);
     };
   }
 
@@ -63,13 +63,13 @@ export class Recorder {
 }
 
 /** A line about a slot, to be merged with others of the same text. `slot` is undefined for other lines. */
-type Told = readonly [text: string, slot: number | undefined];
+type Line = readonly [text: string, slot: number | undefined];
 
 /** Renders a message between servers, unless it is routine. */
-function messageLines({ from, to, path, reply, message }: Sent, names: Names): Told[] {
+function messageLines({ from, to, path, reply, message }: Sent, names: Names): Line[] {
   const method = path.slice(path.lastIndexOf("/") + 1);
   const about = `${from} -> ${to}: `;
-  const lines: readonly Told[] = method === "Replicate"
+  const lines: readonly Line[] = method === "Replicate"
     ? reply ? replyLines(message as ReplicateReply) : batchLines(message as ReplicateBatch, names)
     : method === "Propose"
     ? reply ? refused(message as ProposeReply) : proposals(message as ProposeRequest, names)
@@ -83,40 +83,40 @@ function messageLines({ from, to, path, reply, message }: Sent, names: Names): T
   return lines.map(([text, slot]) => [about + text, slot]);
 }
 
-function proposals({ proposals }: ProposeRequest, names: Names): Told[] {
+function proposals({ proposals }: ProposeRequest, names: Names): Line[] {
   return proposals.map(({ slot, epoch, kind, node }) => {
     const verb = kind === ProposalKind.ADD ? "add" : kind === ProposalKind.REMOVE ? "remove" : "hand over to";
-    return [`asks to ${verb} ${names.of(node)}, epoch ${epoch}`, slot];
+    return [`proposes to ${verb} ${names.of(node)}, epoch ${epoch}`, slot];
   });
 }
 
-function refused({ refused }: ProposeReply): Told[] {
-  return refused.map(({ slot, reason }) => [`REFUSES what was asked: ${RefusalReason[reason]}`, slot]);
+function refused({ refused }: ProposeReply): Line[] {
+  return refused.map(({ slot, reason }) => [`REFUSES the proposal: ${RefusalReason[reason]}`, slot]);
 }
 
-function batchLines({ from, to, queries, begins, part }: ReplicateBatch, names: Names): Told[] {
-  const lines: Told[] = [];
+function batchLines({ from, to, queries, begins, part }: ReplicateBatch, names: Names): Line[] {
+  const lines: Line[] = [];
   if (from !== undefined) {
-    lines.push([`begins to replicate, from ${names.of(from)} to ${names.of(to)}`, undefined]);
+    lines.push([`opens a replication stream from ${names.of(from)} to ${names.of(to)}`, undefined]);
   }
-  for (const { slot, epoch } of queries) lines.push([`where do the logs end? epoch ${epoch}`, slot]);
+  for (const { slot, epoch } of queries) lines.push([`queries log positions, epoch ${epoch}`, slot]);
   for (const { slot, epoch, prevEpoch, prevLsn } of begins) {
-    lines.push([`now comes the log behind lsn ${prevLsn} of epoch ${prevEpoch}, in epoch ${epoch}`, slot]);
+    lines.push([`sends the log after LSN ${prevLsn} of epoch ${prevEpoch}, in epoch ${epoch}`, slot]);
   }
-  if (part?.begin !== undefined) lines.push([`now comes a snapshot, in epoch ${part.epoch}`, part.slot]);
+  if (part?.begin !== undefined) lines.push([`sends a snapshot, in epoch ${part.epoch}`, part.slot]);
   return lines;
 }
 
-function replyLines({ heartbeat, positions, refusals }: ReplicateReply): Told[] {
-  const lines: Told[] = [];
+function replyLines({ heartbeat, positions, refusals }: ReplicateReply): Line[] {
+  const lines: Line[] = [];
   for (const { slot, epoch, committedLsn, damaged, runEpochs, runLsns } of positions) {
     const runs = runEpochs.map((run, i) => `${runLsns[i]} of epoch ${run}`).join(", ");
-    const state = damaged ? ", damaged" : "";
+    const state = damaged ? ", corrupt" : "";
     const log = `committed ${committedLsn}, log through ${runs || "nothing"}${state}`;
-    lines.push([`its logs end, asked in epoch ${epoch}: ${log}`, slot]);
+    lines.push([`log position, queried in epoch ${epoch}: ${log}`, slot]);
   }
   heartbeat?.refusedSlots.forEach((slot, i) =>
-    lines.push([`promises nothing, knows epoch ${heartbeat.refusedEpochs[i]}`, slot])
+    lines.push([`grants no lease, knows epoch ${heartbeat.refusedEpochs[i]}`, slot])
   );
   for (const slot of heartbeat?.releasedSlots ?? []) lines.push([RELEASED, slot]);
   for (const { slot, epoch, reason } of refusals) {
@@ -126,10 +126,10 @@ function replyLines({ heartbeat, positions, refusals }: ReplicateReply): Told[] 
 }
 
 /** Omits healthy nodes, because the master polls all the time. */
-function inspected({ stuck, unusable }: InspectReply): Told[] {
+function inspected({ stuck, unusable }: InspectReply): Line[] {
   const parts = [
     stuck ? "stuck" : "",
-    unusable.length > 0 ? `no good copy of slots ${ranges(unusable)}` : "",
+    unusable.length > 0 ? `no usable replica of slots ${ranges(unusable)}` : "",
   ].filter((part) => part !== "");
   return parts.length === 0 ? [] : [[`inspected: ${parts.join(", ")}`, undefined]];
 }
@@ -176,7 +176,7 @@ class Names {
 
   /** `data1`, and `data1/2` for its second process start. */
   of(ref: NodeRef | undefined): string {
-    if (ref === undefined) return "nobody";
+    if (ref === undefined) return "none";
     const name = this.#byId.get(ref.id) ?? this.nameOf(ref.id) ?? ref.id;
     this.#byId.set(ref.id, name);
     const starts = this.#starts.get(ref.id) ?? [];

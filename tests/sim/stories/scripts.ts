@@ -31,12 +31,11 @@ async function standing(stage: Stage): Promise<void> {
 
 const joinOfAStandby: Story = {
   name: "join_of_a_standby",
-  about:
-    "A standby comes to a cluster with data, copies it while a client writes, and is in sync before a write ends.",
+  about: "A standby joins a cluster with data and catches up. From then on, a write waits for it.",
   standbys: 1,
   script: async (stage) => {
     await standing(stage);
-    stage.scene("a write, which both copies have before it is answered");
+    stage.scene("a write, which both replicas have before it is acknowledged");
     await stage.put(KEY, "2");
     await stage.pass(500);
   },
@@ -44,7 +43,7 @@ const joinOfAStandby: Story = {
 
 const ownerKilled: Story = {
   name: "owner_killed",
-  about: "A data node dies; the standby takes its slots and its label, and has what was acknowledged.",
+  about: "A data node dies; the standby takes its slots and its label, and has every acknowledged write.",
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
@@ -59,17 +58,17 @@ const ownerKilled: Story = {
 const zombieWrite: Story = {
   name: "owner_paused_and_zombie_write",
   about:
-    "An owner stands still until another has its slots, and goes on with a write that it had received before.",
+    "An owner is paused until another node has its slots, and resumes with a write that it had received before.",
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
-    stage.scene(`${owner.name}, the owner, stands still with a write on its way to it`);
+    stage.scene(`${owner.name}, the owner, is paused with a write in flight to it`);
     void stage.ask(KEY, { kind: "put", value: "2" });
     owner.pause();
     await stage.until("another owns the slot", () => stage.ownerOf(KEY) !== owner);
-    stage.scene("the new owner is asked");
+    stage.scene("a read from the new owner");
     await stage.get(KEY);
-    stage.scene(`${owner.name} goes on`);
+    stage.scene(`${owner.name} resumes`);
     owner.resume();
     await stage.pass(3000);
     await stage.get(KEY);
@@ -78,7 +77,7 @@ const zombieWrite: Story = {
 
 const masterChanged: Story = {
   name: "master_changed_in_a_promotion",
-  about: "The active master dies right after it has written a promotion, before it could tell anybody.",
+  about: "The active master dies right after it has written a promotion, before it can notify any node.",
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
@@ -103,18 +102,17 @@ const masterChanged: Story = {
 
 const slowStandby: Story = {
   name: "standby_slow",
-  about:
-    "A standby that does not acknowledge holds writes up for a second at most, and comes back by itself.",
+  about: "A standby that does not acknowledge delays writes by at most a second, and rejoins by itself.",
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
-    stage.scene("nothing arrives at standby1 any more");
+    stage.scene("a partition drops all messages to standby1");
     for (const { name } of stage.cluster.nodes) {
       if (name !== "standby1") stage.cluster.network.cut(name, "standby1");
     }
     await stage.put(KEY, "2");
     await stage.pass(2000);
-    stage.scene("the network is well again");
+    stage.scene("the partition heals");
     stage.cluster.network.healAll();
     await stage.until(
       "standby1 is back in sync",
@@ -128,11 +126,11 @@ const slowStandby: Story = {
 
 const ownerBack: Story = {
   name: "owner_back",
-  about: "A data node whose slots were given away comes back with a write in its log that nobody else has.",
+  about: "A data node whose slots were reassigned restarts with a write that only its own log has.",
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
-    stage.scene(`${owner.name}, the owner, appends a write that cannot leave it, and is killed`);
+    stage.scene(`${owner.name}, the owner, appends a write that it cannot replicate, and is killed`);
     for (const { name } of stage.cluster.nodes) {
       if (name !== owner.name) stage.cluster.network.cut(owner.name, name);
     }
@@ -145,7 +143,7 @@ const ownerBack: Story = {
       return stage.cluster.machineOf(id)?.alive ?? false;
     });
     await stage.get(KEY);
-    stage.scene(`${owner.name} comes back`);
+    stage.scene(`${owner.name} restarts`);
     owner.start();
     await stage.pass(6000);
     await stage.get(KEY);
@@ -159,7 +157,7 @@ const restart: Story = {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
     stage.scene(
-      `${owner.name}, the owner, is killed and started again, while the masters stand still for a moment`,
+      `${owner.name}, the owner, is killed and started again, while the masters are briefly paused`,
     );
     for (const master of stage.cluster.masters) master.pause();
     owner.kill("process");
@@ -174,25 +172,25 @@ const restart: Story = {
 const ownerForced: Story = {
   name: "owner_forced",
   about:
-    "The only node with a write is lost; an operator gives its slots to one without it. Then it comes back.",
+    "The only node with a write is lost; an operator forces an owner that lacks it. Then the node returns.",
   masters: 1,
   standbys: 1,
   script: async (stage) => {
     await standing(stage);
     const owner = stage.ownerOf(KEY);
-    stage.scene("a write that the standby, out of reach, does not get");
+    stage.scene("a write that the partitioned standby does not get");
     stage.cluster.network.cut(owner.name, "standby1");
     stage.cluster.network.cut("standby1", owner.name);
     await stage.put(KEY, "2");
-    stage.scene(`${owner.name}, the owner, loses its power`);
+    stage.scene(`${owner.name}, the owner, loses power`);
     owner.kill("power");
     stage.cluster.network.healAll();
     await stage.pass(5000);
-    stage.scene("an operator gives its slots to standby1");
+    stage.scene("an operator forces standby1 as the owner of its slots");
     await stage.force("standby1");
     await stage.get(KEY);
     await stage.put(KEY, "3");
-    stage.scene(`${owner.name} comes back`);
+    stage.scene(`${owner.name} restarts`);
     owner.start();
     await stage.until(
       `${owner.name} has its slots back`,

@@ -58,7 +58,7 @@ export class Stage {
   ownerOf(key: string): Machine<Program> {
     const owner = this.cluster.rings.ring?.slots[this.cluster.slotOf(key)]?.owner;
     const machine = this.cluster.machineOf(owner?.id);
-    if (machine === undefined) throw new Error(`nobody that lives owns the slot of ${key}`);
+    if (machine === undefined) throw new Error(`no live node owns the slot of ${key}`);
     return machine;
   }
 
@@ -77,7 +77,7 @@ export class Stage {
   async until(what: string, done: () => boolean, withinMs = 20_000): Promise<void> {
     const { scheduler } = this.cluster;
     if (await scheduler.runUntil(done, scheduler.nowMs + withinMs)) return;
-    throw new Error(`${this.story.name}: it did not happen within ${withinMs} ms that ${what}`);
+    throw new Error(`${this.story.name}: timed out after ${withinMs} ms waiting until ${what}`);
   }
 
   put(key: string, value: string): Promise<Answer> {
@@ -100,7 +100,7 @@ export class Stage {
     const request = { slots, node: program!.self, by: "the story", ownerIsDead: true, acceptEmpty: false };
     let done = false;
     const forced = this.cluster.clients[0]!.program!.client.admin.forceOwner(request).then(() => done = true);
-    await this.until("the slots were given away", () => done);
+    await this.until("the slots were reassigned", () => done);
     await forced;
   }
 
@@ -137,7 +137,7 @@ function answerText(answer: Answer): string {
 }
 
 /** Plays a story and returns its text. Throws if it violates an invariant or does not finish. */
-export async function tell(story: Story): Promise<string> {
+export async function play(story: Story): Promise<string> {
   const stage = new Stage(story);
   for (const line of [story.name, "=".repeat(story.name.length), story.about]) stage.recorder.write(line);
   stage.start(...stage.cluster.clients.map(({ name }) => name));

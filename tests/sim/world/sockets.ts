@@ -49,7 +49,7 @@ class End implements ByteStream, Incoming<Uint8Array> {
   receiver: ByteReceiver | undefined;
   unsentBytes = 0;
   readonly #outgoing: Outgoing<Uint8Array>;
-  /** What the receiver has not been told yet. */
+  /** What has not been delivered to the receiver yet. */
   readonly #arrived: (() => void)[] = [];
   #isPaused = false;
   #isEnded = false;

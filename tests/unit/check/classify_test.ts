@@ -222,7 +222,7 @@ const PLANTED: readonly Planted[] = [
     history: [op(1, 2, put("a"), written(1, false)), op(3, 4, remove(), failed), op(5, 6, get, absent)],
   },
   {
-    name: "a value that nobody wrote",
+    name: "a value that no client wrote",
     kind: "other",
     culprit: 0,
     history: [op(1, 2, get, saw("a", 1))],

@@ -71,8 +71,13 @@ const WATCHES: readonly [name: string, mistake: RegExp | undefined, told: Told[]
   ["a change is missing", /version 2 was skipped/, [a, gone, c], 0],
   ["the first change is missing", /version 1 was skipped/, [b, gone, c], 0],
   ["the last change is missing", /version 4 was never reported/, [a, b, gone], 0],
-  ["a change is told twice", /version 2 was reported after version 2/, [a, b, b, gone, c], 0],
-  ["changes are told in the wrong order", /version 2 was reported after version 3/, [a, gap, gone, b, c], 0],
+  ["a change is reported twice", /version 2 was reported after version 2/, [a, b, b, gone, c], 0],
+  [
+    "changes are reported in the wrong order",
+    /version 2 was reported after version 3/,
+    [a, gap, gone, b, c],
+    0,
+  ],
   ["a value is that of another change", /that of version 1/, [a, { ...b, value: "a" }, gone, c], 0],
 ];
 

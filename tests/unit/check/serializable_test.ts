@@ -1,4 +1,4 @@
-/** The strict serializability checker, against planted anomalies and against an exhaustive search. */
+/** The strict serializability checker, against injected anomalies and against an exhaustive search. */
 
 import { assert, assertEquals } from "@std/assert";
 import { Graph } from "../../../core/check/cycles.ts";
@@ -59,7 +59,7 @@ const CASES: readonly (readonly [name: string, history: string[], expected: stri
     "not-done 1 2",
   ],
   ["a write to another key", ["0-1 b+", "2-3 a=1"], "unwritten 1 2"],
-  ["a value that nobody wrote", ["0-1 a=7"], "unwritten 1"],
+  ["a value that no client wrote", ["0-1 a=7"], "unwritten 1"],
 ];
 
 for (const [name, history, expected] of CASES) {

@@ -1,4 +1,4 @@
-/** A cluster as it is told to people, made up: for the tests of what is concluded from it. */
+/** A made-up cluster status, for the tests of what is concluded from it. */
 
 import type { ServerStatus } from "../../../core/client/api.ts";
 import { UnreachableError } from "../../../core/platform/errors.ts";
@@ -34,7 +34,7 @@ export class Told {
     this.ring = { ...this.ring, slots: this.ring.slots.map(change) };
   }
 
-  /** It does not answer any more. */
+  /** The node stops replying. */
   kill(...ids: string[]): void {
     for (const id of ids) this.replies.delete(id);
   }

@@ -7,12 +7,12 @@ import { type Action, cluster, KEY_A, ringOf, slotOf } from "./world.ts";
 const CREATED: Action = { outcome: Outcome.CREATED, version: 5, epoch: 2 };
 
 interface Story {
-  /** The owner answers the first sending with the first action, and so on. The last action is repeated. */
+  /** The owner answers the first attempt with the first action, and so on. The last action is repeated. */
   readonly actions: readonly Action[];
   readonly ends: string;
-  /** Retry flags of the sendings, as many as are worth looking at. */
+  /** Retry flags of the attempts, as many as matter. */
   readonly retries?: readonly boolean[];
-  /** How many sendings there are, where it matters. */
+  /** The number of attempts, where it matters. */
   readonly sendings?: number;
 }
 
@@ -80,7 +80,7 @@ async function tell(
     ? client.put(KEY_A, "1", { timeoutMs: 1500 }).then(({ outcome }) => outcome)
     : client.get(KEY_A, { timeoutMs: 1500 }).then((found) => found ? "found" : "not found");
   assertEquals(await world.run(ended.catch((error: KvError) => error.code)), ends);
-  assert(sendings >= actions.length, "the story was told to its end");
+  assert(sendings >= actions.length, "every action was used");
   assertEquals(sendings, expected ?? sendings);
   const flags = nodes[0].operations.map(({ retry }) => retry);
   assertEquals(flags.slice(0, retries?.length ?? 0), retries ?? []);
@@ -164,12 +164,12 @@ Deno.test("the error of an earlier attempt settles it, and the later one goes on
   world.network.settings.latencyMsMin = 50;
   const put = client.put(KEY_A, "1", { timeoutMs: 2000 }).catch((error: KvError) => error.code);
   await world.runUntil(() => a.operations.length === 2);
-  // The answer of the old owner is on its way when the ring names the new one.
+  // The old owner's reply is in flight when the ring names the new owner.
   world.network.settings.latencyMsMin = 1;
   masters[0].offer(ringOf(2, [a.node, b.node], () => b.node));
   await world.runMs(500);
   assertEquals(b.operations.map(({ retry }) => retry), [true]);
-  // Only the sending to the new owner is open now. When its stream breaks, the retry is answered.
+  // Only the attempt at the new owner is open now. When its stream breaks, the retry is answered.
   answered = true;
   b.kill();
   await b.restart();
@@ -189,7 +189,7 @@ Deno.test("'nothing changed' of an earlier attempt is ignored: the later one may
   const put = client.put(KEY_A, "1", { ifAbsent: true });
   await world.runUntil(() => a.operations.length === 2);
   await world.runMs(1);
-  // The old owner's "condition failed" is on its way when the new owner executes the retry, and answers later.
+  // The old owner's "condition failed" is in flight when the new owner executes the retry, and answers later.
   world.network.settings.latencyMsMin = 1;
   b.script = () => {
     world.network.settings.latencyMsMin = 100;

@@ -243,7 +243,7 @@ Deno.test("a node that owes replies and answers no ping: the stream is given up,
   node.process.pause();
   await world.runMs(3000);
   node.process.resume();
-  // What was on its way is handled twice; the owner must know a retry when it sees one.
+  // What was in flight arrives twice; the owner must recognize the retry.
   await world.run(put);
   assertEquals(node.streams, 2);
   assertEquals(node.operations.filter(({ sequence }) => sequence === 1).map(({ retry }) => retry), [
@@ -391,7 +391,7 @@ Deno.test("a server is pinged once: from then on its stream shows that it is ali
 for (const how of ["killed", "paused", "cut off"] as const) {
   Deno.test(`the master is ${how}: the client switches to the next one, and no operation fails`, async () => {
     const { world, masters, nodes, client } = await cluster();
-    // A standing stream does not tell of a paused or unreachable master within this test: the pings must.
+    // An open stream does not reveal a paused or unreachable master within this test: the pings must.
     world.network.settings.keepaliveMs = 600_000;
     if (how === "killed") masters[0].kill();
     if (how === "paused") masters[0].process.pause();

@@ -344,7 +344,7 @@ Deno.test("check: a correct cluster passes, at the rate asked for, and is left w
   const ofLoad = asked.filter(({ client }) => client !== "list" && client !== "last").length;
   // Fewer than 900 where the machine is so busy that the load stalls for long.
   assert(ofLoad > 600 && ofLoad <= 902, `${ofLoad} operations`);
-  assert(verdict.told! > 100, `${verdict.told} changes told`);
+  assert(verdict.told! > 100, `${verdict.told} changes reported`);
   assertEquals(
     kept.filter(({ client }) => client === "last").map(({ key }) => key).sort(),
     [

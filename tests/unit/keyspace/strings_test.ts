@@ -89,7 +89,7 @@ Deno.test("keys: a command reads all its keys before it gives up, so one trial r
   }
 });
 
-Deno.test("HyperLogLog: a damaged value is an error, and stays as it is", () => {
+Deno.test("HyperLogLog: a corrupt value is an error, and stays as it is", () => {
   const redis = new MemoryKeyspace();
   redis.call("pfadd h a b c");
   const sketch = redis.call("get h") as string;

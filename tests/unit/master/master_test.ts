@@ -171,7 +171,7 @@ Deno.test("master: nodes learn of a new ring before clients do", async () => {
   a.world.transport.stream(world.ring!.writer, routing.watchRing, client).send({ aboveVersion: 0 });
   await world.until("the client has the ring", () => told.length === 1);
   await world.wait(a.propose(ProposalKind.REMOVE, s.ref, ALL));
-  await world.until("all are told", () => told.length === 4);
+  await world.until("all are notified", () => told.length === 4);
   assertEquals(told, ["WatchRing", "OfferRing", "OfferRing", "WatchRing"]);
 });
 
@@ -405,7 +405,7 @@ Deno.test("master: a process repairs its registration if an older one overwrote 
   const { address, ref, coordinator } = world.program("a");
   const path = `${PATHS.dataNodes}/${address}`;
   const written = () => parseRegistration(world.ensemble.truth.read(path)!.data)!;
-  await world.until("the master has told its label", () => written().label === 0);
+  await world.until("the master has published its label", () => written().label === 0);
   assertEquals(written().ref, ref);
   const session = await world.wait(coordinator.open());
   const { version } = world.ensemble.truth.read(path)!.stat;
@@ -414,7 +414,7 @@ Deno.test("master: a process repairs its registration if an older one overwrote 
   );
   assertEquals(written().ref.incarnation, 9);
   await world.until("a is registered as it is", () => written().ref.incarnation === ref.incarnation);
-  await world.until("the master has told its label again", () => written().label === 0);
+  await world.until("the master has published its label again", () => written().label === 0);
 });
 
 /** The failure detector: which nodes count as lost, and that the master's own stalls are not blamed on them. */

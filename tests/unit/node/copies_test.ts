@@ -44,7 +44,7 @@ Deno.test("replicas: after every crash and restart, each slot has three replicas
       await settled(stage);
       assertEquals(places(), before, `${machine.name} was away for ${awayMs} ms`);
       await stage.until(
-        "each slot has three copies",
+        "each slot has three replicas",
         () => rings.ring!.slots.every(({ isr }) => isr.length === 3),
       );
     }
@@ -100,7 +100,7 @@ Deno.test("replicas: one that has just joined the in-sync set can take over at o
   }
   for (const key of KEYS) await stage.put(key, key);
   stage.start("standby1");
-  await stage.until("all copies are in sync", () => rings.ring!.slots.every(({ isr }) => isr.length === 2));
+  await stage.until("all replicas are in sync", () => rings.ring!.slots.every(({ isr }) => isr.length === 2));
   await stage.pass(20);
   stage.machine("data1").kill("process");
   const startMs = scheduler.nowMs;
@@ -131,9 +131,9 @@ Deno.test("replicas: one that was dropped for a full disk is rebuilt when there 
   await put(keys.slice(0, 80), "v".repeat(2000));
   assert(isWhole());
   await put(keys.slice(80), "v".repeat(2000));
-  assert(!isWhole(), "the standby has no room for all");
+  assert(!isWhole(), "the standby has no space for all");
   await put(keys, "");
-  await stage.until("all copies are in sync again", isWhole, 120_000);
+  await stage.until("all replicas are in sync again", isWhole, 120_000);
 });
 
 Deno.test("replicas: lowering the replication factor removes none that minInSync still needs", async () => {

@@ -140,7 +140,7 @@ Deno.test("programs: an unordered watch gets the keys of its range, and no other
   });
   const places = [{ slot, lsn: 0, below: bytesOf(""), asking: 1 }];
   stream.send({ ...rangeOf(bytesOf("b")), anyOrder: true, places, taken: Number.MAX_SAFE_INTEGER });
-  await stage.until("all is told", () => stretches.at(-1)?.until.length === 0);
+  await stage.until("all keys are reported", () => stretches.at(-1)?.until.length === 0);
   const told = stretches.flatMap(({ entries }) => entries.map(({ key }) => textOf(key)));
   assertEquals(told.sort(), keys.filter((key) => key.startsWith("b")).sort());
 });

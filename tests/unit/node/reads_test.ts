@@ -27,7 +27,7 @@ async function oldAnswers(reads: Config["reads"]): Promise<{ old: number; refuse
   const { rings, network, ensemble, scheduler, names, violations } = stage.cluster;
   stage.start(...names);
   await stage.until(
-    "each slot has three copies",
+    "each slot has three replicas",
     () => rings.ring?.slots.every(({ isr }) => isr.length === 3)!,
   );
   await stage.put("changed", "old");

@@ -73,7 +73,7 @@ class LateCopy {
   async inSync(copies: number): Promise<void> {
     const { stage } = this;
     const each = () => KEYS.every((key) => stage.inSync(stage.cluster.slotOf(key)).length === copies);
-    await stage.until(`${copies} copies are in sync`, each, 90_000);
+    await stage.until(`${copies} replicas are in sync`, each, 90_000);
   }
 
   /** The standby logs that it has quarantined its replicas of all these slots. */
@@ -110,7 +110,7 @@ Deno.test("returns: writes that only a late replica has are not overwritten: it 
   assertEquals(
     found.kind === "value" && found.value,
     "first",
-    "that is the limit: nobody else came back in time",
+    "that is the limit: no other replica came back in time",
   );
   await late.put("third");
   await late.start("standby1");

@@ -138,7 +138,7 @@ Deno.test({ name: "scripting commands get the replies of Redis", ignore: !hasRef
   assertEquals(decodePayload(replies[2]!.text!).sort(), codes.sort());
 });
 
-Deno.test("a damaged payload of libraries is refused", () => {
+Deno.test("a corrupt payload of libraries is refused", () => {
   const payload = encodePayload([WRITER, READER]);
   assertEquals(decodePayload(payload), [WRITER, READER]);
   for (const damaged of ["", payload.slice(1), payload.replace("put", "get")]) {

@@ -105,7 +105,7 @@ Deno.test("orphans: an owner refuses for a slot that it does not serve as named,
   assertEquals(ask(GOOD), followed);
   owner.inSync.propose(owner.inSync.followers.find(({ ref }) => ref.id === ASKER.id)!);
   adopt(ISR_SEQ, []);
-  assertEquals(ask(GOOD), unserved, "without its promise nothing is served");
+  assertEquals(ask(GOOD), unserved, "without a lease nothing is served");
   owner.inSync.leaseRenewed(owner.inSync.followers[0]!, 1e9, 1e9);
   assertEquals(ask(GOOD), followed, "proposed, and no ring has decided");
   adopt(ISR_SEQ + 1, []);

@@ -567,7 +567,7 @@ Deno.test("history: a rollback while all servers were stopped is detected from t
   await stage.pass(10_000);
   assert(
     ring()!.version < latest.version,
-    "the old ring may be written once, by a master whom nobody answers",
+    "the old ring may be written once, by a master that gets no replies",
   );
   const { admin } = cluster.clients[0]!.program!.client;
   let accepted: Ring | undefined;

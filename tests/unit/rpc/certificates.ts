@@ -1,4 +1,4 @@
-/** Real certificates in a temporary folder, made by `kv cert`. */
+/** Real certificates in a temporary directory, made by `kv cert`. */
 
 import { Certificates } from "../../../core/platform/certificates.ts";
 import type { Log } from "../../../core/platform/ports.ts";

@@ -50,7 +50,7 @@ async function withServer(
   }
 }
 
-/** The result of a `Get` by somebody with these certificates, or why there is none. */
+/** The result of a `Get` by a client with these certificates, or why there is none. */
 function get(address: Address, certificates?: Certificates, token?: string): Promise<string> {
   return getBy(newTransport({ certificates, token }), address);
 }
@@ -96,7 +96,7 @@ Deno.test("encryption: a direct stream needs a token, or a certificate signed by
     rings.offer(ringWith(2, user("ci", { tokenHash: hashOfToken("secret") })));
     const [own, foreign] = [authority.open("node"), other.open("node")];
     const operate = async (identity: { cert: string; key: string }, token?: string) => {
-      // Real ones refuse to be loaded if another authority has signed them.
+      // Real ones refuse to be loaded if another CA has signed them.
       const forged = { pems: { ...identity, ca: own.pems.ca }, onChange() {}, close() {} };
       const client = newTransport({ certificates: forged as unknown as Certificates, token });
       const result = await new Promise((resolve) => {

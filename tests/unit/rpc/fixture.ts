@@ -29,7 +29,7 @@ export function newCliTransport(clock = systemClock): Transport {
 
 export interface Noticed {
   readonly closed: (Error | undefined)[];
-  /** Resolves when `Operate` has been closed. Its client may hear of the end earlier. */
+  /** Resolves when `Operate` has been closed. Its client may see the end earlier. */
   readonly ended: PromiseWithResolvers<void>;
   drained: number;
   /** Called when `Get` of "wait" has come; it answers once that has been awaited. */
@@ -38,7 +38,7 @@ export interface Noticed {
   whenDrained?: (replies: Outgoing<Ring>) => void;
   /** Resolves when `Operate` has paused. */
   readonly paused: PromiseWithResolvers<void>;
-  /** Has it go on. */
+  /** Resumes it. */
   resume: () => void;
 }
 

@@ -223,7 +223,7 @@ const tooMany: Record<string, (disk: SimDisk) => (path: string) => boolean> = {
     const open = new Set(disk.paths().filter((path) => path.endsWith(".log")));
     return (path) => !open.has(path);
   },
-  "a new segment can be opened, and not its folder": () => (path) => path === `${FOLDER}/log`,
+  "a new segment can be opened, but not its directory": () => (path) => path === `${FOLDER}/log`,
   "data files cannot be used": () => (path) => path.includes("/files/"),
 };
 

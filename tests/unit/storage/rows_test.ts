@@ -31,7 +31,7 @@ const LARGE = { segmentBytes: 1 << 23, checkpointBytes: 1 << 24 };
 const commit = (engine: Engine, ...effects: Effect[]) =>
   written(engine, () => engine.append(recordFor(engine, 1, many(...effects))));
 
-Deno.test("effects: every kind of record tells what it does to rows", () => {
+Deno.test("effects: every kind of record reports its effects on rows", () => {
   const effects = [effect("a", "1"), effect("15#\0\xff", "5#", 1e12 + 0.5), effect("21#"), {
     ...effect("b"),
     expired: true,

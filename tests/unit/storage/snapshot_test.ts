@@ -254,7 +254,7 @@ Deno.test("engine: a truncation and new records at its LSNs, in one group and ac
   const key = "k";
   append(engine, 1, { key, epoch: 1 }, { key, epoch: 1 }, { key, epoch: 1 });
   tell("first");
-  await Promise.resolve(); // its sync is under way
+  await Promise.resolve(); // its sync is in progress
   append(engine, 1, { kind: RecordKind.Truncate, lsn: 1, epoch: 1 }, { key, epoch: 2 });
   tell("second");
   await synced(engine);
@@ -274,7 +274,7 @@ const SLOT = 3;
 const contentOf = (engine: Engine) =>
   listed(engine, SLOT).map(({ key, value, version }) => [key, textOf(value), version]).sort();
 
-/** A copy with two committed entries, and a put and a delete behind them that are not. */
+/** A replica with two committed entries, followed by an uncommitted put and delete. */
 async function withTail(disk: SimDisk): Promise<Engine> {
   const engine = await openOn(disk);
   await written(engine, () => {
@@ -336,7 +336,10 @@ Deno.test("salvage: a kept entry that becomes corrupt before the checkpoint is d
     crashed.flip(path, offset, 1);
     for (let starts = 0; starts < 2; starts++, crashed = crashed.kill()) {
       const again = await openOn(crashed);
-      assert(again.slot(SLOT).damage !== undefined, `byte ${offset}: the entry is gone, and nobody says so`);
+      assert(
+        again.slot(SLOT).damage !== undefined,
+        `byte ${offset}: the entry is gone, and no corruption is reported`,
+      );
     }
   }
   await engine.close();
@@ -401,7 +404,7 @@ Deno.test("quarantine: a full disk leaves no file that looks complete", async ()
 const SMALL = { reserveBytes: 20_000, segmentBytes: 20_000, compactBytesMin: 1 << 20 };
 const PIECE = bytesOf("x".repeat(1000));
 
-/** Adds parts until the disk has no room for more; returns how many it took. */
+/** Adds parts until the disk has no space for more; returns how many it took. */
 function filledUp(given: IncomingSnapshot): number {
   for (let count = 0;; count++) {
     try {

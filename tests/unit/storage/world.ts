@@ -47,7 +47,7 @@ export class TestClock implements Clock {
     await Promise.resolve();
   }
 
-  /** Moves the clock on and fires what is due. */
+  /** Advances the clock, and fires the timers that are due. */
   advance(ms: number): void {
     this.#nowMs += ms;
     const due = this.#timers.filter(({ atMs }) => atMs <= this.#nowMs);

@@ -20,7 +20,7 @@ import { runSeed } from "../../sim/run.ts";
 import { differenceOf } from "../../sim/stories/main.ts";
 import { STORIES } from "../../sim/stories/scripts.ts";
 import { fieldsOf } from "../storage/world.ts";
-import { Stage, tell } from "../../sim/stories/stage.ts";
+import { play, Stage } from "../../sim/stories/stage.ts";
 
 Deno.test("simulation: the same seed twice is the same run, line by line", async () => {
   for (const seed of [3, 4]) {
@@ -161,7 +161,7 @@ async function inSync(stage: Stage): Promise<void> {
   const { cluster } = stage;
   const slot = cluster.slotOf(KEY);
   await stage.until(
-    "all copies are in sync",
+    "all replicas are in sync",
     () => stage.inSync(slot).length === 1 + cluster.standbys.length,
   );
 }
@@ -266,11 +266,11 @@ Deno.test("simulation: every server message that a check looks for exists in the
 
 for (const story of STORIES) {
   Deno.test(`story: ${story.name} matches its text file`, async () => {
-    assertEquals(differenceOf(story, await tell(story)), undefined);
+    assertEquals(differenceOf(story, await play(story)), undefined);
   });
 }
 
 Deno.test("stories: two runs give the same text", async () => {
   const story = { ...STORIES.at(-1)!, standbys: 0 };
-  assertEquals(await tell(story), await tell(story));
+  assertEquals(await play(story), await play(story));
 });

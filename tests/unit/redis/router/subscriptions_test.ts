@@ -70,7 +70,7 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
   );
 });
 
-Deno.test("a subscriber is told of a gap when an owner dies, and can subscribe again at once", async () => {
+Deno.test("a subscriber is notified of a gap when an owner dies, and can subscribe again at once", async () => {
   const { call, connect, run, stage } = await world();
   const [first, second] = [connect(), connect()];
   await run(first.subscribe("channel", "news"));
