@@ -1,6 +1,6 @@
 /**
  * OBJECT and MEMORY USAGE, for tools that show keys. kv has none of Redis' encodings and tracks no accesses, so it names the
- * encoding that Redis would use for such a value, and reports what a key takes on disk.
+ * encoding that Redis would use for such a value, and reports the bytes of the key and its row.
  */
 
 import { readBinary } from "../../platform/bytes.ts";

@@ -30,7 +30,7 @@ export default {
     (d) => ["getex", key(d), ...d.options(2, "persist", "keepttl", ...timeOptions(d))],
     (d) => ["mget", ...d.repeat(1, 4, () => d.anyKey())],
     (d) => [d.pick(["mset", "msetnx"]), ...pairs(d)],
-    (d) => ["setrange", key(d), d.integer(-1, 30), d.text()],
+    (d) => ["setrange", key(d), d.int64(-1, 30), d.text()],
     (d) => [d.pick(["getrange", "substr"]), key(d), d.int64(-12, 12), d.int64(-12, 12)],
     (d) => [d.pick(["incr", "decr"]), d.key("counter")],
     (d) => [d.pick(["incrby", "decrby"]), d.key("counter"), d.int64(-50, 50)],

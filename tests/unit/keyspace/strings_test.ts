@@ -13,7 +13,7 @@ Deno.test("strings: a value grows to the limit, and a write beyond it is refused
     const command of [
       "append k x",
       "setrange k 16 x",
-      "setrange k 9223372036854775807 x",
+      "setrange k 536870911 x",
       "setbit k 128 1",
       "setbit k 4294967295 1",
       "bitfield k set u8 0 1 incrby u2 127 1",

@@ -10,6 +10,9 @@ import { parseInteger } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { clampRange, EMPTY, grownCopy, readString, updateString } from "./value.ts";
 
+/** Beyond Redis' own limit the error is Redis', which does not roll a transaction back as kv's lower limit does. */
+const REDIS_STRING_BYTES_MAX = 512 << 20;
+
 /** The options of SET and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
 interface Options {
   condition?: string;
@@ -126,6 +129,9 @@ function setrange(session: Session, args: Args): Reply {
   if (offset < 0) throw new CommandError("ERR offset is out of range");
   const old = readString(session, key) ?? EMPTY;
   if (args[3] === "") return old.length;
+  if (offset + args[3]!.length > REDIS_STRING_BYTES_MAX) {
+    throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+  }
   const length = overwrite(session, key, old, offset, args[3]!);
   session.notify("$", "setrange", session.db, key);
   return length;
