@@ -65,6 +65,18 @@ export interface Sum {
   readonly version: number;
 }
 
+/** One attempt of a transaction. Every method throws once its function has returned. */
+export interface Transaction {
+  /** Reads each key once. A key that this attempt has put has the version 0. */
+  get(key: Key): Promise<Versioned | undefined>;
+  /** Writes are buffered until the commit. */
+  put(key: Key, value: Value, options?: { readonly ttlMs?: number }): void;
+  delete(key: Key): void;
+}
+
+/** The function of a transaction. It may run several times, and only its last run is sure to have consistent reads. */
+export type TransactionWork<T> = (tx: Transaction) => T | PromiseLike<T>;
+
 /** `value` is empty when only keys were asked for. */
 export interface Listed extends Versioned {
   readonly key: Uint8Array;
@@ -197,6 +209,12 @@ export interface Client {
    * an integer, or the sum is beyond `Number.MAX_SAFE_INTEGER`. `ttlMs` runs from the first add.
    */
   add(key: Key, by?: number, options?: TtlOptions): Promise<Sum>;
+
+  /**
+   * Runs `work` as one strictly serializable transaction, again after each conflict, and resolves with the result of its
+   * last run. If that run throws, nothing is written. `timeoutMs` covers all runs. See `transaction.ts`.
+   */
+  transact<T>(work: TransactionWork<T>, options?: CallOptions): Promise<T>;
 
   /** Each read is linearizable; together they are not a snapshot. Waits for all, then rejects if one failed. */
   getMany(keys: readonly Key[], options?: CallOptions): Promise<(Versioned | undefined)[]>;

@@ -14,36 +14,37 @@ import type {
   Lock,
   LockOptions,
   Sum,
+  TransactionWork,
   TtlOptions,
   Value,
   Versioned,
   WriteOptions,
   WriteResult,
 } from "./api.ts";
+import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { count, list, type ListContext } from "./lists.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "./lock/ticket.ts";
-import { Operation } from "./operation.ts";
+import { type Answer, Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
 import { Snapshot } from "./snapshot.ts";
+import { TransactionRunner, type TransactionStore } from "./transaction.ts";
 import { Watch } from "./watch.ts";
-import { bytesFromText, copyOf, readBinary } from "../platform/bytes.ts";
+import { readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { fnv1a32, type Range, rangeOf, slotOf } from "../ring/keys.ts";
-import { addressOf, type Ring } from "../ring/ring.ts";
-import { kv, MESSAGE_BYTES_MAX } from "../rpc/messages.ts";
-import { type Condition, OperationKind } from "../../proto/gen/kv/v1/kv.ts";
+import { addressOf, type Ring, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
+import { kv } from "../rpc/messages.ts";
+import { type Condition, OperationKind, TxnRequest } from "../../proto/gen/kv/v1/kv.ts";
 
 const TIMEOUT_MS = 5000;
 /** Almost 25 days: the longest deadline that the gRPC library can time. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
-/** Space for the rest of a message, beside key and value. */
-const MESSAGE_OVERHEAD_BYTES = 1024;
 /** An outage hits all watches at once. The client reports it at most this often. */
 const WATCH_WARNING_PERIOD_MS = 60_000;
 
@@ -102,6 +103,20 @@ class KvClient implements Client {
     const run = () => this.#run<Versioned>(OperationKind.ADD_NUMBER, key, String(by), options);
     const { value, version } = await this.#unlessFull(run);
     return { sum: Number(readBinary(value)), version };
+  }
+
+  transact<T>(work: TransactionWork<T>, options?: CallOptions): Promise<T> {
+    const run = async ({ clock, signal, timeoutMs }: ListContext) => {
+      const runner = new TransactionRunner({ store: this.#transactionStore(), clock, signal, timeoutMs });
+      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if ((await this.ring({ signal, timeoutMs })).level < TRANSACTIONS_LEVEL) {
+        // The upgrade may just have finished.
+        await abortable(this.#source.ask(undefined, timeoutMs), signal);
+        if (this.#source.current!.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
+      }
+      return await runner.run(work);
+    };
+    return this.#unlessFull(() => this.#scoped(options, run));
   }
 
   getMany(keys: readonly Key[], options?: CallOptions): Promise<(Versioned | undefined)[]> {
@@ -187,6 +202,19 @@ class KvClient implements Client {
     this.options.closed?.();
   }
 
+  /** A transaction that was admitted is not refused halfway: it would have loaded the cluster for nothing. */
+  #transactionStore(): TransactionStore {
+    return {
+      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE, options),
+      send: (at, request, options) => {
+        const kind = request.writes.length > 0 ? OperationKind.TRANSACTION : OperationKind.READ_TRANSACTION;
+        const encoded = TxnRequest.encode(request).finish();
+        checkSizes(at, encoded, "the transaction");
+        return this.#run(kind, at, encoded, options);
+      },
+    };
+  }
+
   /** A lock's operations bypass the in-flight limit: a busy client must still renew and release. */
   #lockStore(): LockStore {
     return {
@@ -246,7 +274,7 @@ class KvClient implements Client {
   }
 
   /** `T` is the result of this kind of operation. */
-  #run<T extends Versioned | WriteResult | undefined>(
+  #run<T extends Answer>(
     kind: OperationKind,
     key: Key,
     value: Value,
@@ -254,7 +282,7 @@ class KvClient implements Client {
   ): Promise<T> {
     const signal = options?.signal;
     let operation: Operation | undefined;
-    const result = new Promise<Versioned | WriteResult | undefined>((resolve, reject) => {
+    const result = new Promise<Answer>((resolve, reject) => {
       if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
       if (signal?.aborted) throw abortedError(signal);
       const keyBytes = bytesOf(key);
@@ -264,7 +292,8 @@ class KvClient implements Client {
       const condition = options && conditionOf(options);
       const ttlMs = checkedTtlMs(options?.ttlMs);
       const deadlineMs = this.options.clock.monotonicMs() + timeoutMs;
-      const ids = kind === OperationKind.GET ? undefined : this.#dispatcher.ids;
+      const isRead = kind === OperationKind.GET || kind === OperationKind.READ_TRANSACTION;
+      const ids = isRead ? undefined : this.#dispatcher.ids;
       operation = new Operation(
         kind,
         keyBytes,
@@ -290,23 +319,6 @@ class KvClient implements Client {
   }
 }
 
-/** Servers have their own limits. But a message that the transport refuses would break the stream for all calls. */
-function checkSizes(key: Uint8Array, value: Uint8Array): void {
-  if (key.length === 0) throw new KvError("invalid", "the key is empty: a key has at least 1 byte");
-  const bytes = key.length + value.length;
-  const bytesMax = MESSAGE_BYTES_MAX - MESSAGE_OVERHEAD_BYTES;
-  if (bytes <= bytesMax) return;
-  const what = `the key with its value has ${bytes} bytes: at most ${bytesMax} are allowed`;
-  throw new KvError("too-large", what);
-}
-
-/** A copy: the caller may reuse its bytes before they are sent. */
-function bytesOf(data: string | Uint8Array): Uint8Array {
-  if (typeof data === "string") return bytesFromText(data);
-  if (ArrayBuffer.isView(data) && data.BYTES_PER_ELEMENT === 1) return copyOf(data);
-  throw new KvError("invalid", "a key or value must be a string or a Uint8Array");
-}
-
 /** The bytes of a key or prefix that bounds a list or watch. */
 function boundOf(key: Key, what: string): Uint8Array {
   const bytes = bytesOf(key);
@@ -321,13 +333,6 @@ function rangeOfPrefix(prefix: Key): Range {
 function checkedTimeoutMs(timeoutMs: number): number {
   if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
   throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
-}
-
-/** Returns 0 for no TTL. */
-function checkedTtlMs(ttlMs: number | undefined): number {
-  if (ttlMs === undefined) return 0;
-  if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
-  throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
 }
 
 function conditionOf({ ifAbsent, ifVersion }: WriteOptions): Condition | undefined {

@@ -96,7 +96,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
     if (operation.state === "done") return;
     const answer = answerOf(operation, reply);
     if (!(answer instanceof KvError)) {
-      if (!latest && changedNothing(answer)) return operation.settle();
+      if (!latest && changedNothing(operation, reply)) return operation.settle();
       this.#end(operation);
       operation.resolve(answer);
       return;

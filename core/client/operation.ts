@@ -42,8 +42,13 @@ import {
   type Condition,
   type Operation as WireOperation,
   OperationKind,
+  Outcome,
   type Reply,
+  TxnReply,
 } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The result of an operation; its kind says which of these. */
+export type Answer = Versioned | WriteResult | TxnReply | undefined;
 
 /** Waiting: for a ring, or for the end of a backoff. Queued: at a carrier. Sent: by its carrier, with no reply so far. */
 type OperationState = "waiting" | "queued" | "sent" | "done";
@@ -72,7 +77,7 @@ export function isPermanent(error: unknown): error is KvError & { code: typeof P
 }
 
 /** By `OperationKind`. */
-const NAMES: readonly string[] = ["", "get", "put", "delete", "add"];
+const NAMES: readonly string[] = ["", "get", "put", "delete", "add", "transaction", "transaction"];
 
 /** The most bytes that an operation adds to a message beside its key and value. */
 const OVERHEAD_BYTES = 64;
@@ -110,7 +115,7 @@ export class Operation {
     readonly deadlineMs: number,
     /** Undefined for gets. */
     public ids: WriteIds | undefined,
-    readonly resolve: (result: Versioned | WriteResult | undefined) => void,
+    readonly resolve: (result: Answer) => void,
     readonly reject: (error: KvError) => void,
   ) {
     this.hash = fnv1a32(key);
@@ -212,8 +217,11 @@ const OUTCOMES: readonly (WriteOutcome | undefined)[] = [
 ];
 
 /** The reply as the caller gets it. An outcome that only a newer release knows is an error. */
-export function answerOf(operation: Operation, reply: Reply): Versioned | WriteResult | undefined | KvError {
+export function answerOf(operation: Operation, reply: Reply): Answer | KvError {
   if (reply.error !== undefined) return errorFromDetail(reply.error);
+  if (operation.kind === OperationKind.TRANSACTION || operation.kind === OperationKind.READ_TRANSACTION) {
+    return TxnReply.decode(ownBytes(reply.value));
+  }
   const { version, epoch, ttlMs } = reply;
   const ttl = ttlMs === 0 ? undefined : { ttlMs };
   const found = reply.found ? { value: ownBytes(reply.value), version, ...ttl } : undefined;
@@ -225,10 +233,10 @@ export function answerOf(operation: Operation, reply: Reply): Versioned | WriteR
   return found === undefined ? { outcome, version, epoch } : { outcome, version, epoch, present: found };
 }
 
-/** Whether the answer is that of a write that left everything as it was. */
-export function changedNothing(answer: Versioned | WriteResult | undefined): boolean {
-  return answer !== undefined && "outcome" in answer &&
-    (answer.outcome === "not-found" || answer.outcome === "condition-failed");
+/** Whether the reply is that of a write that left everything as it was. */
+export function changedNothing(operation: Operation, { outcome }: Reply): boolean {
+  return operation.ids !== undefined &&
+    (outcome === Outcome.NOT_FOUND || outcome === Outcome.CONDITION_FAILED);
 }
 
 /** Copies a small value out of its message. As a view, it would keep the whole message in memory. */

@@ -1,10 +1,10 @@
-/** Unary calls on single keys, for clients that know no ring: any server takes them, and forwards them to the owner. */
+/** Unary calls on keys, for clients that know no ring: any server takes them, and forwards them to the owner. */
 
 import type { RingKeeper } from "./rings.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../platform/errors.ts";
-import type { Call, Method, Services, World } from "../platform/ports.ts";
+import type { Call, Caller, Method, Services, World } from "../platform/ports.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { addressOf } from "../ring/ring.ts";
+import { addressOf, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type {
@@ -14,6 +14,8 @@ import type {
   GetReply,
   GetRequest,
   PutRequest,
+  TxnReply,
+  TxnRequest,
   WriteId,
   WriteReply,
 } from "../../proto/gen/kv/v1/kv.ts";
@@ -25,7 +27,7 @@ const BACKOFF_MS = 50;
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set(["wrong-owner", "unavailable", "unreachable"]);
 
 /** Runs a call on this server; rejects with `wrong-owner` if another one owns the key. */
-type Local<Q, A> = (request: Q, call: Call) => Promise<A>;
+type Local<Q, A> = (request: Q, call: Call, caller: Caller) => Promise<A>;
 
 /** The operations on this server's own keys. */
 export interface OwnKeys {
@@ -33,10 +35,18 @@ export interface OwnKeys {
   readonly put: Local<PutRequest, WriteReply>;
   readonly delete: Local<DeleteRequest, WriteReply>;
   readonly add: Local<AddRequest, AddReply>;
+  readonly txn: Local<TxnRequest, TxnReply>;
+}
+
+/** A call goes to the owner of `key`. */
+interface Route {
+  readonly key: Uint8Array;
+  readonly isWrite: boolean;
+  readonly call: Call;
+  readonly caller: Caller;
 }
 
 interface KeyRequest {
-  readonly key: Uint8Array;
   readonly passedOn?: boolean | undefined;
   readonly writeId?: WriteId | undefined;
   readonly atMostOnce?: boolean | undefined;
@@ -47,7 +57,7 @@ type Ports = Pick<World, "clock" | "transport">;
 /** Binds the calls. `own` is undefined for a master, which owns no keys. */
 export function bindKeyCalls(services: Services, rings: RingKeeper, ports: Ports, own?: OwnKeys): void {
   const router = new Router(rings, ports);
-  const bind = <Q extends KeyRequest, A>(
+  const bind = <Q extends KeyRequest & { readonly key: Uint8Array }, A>(
     method: Method<Q, A>,
     access: "read" | "write",
     local?: Local<Q, A>,
@@ -55,17 +65,40 @@ export function bindKeyCalls(services: Services, rings: RingKeeper, ports: Ports
     services.unary(method, (request, caller, call) => {
       const refusal = caller.refusal(access, request.key);
       if (refusal !== undefined) throw refusal;
-      return router.route(
-        method,
-        access === "write" ? withCheckedId(request) : request,
-        call,
-        local?.bind(own),
-      );
+      const route = { key: request.key, isWrite: access === "write", call, caller };
+      return router.route(method, request, route, local?.bind(own));
     });
   bind(kv.get, "read", own?.get);
   bind(kv.put, "write", own?.put);
   bind(kv.delete, "write", own?.delete);
   bind(kv.add, "write", own?.add);
+  services.unary(kv.txn, (request, caller, call) => {
+    const route = { key: keyOfTransaction(request), isWrite: request.writes.length > 0, call, caller };
+    const allowed = checkedRights(request, caller);
+    // A server of an older release could not say why it lacks the call.
+    if (rings.ring !== undefined && rings.ring.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
+    return router.route(kv.txn, allowed, route, own?.txn.bind(own));
+  });
+}
+
+/** The key at whose slot the call `Txn` runs. Throws KvError `invalid` if the request has none. */
+export function keyOfTransaction({ writes, reads, conditions }: TxnRequest): Uint8Array {
+  const key = writes[0]?.key ?? reads[0] ?? conditions[0]?.key;
+  if (key === undefined) throw new KvError("invalid", "the transaction has no condition, write or read");
+  return key;
+}
+
+/** The owner takes a forwarded request for a server's, so this server must apply the user's rights to it. */
+function checkedRights(request: TxnRequest, caller: Caller): TxnRequest {
+  const check = (access: "read" | "write", key: Uint8Array) => {
+    const refusal = caller.refusal(access, key);
+    if (refusal !== undefined) throw refusal;
+  };
+  const read = [...request.reads, ...request.conditions.map(({ key }) => key)];
+  for (const key of read) check("read", key);
+  for (const { key } of request.writes) check("write", key);
+  const mayReserve = request.reserve && read.every((key) => caller.refusal("write", key) === undefined);
+  return { ...request, reserve: mayReserve };
 }
 
 /** An empty ID deduplicates nothing, so it counts as none: such a write must not be retried. */
@@ -83,23 +116,25 @@ class Router {
   /** Runs the call here if this server owns the key. Otherwise forwards it, unless it has been forwarded before. */
   async route<Q extends KeyRequest, A>(
     method: Method<Q, A>,
-    request: Q,
-    call: Call,
+    given: Q,
+    route: Route,
     local?: Local<Q, A>,
   ): Promise<A> {
+    const request = route.isWrite ? withCheckedId(given) : given;
     if (local !== undefined) {
       try {
-        return await local(request, call);
+        return await local(request, route.call, route.caller);
       } catch (error) {
         if (request.passedOn || asKvError(error).code !== "wrong-owner") throw error;
       }
     }
     if (request.passedOn) throw new KvError("wrong-owner", "a master owns no keys");
-    return await this.#forward(method, { ...request, passedOn: true }, call);
+    return await this.#forward(method, { ...request, passedOn: true }, route);
   }
 
   /** Retries until the owner replies. No attempt starts after the caller has cancelled or its deadline has passed. */
-  async #forward<Q extends KeyRequest, A>(method: Method<Q, A>, first: Q, call: Call): Promise<A> {
+  async #forward<Q extends KeyRequest, A>(method: Method<Q, A>, first: Q, route: Route): Promise<A> {
+    const { key, isWrite, call } = route;
     const { clock, transport } = this.ports;
     const untilMs = clock.monotonicMs() + FORWARD_MS_MAX;
     const timeLeftMs = () => Math.min(untilMs - clock.monotonicMs(), call.timeLeftMs());
@@ -112,12 +147,12 @@ class Router {
     let mayBeApplied = false;
     for (; timeLeftMs() > 0; await clock.sleep(BACKOFF_MS)) {
       try {
-        return await transport.call(this.#ownerOf(request.key), method, request, Math.max(1, timeLeftMs()));
+        return await transport.call(this.#ownerOf(key), method, request, Math.max(1, timeLeftMs()));
       } catch (cause) {
         error = asKvError(cause);
       }
       mayBeApplied ||= error instanceof UnreachableError && error.absence === undefined &&
-        method.path !== kv.get.path;
+        isWrite;
       const { writeId } = request;
       if (!TRANSIENT.has(error.code) || mayBeApplied && writeId === undefined) break;
       if (mayBeApplied && writeId !== undefined) {

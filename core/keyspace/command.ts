@@ -73,8 +73,15 @@ export interface WriteCommand extends Row {
   readonly run: (view: WriteView, args: WriteArguments) => Decision;
 }
 
+/** A command over several keys. `transaction.ts` has its function, and core/txn runs it. */
+export interface TransactionCommand extends Row {
+  /** Whether it has writes. Each of its keys needs its own right. */
+  readonly access: "read" | "write";
+  readonly run?: undefined;
+}
+
 /** A row of the command table. */
-export type Command = ReadCommand | WriteCommand;
+export type Command = ReadCommand | WriteCommand | TransactionCommand;
 
 const EMPTY = new Uint8Array(0);
 

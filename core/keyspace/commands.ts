@@ -17,7 +17,7 @@ import {
   type WriteView,
 } from "./command.ts";
 import { RowType, TYPE_NAMES } from "./rows.ts";
-import { OperationKind, Outcome } from "../../proto/gen/kv/v1/kv.ts";
+import { type Condition as WireCondition, OperationKind, Outcome } from "../../proto/gen/kv/v1/kv.ts";
 
 export const COMMANDS = {
   get: { name: "get", code: OperationKind.GET, access: "read", run: get },
@@ -31,6 +31,8 @@ export const COMMANDS = {
     run: del,
   },
   add: { name: "add", code: OperationKind.ADD_NUMBER, access: "write", hashTag: 2, run: add },
+  transaction: { name: "transaction", code: OperationKind.TRANSACTION, access: "write" },
+  "read-transaction": { name: "read-transaction", code: OperationKind.READ_TRANSACTION, access: "read" },
 } as const satisfies Record<string, Command>;
 
 const BY_CODE: (Command | undefined)[] = [];
@@ -43,9 +45,14 @@ export function commandOf(code: number): Command | undefined {
 
 function get(view: KeyView): Uint8Array | undefined {
   if (view.type === RowType.String) return view.value();
-  throw new KvError(
+  throw notAString(view.type);
+}
+
+/** The error of a native read that finds a collection. */
+export function notAString(type: RowType): KvError {
+  return new KvError(
     "refused",
-    `the key holds a ${TYPE_NAMES[view.type]}, not a string; use a Redis client for it`,
+    `the key holds a ${TYPE_NAMES[type]}, not a string; use a Redis client for it`,
   );
 }
 
@@ -70,7 +77,23 @@ function add(view: WriteView, { value, condition, ttlMs }: WriteArguments): Deci
   return store(Outcome.ADDED, text, view.version > 0 ? view.expiresAtMs : view.expiryAfter(ttlMs), text);
 }
 
-function holds(condition: Condition, { version }: KeyView): boolean {
+/** @throws KvError `invalid` for a condition that this server would otherwise ignore or misread */
+export function conditionFrom(condition: WireCondition | undefined): Condition {
+  if (condition === undefined) return undefined;
+  const { kind } = condition;
+  if (kind === undefined) {
+    throw new KvError("invalid", "the write has a condition that this server does not know");
+  }
+  if (kind.$case === "version") return { version: kind.version };
+  if (kind.absent) return { absent: true };
+  throw new KvError(
+    "invalid",
+    "the condition is absent: false; send absent: true, a version, or no condition",
+  );
+}
+
+/** Whether a key of this version meets the condition. */
+export function holds(condition: Condition, { version }: Pick<KeyView, "version">): boolean {
   if (condition === undefined) return true;
   return "absent" in condition ? version === 0 : version === condition.version && version > 0;
 }

@@ -22,7 +22,9 @@ import type { FileLock } from "../storage/entries/data_files.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { SlotTransactions } from "../txn/slot_transactions.ts";
 import type { Transactions } from "../txn/transactions.ts";
+import { type IncomingTransaction, NativeTransactions } from "./native_transactions.ts";
 import { WriteIdValidator } from "./write_ids.ts";
+import type { TxnReply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A write as a front end hands it in, not yet validated. */
 export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
@@ -54,22 +56,24 @@ const TOO_LATE = new KvError(
 /** Every operation of a client passes through here, so this is where the limits are enforced. */
 export class Executor {
   readonly #writeIds: WriteIdValidator;
+  readonly #native: NativeTransactions;
   readonly #view = new CommittedView();
 
   constructor(
     private readonly engine: Engine,
     private readonly ownership: Pick<Ownership, "ownerOf" | "owners" | "refuse">,
-    private readonly transactions: Pick<Transactions, "of">,
+    private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly uncommitted: Uncommitted,
-    private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax">,
+    private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn">,
     private readonly clock: Clock,
   ) {
     this.#writeIds = new WriteIdValidator(clock);
+    this.#native = new NativeTransactions(transactions, this, limits.msn, clock);
   }
 
   /** @param mayWait whether the read may wait briefly for a slot that is not being served */
   read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
-    const fault = keyFault(bytes, KEY_BYTES_MAX);
+    const fault = this.readFault(bytes);
     if (fault !== undefined) return reader.failed(fault);
     const read = { command, key: readBinary(bytes), hash: fnv1a32(bytes), reader };
     const fetched = this.engine.prefetch(read.key, read.hash);
@@ -79,9 +83,7 @@ export class Executor {
 
   write(write: IncomingWrite, writer: Writer): void {
     const { command, value, condition, clientId, sequence, lowestUnfinished, retry, ttlMs } = write;
-    const keyBytesMax = command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
-    const fault = keyFault(write.key, keyBytesMax) ?? this.#valueFault(value) ?? ttlFault(ttlMs) ??
-      this.#writeIds.fault(write);
+    const fault = this.writeFault(write);
     if (fault !== undefined) return writer.failed(fault);
     const [key, hash] = [readBinary(write.key), fnv1a32(write.key)];
     // Spelled out: a spread would cost more than the rest of this method.
@@ -98,6 +100,23 @@ export class Executor {
       ttlMs,
     };
     this.#lockAndWrite(request, writer, true);
+  }
+
+  /** Rejects with KvError. It checks the caller's rights itself, since only it knows the keys. */
+  transact(incoming: IncomingTransaction): Promise<TxnReply> {
+    return this.#native.run(incoming);
+  }
+
+  /** Why the key cannot be read; undefined if it can. */
+  readFault(key: Uint8Array): KvError | undefined {
+    return keyFault(key, KEY_BYTES_MAX);
+  }
+
+  /** Why the write is invalid or over a limit; undefined if it is neither. */
+  writeFault(write: IncomingWrite): KvError | undefined {
+    const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
+    return keyFault(write.key, keyBytesMax) ?? this.#valueFault(write.value) ?? ttlFault(write.ttlMs) ??
+      this.#writeIds.fault(write);
   }
 
   /** Deletes the row if it has expired and is not delegated. The waiter is notified when that has committed. */

@@ -1,22 +1,23 @@
 /** The front end for `KV.Operate`, the stream that kv's own client uses: batching, flow control and fairness. */
 
-import type { Command, Condition, WriteCommand } from "../keyspace/command.ts";
-import { commandOf } from "../keyspace/commands.ts";
+import type { Command, TransactionCommand, WriteCommand } from "../keyspace/command.ts";
+import { commandOf, conditionFrom } from "../keyspace/commands.ts";
 import { assert } from "../platform/assert.ts";
 import { readBinary } from "../platform/bytes.ts";
-import { KvError } from "../platform/errors.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
 import { type Caller, type Clock, type Incoming, MEMBER, type Replies } from "../platform/ports.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import type { Executor, Reader, Writer } from "./executor.ts";
 import { OperationMetrics } from "./operation_metrics.ts";
 import {
-  type Condition as WireCondition,
   type ErrorDetail,
   type Operation,
   type OperationBatch,
   Outcome,
   type Reply,
   type ReplyBatch,
+  TxnReply,
+  TxnRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -50,6 +51,8 @@ const WAITING_GETS_MAX = 256;
  * Above this many waiting reads, none waits for its slot to be served: reads of other slots would queue behind it.
  */
 const DEFERRED_GETS_MAX = 64;
+/** A transaction cannot put off its reads as a get does. Behind this many unsent bytes they are dropped, and retried. */
+const UNSENT_BYTES_MAX = 8 << 20;
 
 /** What all streams of a node share: which of them are active, and their metrics. */
 export class Senders {
@@ -123,7 +126,7 @@ export class OperateStream implements Incoming<OperationBatch> {
   #resumed: (() => void)[] = [];
 
   constructor(
-    private readonly executor: Pick<Executor, "read" | "write">,
+    private readonly executor: Pick<Executor, "read" | "write" | "transact">,
     private readonly clock: Clock,
     private readonly outgoing: Replies<ReplyBatch>,
     private readonly senders = new Senders(),
@@ -235,10 +238,13 @@ export class OperateStream implements Incoming<OperationBatch> {
         continue;
       }
       if (command.access === "read") this.#waitingGets++;
-      const refusal = this.caller.refusal(command.access, operation.key);
+      const refusal = command.run && this.caller.refusal(command.access, operation.key);
       if (refusal !== undefined) reply.failed(refusal);
-      else if (command.access === "write") this.#write(command, operation, clientId, lowestUnfinished, reply);
-      else this.executor.read(command, operation.key, reply, this.#waitingGets <= DEFERRED_GETS_MAX);
+      else if (command.run === undefined) {
+        void this.#transact(command, operation, clientId, lowestUnfinished, reply);
+      } else if (command.access === "write") {
+        this.#write(command, operation, clientId, lowestUnfinished, reply);
+      } else this.executor.read(command, operation.key, reply, this.#waitingGets <= DEFERRED_GETS_MAX);
     }
     if (this.#next < operations.length) return;
     this.#batches.shift();
@@ -272,6 +278,34 @@ export class OperateStream implements Incoming<OperationBatch> {
     }
   }
 
+  async #transact(
+    command: TransactionCommand,
+    operation: Operation,
+    batchId: string,
+    lowestUnfinished: number,
+    reply: PendingReply,
+  ): Promise<void> {
+    const { key, sequence, retry } = operation;
+    let result: TxnReply;
+    try {
+      result = await this.executor.transact({
+        key,
+        request: transactionOf(operation, command),
+        identity: { clientId: sequence > 0 ? batchId : "", sequence, lowestUnfinished, retry },
+        caller: this.caller,
+        untilMs: reply.untilMs,
+        isAbandoned: () => this.#closed,
+      });
+    } catch (error) {
+      return reply.failed(asKvError(error));
+    }
+    const value = TxnReply.encode(result).finish();
+    if (command.access === "read" && this.#blocked && this.#replyBytes + value.length > UNSENT_BYTES_MAX) {
+      return reply.failed(new KvError("unavailable", "the client has not taken its earlier replies"));
+    }
+    reply.done(result.outcome, 0, 0, value);
+  }
+
   #flush(): void {
     while (!this.#closed && !this.#blocked && this.#replies.length > 0) {
       this.#blocked = !this.outgoing.send({ nodeId: "", replies: this.#takeReplies() });
@@ -296,18 +330,24 @@ function bytesOf({ value, error }: Reply): number {
   return value.length + (error?.message.length ?? 0) + OVERHEAD_BYTES;
 }
 
-/** @throws KvError `invalid` for a condition that this server would otherwise ignore or misread */
-export function conditionFrom(condition: WireCondition | undefined): Condition {
-  if (condition === undefined) return undefined;
-  const { kind } = condition;
-  if (kind === undefined) {
-    throw new KvError("invalid", "the write has a condition that this server does not know");
+/** Throws KvError `invalid` unless the operation holds a request of its kind. */
+function transactionOf({ value, condition, ttlMs }: Operation, { access }: TransactionCommand): TxnRequest {
+  let request: TxnRequest;
+  try {
+    request = TxnRequest.decode(value);
+  } catch (error) {
+    throw new KvError("invalid", `the operation's value is not a TxnRequest: ${messageOf(error)}`);
   }
-  if (kind.$case === "version") return { version: kind.version };
-  if (kind.absent) return { absent: true };
+  if ((request.writes.length > 0) !== (access === "write")) {
+    throw new KvError(
+      "invalid",
+      "send a transaction with writes as TRANSACTION, and others as READ_TRANSACTION",
+    );
+  }
+  if (condition === undefined && ttlMs === 0 && request.writeId === undefined) return request;
   throw new KvError(
     "invalid",
-    "the condition is absent: false; send absent: true, a version, or no condition",
+    "conditions and TTLs of a transaction belong in its TxnRequest, and its write id in the operation",
   );
 }
 
@@ -333,7 +373,7 @@ class PendingReply implements Writer, Reader {
     this.#reply(0, false, EMPTY, 0, 0);
   }
 
-  done(outcome: number, version: number, epoch: number, value = EMPTY): void {
+  done(outcome: number, version: number, epoch: number, value: Uint8Array = EMPTY): void {
     this.#reply(outcome, value !== EMPTY, value, version, epoch);
   }
 

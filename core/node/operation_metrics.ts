@@ -53,7 +53,7 @@ export class OperationMetrics {
     const isRead = commandOf(code)?.access === "read";
     const place = error !== undefined
       ? FIRST_ERROR + error.code
-      : !isRead
+      : !isRead || outcome !== Outcome.OUTCOME_UNSPECIFIED
       ? outcome
       : found
       ? FOUND

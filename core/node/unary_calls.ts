@@ -1,15 +1,14 @@
 /** The front end for unary gRPC calls on single keys. */
 
-import type { OwnKeys } from "../cluster/key_calls.ts";
+import { keyOfTransaction, type OwnKeys } from "../cluster/key_calls.ts";
 import type { Command, WriteCommand } from "../keyspace/command.ts";
-import { COMMANDS } from "../keyspace/commands.ts";
+import { COMMANDS, conditionFrom } from "../keyspace/commands.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import type { Call, Clock } from "../platform/ports.ts";
-import { NO_IDENTITY } from "../replication/write.ts";
+import type { Call, Caller, Clock } from "../platform/ports.ts";
+import { NO_IDENTITY, type WriteIdentity } from "../replication/write.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import type { Executor } from "./executor.ts";
-import { conditionFrom } from "./operate_stream.ts";
 import type { Counted, OperationMetrics } from "./operation_metrics.ts";
 import type {
   AddReply,
@@ -18,6 +17,9 @@ import type {
   GetReply,
   GetRequest,
   PutRequest,
+  TxnReply,
+  TxnRequest,
+  WriteId,
   WriteReply,
 } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -60,14 +62,25 @@ export class UnaryCalls implements OwnKeys {
     return { sum: Number(readBinary(known(value, "the sum"))), version };
   }
 
+  txn(request: TxnRequest, call: Call, caller: Caller): Promise<TxnReply> {
+    const command = request.writes.length > 0 ? COMMANDS.transaction : COMMANDS["read-transaction"];
+    return this.#run<TxnReply>(command, call, (resolve, failed, untilMs) =>
+      this.executor.transact({
+        key: keyOfTransaction(request),
+        request,
+        identity: identityOf(request.writeId),
+        caller,
+        untilMs,
+        isAbandoned: () => call.timeLeftMs() <= 0,
+      }).then(resolve, failed));
+  }
+
   #write(
     command: WriteCommand,
     { key, value, ttlMs, condition, writeId }: PutRequest,
     call: Call,
   ): Promise<WriteReply> {
-    const identity = writeId === undefined
-      ? NO_IDENTITY
-      : { ...writeId, clientId: readBinary(writeId.clientId) };
+    const identity = identityOf(writeId);
     return this.#run<WriteReply>(command, call, (resolve, failed, untilMs) =>
       this.executor.write(
         { command, key, value, ttlMs, condition: conditionFrom(condition), ...identity },
@@ -104,4 +117,8 @@ export class UnaryCalls implements OwnKeys {
       throw error;
     }
   }
+}
+
+function identityOf(writeId: WriteId | undefined): WriteIdentity {
+  return writeId === undefined ? NO_IDENTITY : { ...writeId, clientId: readBinary(writeId.clientId) };
 }

@@ -15,6 +15,10 @@ export const LEVELS_MAX = 4;
 export const KEY_BYTES_MAX = 2 ** 12;
 /** Bytes of the longest value that a cluster can be set to take. */
 export const VALUE_BYTES_MAX = 2 ** 21;
+/** The most conditions of a native transaction, and also the most writes and the most reads. */
+export const TRANSACTION_KEYS_MAX = 10_000;
+/** The most bytes of the values that one request of a native transaction reads. They must fit into a message. */
+export const TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
 /** The longest TTL: 100 years. */
 export const TTL_MS_MAX = 100 * 366 * 24 * 3_600_000;
 /** A shorter lease would expire between two heartbeats of a busy node. */

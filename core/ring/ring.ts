@@ -337,3 +337,10 @@ export function checkSameSettings(configured: ClusterSettings, cluster: ClusterS
 export function clusterSettingsOf(config: Config): ClusterSettings {
   return { msn: config.msn, hash: "fnv1a32", levels: config.levels };
 }
+
+/** The error of a request that needs {@link TRANSACTIONS_LEVEL}, while the ring is below it. */
+export function upgradeFirst(): KvError {
+  const message =
+    "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
+  return new KvError("refused", message);
+}

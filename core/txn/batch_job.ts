@@ -121,7 +121,8 @@ export class BatchJob implements Waiting {
     }
     for (const { key, slot } of run.claims) access.holder.find(slot)?.used(key, nowMs);
     if (batch.kind === "reserve") {
-      waiters.reserve(this.priority, run.claims, nowMs + READ_RESERVED_MS, () => {});
+      const writable = run.claims.filter(({ writes }) => writes);
+      waiters.reserve(this.priority, writable, nowMs + READ_RESERVED_MS, () => {});
     }
     if (run.misses.length === 0 || isStuck) return true;
     const oldest = Math.min(

@@ -46,6 +46,7 @@ export class Run implements RunHooks {
   /** Of the commands that are done. */
   readonly claims: Claim[] = [];
   readonly isReadOnly: boolean;
+  readonly reserves: boolean;
   #replyBytes = 0;
   #units = 0;
   #unitsMax = 0;
@@ -61,6 +62,7 @@ export class Run implements RunHooks {
     readonly priority: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
+    this.reserves = batch.kind === "reserve";
     this.rows = new RunRows(parts, access, this);
     this.#context = this.#newContext();
   }

@@ -12,7 +12,7 @@ import {
   Space,
 } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
-import { KEY_BYTES_MAX, TTL_MS_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
@@ -38,6 +38,8 @@ export interface RunHooks {
   readonly priority: number;
   /** The run has no effects but expiries. */
   readonly isReadOnly: boolean;
+  /** It reads keys in order to write them later, so it waits for older pins as a write does. */
+  readonly reserves: boolean;
   /** The name to ask for. It may throw, to send the command to another slot. */
   nameFor(key: RowName): Name;
   spend(units: number): void;
@@ -80,9 +82,11 @@ export class RunRows implements Rows {
     if (row !== undefined) this.#checkLimits(space, key, row);
     const { slot } = this.#claim(space, key, true);
     if (row !== undefined && row.expiresAtMs !== 0) {
-      if (row.expiresAtMs - this.clock(space, key).latestMs > TTL_MS_MAX) {
-        throw new Refusal("invalid", "the TTL is over the limit of 100 years");
+      if (!Number.isSafeInteger(row.expiresAtMs)) {
+        throw new Refusal("invalid", `the expiry time is over the limit of ${Number.MAX_SAFE_INTEGER} ms`);
       }
+      // The offset of another slot's clock comes with its reading.
+      this.clock(space, key);
       // 0 would mean no expiry.
       row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.#offsetMs(slot)) };
     }
@@ -144,8 +148,10 @@ export class RunRows implements Rows {
     // The grantor gives the version when it applies the row, which it may have done already.
     const isResolved = () => {
       const holding = this.access.holder.of(slot);
+      // This is polled until all misses are resolved. An exchange at each poll would never let the node rest.
+      if (!holding.rows.isUnacknowledged(rowName(space, key))) return true;
       holding.hurry();
-      return !holding.rows.isUnacknowledged(rowName(space, key));
+      return false;
     };
     this.misses.push(isResolved);
     return changedLsn;
@@ -230,8 +236,9 @@ export class RunRows implements Rows {
   #claim(space: number, key: string, writes: boolean): Claim & { readonly holds: boolean } {
     const name = rowName(space, key);
     const known = this.claims.get(name);
-    if (known !== undefined && (known.writes || !writes)) return known;
+    if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
     this.#checkRight(space, key, writes);
+    writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const slot = this.#slotOf(key);
     const claim = { key: name, slot, name: this.run.nameFor(name), writes, holds: false };
     claim.holds = this.access.acquire(claim, this.run.priority);

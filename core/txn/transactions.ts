@@ -5,7 +5,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Cancel, Services, World } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
-import { type NodeRef, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
@@ -195,10 +195,4 @@ export class Transactions {
     }
     if (this.#active.size > 0) this.#cancelTick ??= clock.after(TICK_MS, () => this.#tick());
   }
-}
-
-function upgradeFirst(): KvError {
-  const message =
-    "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
-  return new KvError("refused", message);
 }

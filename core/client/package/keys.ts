@@ -6,6 +6,7 @@
  * only if decoding can produce it, so two different strings never name the same key.
  */
 
+import { isTicket } from "../lock/ticket.ts";
 import { describe, invalid, tagOf } from "./errors.ts";
 
 const ESCAPE_BASE = 0xdc00;
@@ -55,6 +56,13 @@ export function checkedKey(key: unknown, what: string): string | Uint8Array {
   throw invalid(`${what} must be a string or a Uint8Array, not ${describe(key)}`);
 }
 
+/** Refuses to store a value under a key, as the cluster knows it, that belongs to a lock's queue. */
+export function checkNoTicket(full: string | Uint8Array): void {
+  if (typeof full !== "string" && isTicket(full)) {
+    throw invalid("this key is reserved for the queue of a lock");
+  }
+}
+
 /** Checks a string that must be text, such as the name of a lock. */
 export function checkedText(text: unknown, what: string): string {
   if (typeof text !== "string") throw invalid(`${what} must be a string, not ${describe(text)}`);
@@ -88,6 +96,12 @@ export class Namespace {
     full.set(this.#bytes);
     full.set(key, this.#bytes.length);
     return full;
+  }
+
+  /** Checks a key. Returns it as the caller names it, and as the cluster does. */
+  key(key: unknown): { readonly name: string; readonly full: string | Uint8Array } {
+    const checked = checkedKey(key, "the key");
+    return { name: typeof checked === "string" ? checked : nameOf(checked), full: this.full(checked) };
   }
 
   /** The caller's name for a key of the cluster. */

@@ -2,12 +2,12 @@
 
 import { abortedError, closedError, deferred, onAbort, Scope } from "../abort.ts";
 import type { Client, WriteResult } from "../api.ts";
-import { isTicket } from "../lock/ticket.ts";
-import type { Change, Kv, Lock, Written } from "../package.d.ts";
+import type { Change, Kv, Lock, Transaction, Written } from "../package.d.ts";
 import { changeOf, Entry } from "./entry.ts";
 import { describe, invalid, KvError, publicError, tagOf } from "./errors.ts";
-import { checkedKey, checkedText, nameOf, Namespace } from "./keys.ts";
+import { checkedKey, checkedText, checkNoTicket, Namespace } from "./keys.ts";
 import { checkedOptions, type Method, type Options } from "./options.ts";
+import { publicTransaction } from "./transaction.ts";
 import { encodeValue } from "./values.ts";
 import type { Cancel, World } from "../../platform/ports.ts";
 
@@ -44,36 +44,53 @@ export class ConnectedKv implements Kv {
   }
 
   async get(key: unknown, given?: unknown): Promise<Entry | undefined> {
-    const [{ name, full }, options] = [this.#key(key), this.#options("get", given)];
+    const [{ name, full }, options] = [this.#namespace.key(key), this.#options("get", given)];
     const found = await this.#call(options, (client) => client.get(full, options));
     return found && new Entry(name, found);
   }
 
   async getMany(keys: unknown, given?: unknown): Promise<(Entry | undefined)[]> {
     if (!Array.isArray(keys)) throw invalid(`getMany takes an array of keys, not ${describe(keys)}`);
-    const [all, options] = [Array.from(keys, (key) => this.#key(key)), this.#options("getMany", given)];
+    const [all, options] = [
+      Array.from(keys, (key) => this.#namespace.key(key)),
+      this.#options("getMany", given),
+    ];
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
     return found.map((each, i) => each && new Entry(all[i]!.name, each));
   }
 
   async put(key: unknown, value: unknown, given?: unknown): Promise<Written> {
-    const [{ name, full }, options] = [this.#key(key), withCondition(this.#options("put", given))];
-    if (typeof full !== "string" && isTicket(full)) {
-      throw invalid("this key is reserved for the queue of a lock");
-    }
+    const [{ name, full }, options] = [this.#namespace.key(key), withCondition(this.#options("put", given))];
+    checkNoTicket(full);
     const encoded = encodeValue(value);
     return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
   }
 
   async delete(key: unknown, given?: unknown): Promise<Written> {
-    const [{ name, full }, options] = [this.#key(key), withCondition(this.#options("delete", given))];
+    const [{ name, full }, options] = [
+      this.#namespace.key(key),
+      withCondition(this.#options("delete", given)),
+    ];
     return await this.#write(name, full, options, (client) => client.delete(full, options));
   }
 
   async add(key: unknown, by: unknown = 1, given?: unknown): Promise<number> {
-    const [{ full }, options] = [this.#key(key), this.#options("add", given)];
+    const [{ full }, options] = [this.#namespace.key(key), this.#options("add", given)];
     if (typeof by !== "number") throw invalid(`the amount to add must be an integer, not ${describe(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
+  }
+
+  async transact<T>(work: (tx: Transaction) => T | PromiseLike<T>, given?: unknown): Promise<T> {
+    if (typeof work !== "function") throw invalid(`transact takes a function, not ${describe(work)}`);
+    const options = this.#options("transact", given);
+    return await this.#call(
+      options,
+      (client) =>
+        client.transact(
+          (tx) => work(publicTransaction(tx, this.#namespace, this.#ports.log, options.signal)),
+          options,
+        ),
+    );
   }
 
   list(prefix: unknown, given?: unknown): AsyncGenerator<Entry, void> {
@@ -119,7 +136,7 @@ export class ConnectedKv implements Kv {
       const isPrefix = tagOf(what) === "Object" && "prefix" in (what as object);
       const target = isPrefix
         ? { prefix: this.#full((what as { prefix: unknown }).prefix, "the prefix") }
-        : this.#key(what).full;
+        : this.#namespace.key(what).full;
       return { target, signal: this.#options("watch", given).signal };
     });
     const stop = new AbortController();
@@ -201,15 +218,6 @@ export class ConnectedKv implements Kv {
 
   #full(key: unknown, what: string): string | Uint8Array {
     return this.#namespace.full(checkedKey(key, what));
-  }
-
-  /** The key as the caller names it, and as the cluster does. */
-  #key(key: unknown): { readonly name: string; readonly full: string | Uint8Array } {
-    const checked = checkedKey(key, "the key");
-    return {
-      name: typeof checked === "string" ? checked : nameOf(checked),
-      full: this.#namespace.full(checked),
-    };
   }
 
   async #call<T>({ signal }: Options, work: (client: Client) => Promise<T>): Promise<T> {

@@ -61,6 +61,10 @@ const ACCEPTED = {
   put: ["ttlMs", "ifAbsent", "ifVersion", ...CALL],
   delete: ["ifVersion", "ifAbsent", ...CALL],
   add: ["ttlMs", ...CALL],
+  transact: CALL,
+  "tx.get": [],
+  "tx.put": ["ttlMs"],
+  "tx.delete": [],
   list: ["after", "limit", "keysOnly", "partial", ...CALL],
   count: CALL,
   deleteAll: CALL,
@@ -71,7 +75,7 @@ const ACCEPTED = {
 export type Method = keyof typeof ACCEPTED;
 
 /** A program may pass one object to a put and to a read. The read stores nothing, so the put's options do no harm there. */
-const READS: readonly Method[] = ["get", "getMany", "list", "count", "watch"];
+const READS: readonly Method[] = ["get", "tx.get", "getMany", "list", "count", "watch"];
 
 // Both patterns match a name in lower case, with one space between its words.
 const LIKE_TTL =
@@ -111,7 +115,9 @@ function reportUnknown(method: Method, name: string, log: Log): void {
   const short = name.slice(0, NAME_LENGTH_MAX);
   const words = short.replace(/([a-z])([A-Z])/g, "$1 $2").replace(/[\W_]+/g, " ").trim().toLowerCase();
   const what = `${method} has no option ${JSON.stringify(short)}`;
-  const known = `Its options are ${ACCEPTED[method].join(", ")}`;
+  const known = ACCEPTED[method].length === 0
+    ? "It takes none"
+    : `Its options are ${ACCEPTED[method].join(", ")}`;
   const isHarmless = READS.includes(method) && Object.hasOwn(TYPES, name);
   const kind = LIKE_TTL.test(words) ? "a TTL" : LIKE_CONDITION.test(words) ? "a condition" : undefined;
   if (kind !== undefined && !isHarmless) throw invalid(`${what}, and will not ignore ${kind}. ${known}`);

@@ -5,6 +5,9 @@ import type { Row, RowType } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "./errors.ts";
 
+/** The part of a session that replacing and deleting need. A native transaction has it too. */
+export type Database = Pick<Session, "rows" | "notify" | "db">;
+
 /** The key's row, or undefined if it does not exist. Throws WRONGTYPE for another type. */
 export function readTyped(session: Session, key: string, type: RowType): Row | undefined {
   return ofType(session.rows.read(session.db, key), type);
@@ -30,14 +33,14 @@ export function ofType(row: Row | undefined, type: RowType): Row | undefined {
  * Stores a row in place of whatever the key holds, whose pages become garbage. So it is not for the new root of the same
  * collection. The only notification that it sends is `new`.
  */
-export function replaceKey(session: Session, key: string, row: Row, db: number = session.db): void {
+export function replaceKey(session: Database, key: string, row: Row, db: number = session.db): void {
   const existed = discardPages(session, key, db);
   session.rows.write(db, key, row);
   if (!existed) session.notify("n", "new", db, key);
 }
 
 /** Deletes a key with its pages, and sends the notification `del`. Returns whether it existed. */
-export function deleteKey(session: Session, key: string, db: number = session.db): boolean {
+export function deleteKey(session: Database, key: string, db: number = session.db): boolean {
   if (!discardPages(session, key, db)) return false;
   session.rows.write(db, key, undefined);
   session.notify("g", "del", db, key);
@@ -45,7 +48,7 @@ export function deleteKey(session: Session, key: string, db: number = session.db
 }
 
 /** Returns whether the key exists. */
-function discardPages({ rows }: Session, key: string, db: number): boolean {
+function discardPages({ rows }: Database, key: string, db: number): boolean {
   const row = rows.read(db, key);
   const garbage = row && garbageOf(row);
   if (garbage !== undefined) rows.writeGarbage(db, key, garbage);

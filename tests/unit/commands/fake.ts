@@ -15,6 +15,7 @@ import type {
   LockOptions,
   ServerStatus,
   Sum,
+  TransactionWork,
   TtlOptions,
   Value,
   Versioned,
@@ -23,6 +24,8 @@ import type {
 } from "../../../core/client/api.ts";
 import { Locks } from "../../../core/client/lock.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import { TransactionRunner, type TransactionStore } from "../../../core/client/transaction.ts";
+import { Outcome } from "../../../proto/gen/kv/v1/kv.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
@@ -127,6 +130,21 @@ export class FakeClient implements Client {
     if (before === undefined) return { outcome: "not-found", version: 0, epoch: 1 };
     this.#remove(name, false);
     return { outcome: "deleted", version: this.#version, epoch: 1 };
+  }
+
+  /** Nothing runs meanwhile in these tests, so the commit need not be atomic. */
+  transact<T>(work: TransactionWork<T>): Promise<T> {
+    const store: TransactionStore = {
+      get: (key) => this.get(key),
+      send: async (_, { writes }) => {
+        for (const { key, value, ttlMs, delete: isDelete } of writes) {
+          await (isDelete ? this.delete(key) : this.put(key, value, ttlMs === 0 ? {} : { ttlMs }));
+        }
+        return { outcome: Outcome.DONE, failed: [], values: [], age: 0 };
+      },
+    };
+    const { signal } = new AbortController();
+    return new TransactionRunner({ store, clock: systemClock, signal, timeoutMs: 5000 }).run(work);
   }
 
   getMany(keys: readonly Key[]): Promise<(Versioned | undefined)[]> {

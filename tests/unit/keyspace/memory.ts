@@ -7,7 +7,6 @@ import { encodeReply, type Protocol, type Reply } from "../../../core/keyspace/r
 import { dispatch, openSession } from "../../../core/keyspace/redis/session.ts";
 import { type Row, type RowName, rowName, RowType } from "../../../core/keyspace/rows.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
-import { TTL_MS_MAX } from "../../../core/platform/limits.ts";
 import { fnv1a32Binary, slotOf } from "../../../core/ring/keys.ts";
 
 /** A reply as plain data: statuses, errors and doubles are `+OK`, `-ERR ...` and `1.5`, and all aggregates are arrays. */
@@ -141,7 +140,7 @@ export class MemoryKeyspace {
     if (type === RowType.String && value.length > this.limits.valueBytesMax) {
       throw new Refusal("too-large", "the value is too long");
     }
-    if (expiresAtMs - this.nowMs > TTL_MS_MAX) throw new Refusal("invalid", "the TTL is too long");
+    if (!Number.isSafeInteger(expiresAtMs)) throw new Refusal("invalid", "the TTL is too long");
   }
 
   #set<T>(map: Map<string, T>, name: string, value: T | undefined): void {

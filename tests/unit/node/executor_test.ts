@@ -41,6 +41,10 @@ class Answering {
     else this.waiting.push(answer);
   }
 
+  transact(): Promise<never> {
+    return Promise.reject(new Error("these tests send no transactions"));
+  }
+
   write(write: IncomingWrite, waiter: Waiter): void {
     this.executed++;
     const answer = () => waiter.done(1, write.value.length, 1);
@@ -283,9 +287,9 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
   const operations = new Executor(
     engine,
     { ownerOf: () => owner } as unknown as Ownership,
-    { of: () => undefined },
+    { of: () => undefined, run: () => {} },
     new Uncommitted(1 << 20),
-    { keyBytesMax: 10, valueBytesMax: 10 },
+    { keyBytesMax: 10, valueBytesMax: 10, msn: 13 },
     clock,
   );
   const plain = { key: bytesOf("k"), value: bytesOf("v"), condition: undefined, retry: false, ttlMs: 0 };

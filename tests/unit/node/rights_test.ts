@@ -4,7 +4,14 @@ import { assert, assertEquals } from "@std/assert";
 import type { Caller, Method, Services } from "../../../core/platform/ports.ts";
 import { UserRights } from "../../../core/ring/users.ts";
 import { kv } from "../../../core/rpc/messages.ts";
-import { Operation, WatchPlace } from "../../../proto/gen/kv/v1/kv.ts";
+import {
+  KeyCondition,
+  Operation,
+  OperationKind,
+  TxnRequest,
+  TxnWrite,
+  WatchPlace,
+} from "../../../proto/gen/kv/v1/kv.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
@@ -18,6 +25,9 @@ const KEYS = PREFIXES.flatMap((prefix) => ["!", "1", "~"].map((end) => prefix + 
 const twinOf = (key: string) => `${key}<twin>`;
 const ALL_KEYS = [...KEYS, ...KEYS.map(twinOf)];
 const valueOf = (key: string) => `<value of ${key}>`;
+const ABSENT = { kind: { $case: "absent", absent: true } };
+/** Overrides for the write of a transaction. Few random deletes are valid. */
+const WRITES = [{}, { delete: true, value: bytesOf(""), ttlMs: 0 }];
 
 /** While set, every call of the service KV comes from this user. */
 let user: Caller | undefined;
@@ -40,15 +50,25 @@ SimTransport.prototype.listen = function (address, bind) {
 /** Fills every field of the message by its type, so that a new field is covered without a change here. */
 function filled(message: object, random: SeededRandom): Record<string, unknown> {
   const slots = () => Array.from({ length: 13 }, (_, slot) => slot).filter(() => random.chance(0.8));
+  const some = (make: () => unknown) => Array.from({ length: random.pick([0, 0, 1, 2]) }, make);
+  const operation = () => {
+    const fields = filled(Operation.decode(bytesOf("")), random);
+    if (Number(fields.kind) < OperationKind.TRANSACTION) return fields;
+    const request = filled(TxnRequest.decode(bytesOf("")), random) as unknown as TxnRequest;
+    const kind = request.writes.length > 0 ? OperationKind.TRANSACTION : OperationKind.READ_TRANSACTION;
+    return { ...fields, kind, value: TxnRequest.encode(request).finish(), condition: undefined, ttlMs: 0 };
+  };
   const special: Record<string, () => unknown> = {
     slots,
     places: () => slots().map((slot) => ({ ...filled(WatchPlace.decode(bytesOf("")), random), slot })),
-    operations: () => Array.from({ length: 8 }, () => filled(Operation.decode(bytesOf("")), random)),
-    kind: () => random.below(6),
+    operations: () => Array.from({ length: 8 }, operation),
+    kind: () => random.below(8),
+    conditions: () =>
+      some(() => ({ ...filled(KeyCondition.decode(bytesOf("")), random), condition: ABSENT })),
+    writes: () => some(() => ({ ...filled(TxnWrite.decode(bytesOf("")), random), ...random.pick(WRITES) })),
+    reads: () => some(() => bytesOf(random.pick(KEYS))),
     condition: () =>
-      random.chance(0.6) ? undefined : random.pick([{ kind: { $case: "absent", absent: true } }, {
-        kind: { $case: "version", version: 1 },
-      }]),
+      random.chance(0.6) ? undefined : random.pick([ABSENT, { kind: { $case: "version", version: 1 } }]),
     writeId: () => undefined,
     atMostOnce: () => false,
     sequence: () => 0,

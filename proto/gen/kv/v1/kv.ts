@@ -40,6 +40,8 @@ export enum Outcome {
   ADDED = 6,
   /** EXPIRED - Only in logs: the key has expired. */
   EXPIRED = 7,
+  /** DONE - All conditions of the transaction held, and its writes are applied. */
+  DONE = 8,
 }
 
 export enum OperationKind {
@@ -49,6 +51,14 @@ export enum OperationKind {
   DELETE = 3,
   /** ADD_NUMBER - `value`: the number to add, as decimal text. */
   ADD_NUMBER = 4,
+  /**
+   * TRANSACTION - `value`: an encoded TxnRequest with writes; the operation and its batch give the write id. It runs at the slot of
+   * `key`, which may be any key that the caller may read, and must stay the same in a retry. The reply has the outcome,
+   * and an encoded TxnReply as its `value`.
+   */
+  TRANSACTION = 5,
+  /** READ_TRANSACTION - The same for a TxnRequest without writes. */
+  READ_TRANSACTION = 6,
 }
 
 export interface ErrorDetail {
@@ -153,6 +163,66 @@ export interface AddRequest {
 export interface AddReply {
   sum: number;
   /** LSN of this write. */
+  version: number;
+}
+
+/**
+ * A transaction has writes or reads, not both; or only conditions. Each list has at most 10,000 entries. The writes
+ * together, and the values read together, have at most 3 MiB. It runs at the slot of its first write, or else of its
+ * first read, or else of its first condition.
+ */
+export interface TxnRequest {
+  /** Unless all hold, nothing is written. */
+  conditions: KeyCondition[];
+  /** Of several writes to one key, the last one counts. */
+  writes: TxnWrite[];
+  /** Keys to read, all at one moment. */
+  reads: Uint8Array[];
+  /** Only for writes. */
+  writeId:
+    | WriteId
+    | undefined;
+  /** After a failed condition: the age from the first TxnReply. When transactions wait for the same key, the oldest wins. */
+  age: number;
+  /**
+   * Only without writes. Keeps younger transactions and other writes from changing the keys for 50 ms, or until a
+   * request of this age comes without the flag. It needs the right to write the keys, and is ignored otherwise.
+   */
+  reserve: boolean;
+  /** As in PutRequest. */
+  atMostOnce?: boolean | undefined;
+  passedOn?: boolean | undefined;
+}
+
+export interface KeyCondition {
+  key: Uint8Array;
+  condition: Condition | undefined;
+}
+
+export interface TxnWrite {
+  key: Uint8Array;
+  value: Uint8Array;
+  /** As in PutRequest. */
+  ttlMs: number;
+  /** Delete the key, if it exists. `value` and `ttl_ms` must be unset. */
+  delete: boolean;
+}
+
+export interface TxnReply {
+  /** DONE or CONDITION_FAILED. */
+  outcome: Outcome;
+  /** The conditions that do not hold. It may be empty in the reply to a retry. */
+  failed: FailedCondition[];
+  /** One for each read, also if a condition failed. */
+  values: GetReply[];
+  /** See TxnRequest. */
+  age: number;
+}
+
+export interface FailedCondition {
+  /** Its index in TxnRequest.conditions. */
+  index: number;
+  /** The key's current version; 0 if it has no value. */
   version: number;
 }
 
@@ -469,7 +539,30 @@ export interface StatusReply {
     | undefined;
   /** Of data nodes and standbys: the longest key and value that a put may have. Absent: an older server. */
   keyBytesMax?: number | undefined;
-  valueBytesMax?: number | undefined;
+  valueBytesMax?:
+    | number
+    | undefined;
+  /** Data nodes and standbys; absent if no key waits. */
+  waiting?: WaitingKeys | undefined;
+}
+
+/** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
+export interface WaitingKeys {
+  count: number;
+  /** The slots of the keys, and those that hold them. */
+  slots: number[];
+  holders: number[];
+  /** Up to 100 that the caller may read. */
+  named: WaitingKey[];
+}
+
+export interface WaitingKey {
+  key: Uint8Array;
+  /** It stands for all keys of a slot with this prefix. */
+  isPrefix: boolean;
+  /** As in Redis' SELECT. */
+  database: number;
+  waitedMs: number;
 }
 
 /** Operations served in the last minutes, in steps of `step_ms`, the newest last. */
@@ -1067,6 +1160,335 @@ export const AddReply = {
           }
 
           message.sum = reader.int64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.version = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTxnRequest(): TxnRequest {
+  return {
+    conditions: [],
+    writes: [],
+    reads: [],
+    writeId: undefined,
+    age: 0,
+    reserve: false,
+    atMostOnce: undefined,
+    passedOn: undefined,
+  };
+}
+
+export const TxnRequest = {
+  encode(message: TxnRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.conditions) {
+      KeyCondition.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.writes) {
+      TxnWrite.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    for (const v of message.reads) {
+      writer.uint32(26).bytes(v!);
+    }
+    if (message.writeId !== undefined) {
+      WriteId.encode(message.writeId, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.age !== 0) {
+      writer.uint32(40).uint64(message.age);
+    }
+    if (message.reserve !== false) {
+      writer.uint32(48).bool(message.reserve);
+    }
+    if (message.atMostOnce !== undefined) {
+      writer.uint32(72).bool(message.atMostOnce);
+    }
+    if (message.passedOn !== undefined) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TxnRequest): TxnRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.conditions.push(KeyCondition.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.writes.push(TxnWrite.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.reads.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.age = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.reserve = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.atMostOnce = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseKeyCondition(): KeyCondition {
+  return { key: _m0.EMPTY_BYTES, condition: undefined };
+}
+
+export const KeyCondition = {
+  encode(message: KeyCondition, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.condition !== undefined) {
+      Condition.encode(message.condition, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: KeyCondition): KeyCondition {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKeyCondition();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTxnWrite(): TxnWrite {
+  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, ttlMs: 0, delete: false };
+}
+
+export const TxnWrite = {
+  encode(message: TxnWrite, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(24).uint64(message.ttlMs);
+    }
+    if (message.delete !== false) {
+      writer.uint32(32).bool(message.delete);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TxnWrite): TxnWrite {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnWrite();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.ttlMs = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.delete = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseTxnReply(): TxnReply {
+  return { outcome: 0, failed: [], values: [], age: 0 };
+}
+
+export const TxnReply = {
+  encode(message: TxnReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.outcome !== 0) {
+      writer.uint32(8).int32(message.outcome);
+    }
+    for (const v of message.failed) {
+      FailedCondition.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    for (const v of message.values) {
+      GetReply.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.age !== 0) {
+      writer.uint32(32).uint64(message.age);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: TxnReply): TxnReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.outcome = reader.int32() as any;
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.failed.push(FailedCondition.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.values.push(GetReply.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.age = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFailedCondition(): FailedCondition {
+  return { index: 0, version: 0 };
+}
+
+export const FailedCondition = {
+  encode(message: FailedCondition, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FailedCondition): FailedCondition {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFailedCondition();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.index = reader.uint32();
           continue;
         case 2:
           if (tag !== 16) {
@@ -3024,6 +3446,7 @@ function createBaseStatusReply(): StatusReply {
     traffic: undefined,
     keyBytesMax: undefined,
     valueBytesMax: undefined,
+    waiting: undefined,
   };
 }
 
@@ -3096,6 +3519,9 @@ export const StatusReply = {
     }
     if (message.valueBytesMax !== undefined) {
       writer.uint32(248).uint32(message.valueBytesMax);
+    }
+    if (message.waiting !== undefined) {
+      WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
     }
     return writer;
   },
@@ -3272,6 +3698,167 @@ export const StatusReply = {
 
           message.valueBytesMax = reader.uint32();
           continue;
+        case 32:
+          if (tag !== 258) {
+            break;
+          }
+
+          message.waiting = WaitingKeys.decode(reader, reader.uint32(), message.waiting);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseWaitingKeys(): WaitingKeys {
+  return { count: 0, slots: [], holders: [], named: [] };
+}
+
+export const WaitingKeys = {
+  encode(message: WaitingKeys, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.count !== 0) {
+      writer.uint32(8).uint32(message.count);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.holders) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    for (const v of message.named) {
+      WaitingKey.encode(v!, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WaitingKeys): WaitingKeys {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWaitingKeys();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.count = reader.uint32();
+          continue;
+        case 2:
+          if (tag === 16) {
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 3:
+          if (tag === 24) {
+            message.holders.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 26) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              message.holders.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.named.push(WaitingKey.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseWaitingKey(): WaitingKey {
+  return { key: _m0.EMPTY_BYTES, isPrefix: false, database: 0, waitedMs: 0 };
+}
+
+export const WaitingKey = {
+  encode(message: WaitingKey, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.isPrefix !== false) {
+      writer.uint32(16).bool(message.isPrefix);
+    }
+    if (message.database !== 0) {
+      writer.uint32(24).uint32(message.database);
+    }
+    if (message.waitedMs !== 0) {
+      writer.uint32(33).double(message.waitedMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: WaitingKey): WaitingKey {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWaitingKey();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isPrefix = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.database = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.waitedMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -3384,8 +3971,8 @@ export const Traffic = {
 };
 
 /**
- * Each key is served by one data node, the owner of its slot. Send Get, Put, Delete and Add to any server, which forwards
- * them. For the other methods, get the ring from any server (Routing) and call the owner. Another node replies
+ * Each key is served by one data node, the owner of its slot. Send Get, Put, Delete, Add and Txn to any server, which
+ * forwards them. For the other methods, get the ring from any server (Routing) and call the owner. Another node replies
  * FAILED_PRECONDITION with the detail WRONG_OWNER and the version of its ring.
  *
  * Errors: the trailer `grpc-status-details-bin` has a google.rpc.Status with one kv.v1.ErrorDetail. proto/README.md
@@ -3426,6 +4013,15 @@ export const KVDefinition = {
       requestType: AddRequest,
       requestStream: false,
       responseType: AddReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Checks conditions, and then writes or reads, atomically, over any keys of all nodes. */
+    txn: {
+      name: "Txn",
+      requestType: TxnRequest,
+      requestStream: false,
+      responseType: TxnReply,
       responseStream: false,
       options: {},
     },
