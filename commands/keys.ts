@@ -57,11 +57,7 @@ UTF-8 is in "valueBase64", and "ttlMs" is present if the key has a TTL.`,
 
 function showFound({ io, args, flags }: Context, key: string, found: Versioned | undefined): void {
   if (flags.required("output") === "json") {
-    const { value, version, ttlMs } = found ?? {};
-    const isFound = found !== undefined;
-    io.out(
-      jsonLine({ ...keyField(key), found: isFound, ...value && jsonField("value", value), version, ttlMs }),
-    );
+    io.out(jsonLine(foundDocument(key, found)));
   } else if (found === undefined) {
     const message = args.length === 1 ? NOT_FOUND : `${oneLine(bytesOf(key))}: ${NOT_FOUND}`;
     // In the shell every key gets one line of output, so that a script can pair keys and results.
@@ -76,6 +72,18 @@ function showFound({ io, args, flags }: Context, key: string, found: Versioned |
     // One write, so that exit code 0 means that the whole value was printed.
     io.out(flags.boolean("raw") ? found.value : withLineEnd(found.value));
   }
+}
+
+/** The result of a get, for --output json. */
+export function foundDocument(key: string, found: Versioned | undefined): unknown {
+  const { value, version, ttlMs } = found ?? {};
+  return {
+    ...keyField(key),
+    found: found !== undefined,
+    ...value && jsonField("value", value),
+    version,
+    ttlMs,
+  };
 }
 
 function withLineEnd(value: Uint8Array): Uint8Array {

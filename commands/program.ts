@@ -38,6 +38,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["put", async () => (await import("./keys.ts")).putCommand],
   ["del", async () => (await import("./keys.ts")).delCommand],
   ["add", async () => (await import("./keys.ts")).addCommand],
+  ["txn", async () => (await import("./txn.ts")).txnCommand],
   ["list", async () => (await import("./lists.ts")).listCommand],
   ["count", async () => (await import("./lists.ts")).countCommand],
   ["watch", async () => (await import("./lists.ts")).watchCommand],

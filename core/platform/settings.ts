@@ -26,6 +26,7 @@ const CLIENTS = [
   "put",
   "del",
   "add",
+  "txn",
   "list",
   "count",
   "watch",
