@@ -8,6 +8,7 @@ import { countOf } from "./status/cluster_view.ts";
 import { type Health, healthOf } from "./status/health.ts";
 import { wrap } from "../core/platform/config.ts";
 import { UnreachableError } from "../core/platform/errors.ts";
+import { jsonField } from "../core/platform/text.ts";
 import type { FollowerStatus, SlotStatus, TransferStatus } from "../proto/gen/kv/v1/kv.ts";
 
 export const statusCommand: Command = {
@@ -127,5 +128,7 @@ const MIN_WIDTH = 30;
 /** JSON leaves out what is undefined. */
 function serverJson({ address, node, standby, sync, reply, error }: ServerStatus): unknown {
   const problem = error && { code: error.code, message: error.message };
-  return { address, label: node?.label, node: node?.ref, standby, sync, reply, error: problem };
+  const named = reply?.waiting?.named.map(({ key, ...rest }) => ({ ...jsonField("key", key), ...rest }));
+  const shown = reply?.waiting === undefined ? reply : { ...reply, waiting: { ...reply.waiting, named } };
+  return { address, label: node?.label, node: node?.ref, standby, sync, reply: shown, error: problem };
 }

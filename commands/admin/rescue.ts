@@ -24,6 +24,11 @@ import { jsonField } from "../../core/platform/text.ts";
 import { type Ring, sameRef } from "../../core/ring/ring.ts";
 import type { CopyState, SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
+/** A transaction is logged at one slot, and its writes reach the slots of its other keys later. */
+const TEARS_TRANSACTIONS =
+  "This can tear acknowledged transactions, MULTIs and scripts: some of their writes stay, and others are lost,\n" +
+  "also to keys of other slots. Check the invariants of your data afterwards.";
+
 /** Makes a node the owner of slots that have no complete replica left. */
 export async function forceOwner(context: Context): Promise<number> {
   const { args: [what, name], flags, connect } = context;
@@ -71,6 +76,7 @@ function forceExplanation({ ring }: ClusterView, address: string, copies: readon
       [...members].join(", ") || "none"
     }.`,
     "Clients may have read them. If a client retries such a write, it may take effect twice.",
+    TEARS_TRANSACTIONS,
     "If one of these servers comes back, it quarantines its replicas of these slots in aside/ of its data directory.",
   ].join("\n");
 }
@@ -92,7 +98,7 @@ export async function salvage(context: Context): Promise<number> {
   for (const [owner, slots] of groups) {
     explained.push(salvageExplanation(view, owner, await client.admin.copies(owner.ref, slots)));
   }
-  if (!await confirmed(context, explained.join("\n"))) return ExitCode.notFound;
+  if (!await confirmed(context, [...explained, TEARS_TRANSACTIONS].join("\n"))) return ExitCode.notFound;
   const done: number[] = [];
   for (const [to, slots] of groups) {
     const reports = await forceAndWait(context, client, view.ring, to, slots).catch((error) => {
@@ -238,6 +244,7 @@ export async function acceptRing(context: Context): Promise<number> {
     "Start all nodes that can be started before you go on. A missing one may know a newer state; without it, acknowledged",
     "writes may be lost. Slots that have moved since that state may begin empty. Their keys are in aside/ then, and",
     "kv admin bring-back writes them again.",
+    TEARS_TRANSACTIONS,
   ].join("\n");
   if (!await confirmed(context, explanation)) return ExitCode.notFound;
   const { version } = await client.admin.acceptRing(from?.ref);

@@ -2,6 +2,7 @@
 
 import type { ServerStatus } from "../../core/client/api.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
+import { duration, quoted } from "../framework/io.ts";
 import { UnreachableError } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { placementOf } from "../../core/ring/placement.ts";
@@ -54,6 +55,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...oldRing(view),
     ...bySlots(view, whyUnserved),
     ...bySlots(view, whyReadOnly),
+    ...waitingKeys(view),
     ...refusedWrites(view),
     ...quarantinedReplicas(view),
     ...silentNodes(view),
@@ -149,6 +151,35 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
     } in sync, minInSync is ${least}`,
     todo: "wait until more replicas have caught up, or start one with kv standby --data DIR",
   };
+}
+
+/** The most keys that one problem names. */
+const KEYS_NAMED_MAX = 10;
+
+/** Keys of available slots that a transaction at an unavailable one holds. */
+function waitingKeys({ servers }: ClusterView): Problem[] {
+  const all = servers.flatMap(({ reply }) => reply?.waiting ?? []);
+  if (all.length === 0) return [];
+  const count = all.reduce((sum, { count }) => sum + count, 0);
+  const ascending = (slots: number[]) => [...new Set(slots)].sort((a, b) => a - b);
+  const holders = slotsName(ascending(all.flatMap(({ holders }) => holders)));
+  const names = all.flatMap(({ named }) => named).sort((a, b) => b.waitedMs - a.waitedMs).slice(
+    0,
+    KEYS_NAMED_MAX,
+  )
+    .map(({ key, isPrefix, database, waitedMs }) =>
+      `${isPrefix ? "prefix " : ""}${quoted(key)}${database > 0 ? ` in database ${database}` : ""} ` +
+      `(${duration(waitedMs)})`
+    );
+  if (names.length > 0 && names.length < count) names.push(`and ${count - names.length} more`);
+  const what = `${countOf(count, "key waits", "keys wait")} for transactions at ${holders}`;
+  return [{
+    state: "unavailable",
+    what: names.length === 0 ? what : `${what}: ${names.join(", ")}`,
+    todo:
+      `make ${holders} available and writable, or repair the network between the nodes. The keys then return`,
+    slots: ascending(all.flatMap(({ slots }) => slots)),
+  }];
 }
 
 function refusedWrites({ ring, servers }: ClusterView): Problem[] {

@@ -120,7 +120,7 @@ export function bindRouting(
   services: Services,
   rings: RingKeeper,
   clock: Clock,
-  self: { ping(): PingReply; status(): StatusReply },
+  self: { ping(): PingReply; status(caller: Caller): StatusReply },
 ): void {
   const newest = (): Ring => {
     if (rings.ring === undefined) throw new KvError("unavailable", "this server has not seen a ring yet");
@@ -145,7 +145,7 @@ export function bindRouting(
     { user: caller instanceof UserRights ? caller.user.name : "", admin: caller.isAdmin }
   ));
   services.unary(routing.ping, () => self.ping());
-  services.unary(routing.status, () => self.status());
+  services.unary(routing.status, (_, caller) => self.status(caller));
 }
 
 function messageFor({ isAdmin }: Caller, ring: Ring): RingMessage {

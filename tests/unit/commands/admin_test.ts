@@ -159,6 +159,7 @@ Deno.test("force-owner: explains, asks the master for each slot as it stands, an
   assertStringIncludes(stderr, "slots 35..102: s:1 will own them, with the data that it has:\n");
   assertStringIncludes(stderr, "  slot 35: 2 keys, 30 bytes; its log ends at 40 of epoch 3\n");
   assertStringIncludes(stderr, "only these servers have are lost for good: data node b:1.\n");
+  assertStringIncludes(stderr, "can tear acknowledged transactions");
   assertStringIncludes(
     stdout,
     "slot 35: 2 keys kept, 1 key lost; its log ended at 40 of epoch 3\n  lost: a key\n",
