@@ -5,6 +5,7 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { VERSION } from "../../core/cluster/rings.ts";
 import manifest from "../../package.json" with { type: "json" };
+import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
 import { KvProcess, TempFolder } from "./harness/process.ts";
 
@@ -60,7 +61,7 @@ async function newUser(home: string): Promise<string[]> {
   return ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups", ...env];
 }
 
-/** Starts `kv up` with this command line, writes a key, and passes the cluster's address to `use`. */
+/** Starts `kv up` with this command line, writes a key, reads it in Lua, and passes the cluster's address to `use`. */
 async function withCluster(
   kv: readonly string[],
   cwd: string,
@@ -71,6 +72,9 @@ async function withCluster(
   const env = { KV_ADDR: await up.ready("master") };
   await up.errorLine(/^kv is ready/);
   assertEquals(await output([...kv, "put", "greeting", "hello"], cwd, env), "created\n");
+  using redis = await Connection.open(Number((await up.ready("redis")).split(":").at(-1)));
+  const [reply] = await redis.send([["eval", "return redis.call('get', 'greeting')", "0"]]);
+  assertEquals(reply!.text, "hello");
   await use?.(env.KV_ADDR);
 }
 

@@ -58,7 +58,7 @@ export async function resetScripting(): Promise<void> {
 export function runtimeFor(context: Context): Runtime {
   if (loaded === undefined) return context.retryAfter(load());
   if (loaded instanceof Runtime) return loaded;
-  throw new CommandError(`ERR the node cannot load its Lua engine: ${loaded.message}`);
+  throw new CommandError(`ERR the node cannot load its Lua engine; reinstall kv there: ${loaded.message}`);
 }
 
 function load(): Promise<void> {
@@ -182,8 +182,14 @@ function bytesOf(compiled: Script | Library): number {
   return bytes;
 }
 
+/** The texts that came with a unit, by SHA-1, so that a MULTI of many scripts hashes each once. */
+const attached = new WeakMap<readonly string[], ReadonlyMap<string, string>>();
+
 function attachedText(session: Session, sha: string): string {
-  const text = session.scripts.find((text) => hashOf(session, text) === sha);
+  const { scripts } = session;
+  const bySha = attached.get(scripts) ?? new Map(scripts.map((text) => [hashOf(session, text), text]));
+  attached.set(scripts, bySha);
+  const text = bySha.get(sha);
   if (text === undefined) throw new ScriptMissing(`the script ${sha} is not cached`);
   return text;
 }

@@ -50,6 +50,6 @@ export function parseLibrary(text: string): { source: string; name: string } {
 function split(text: string, error: string): { words: string[]; source: string } {
   const end = text.indexOf("\n");
   if (end < 0 || end > LINE_BYTES_MAX) throw new CommandError(error);
-  const words = text.slice(0, end).trim().split(/\s+/).map((word) => word.replace(/(["'])(.*)\1$/, "$2"));
+  const words = text.slice(0, end).trim().split(/\s+/).map((word) => word.replaceAll(/["']/g, ""));
   return { words, source: text.slice(end) };
 }
