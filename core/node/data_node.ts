@@ -9,6 +9,7 @@ import { bindDump } from "./dump.ts";
 import { Expiry } from "./expiry.ts";
 import { Lists } from "./lists.ts";
 import type { Settle } from "./settle.ts";
+import { waitingKeys } from "./waiting_keys.ts";
 import { Watches } from "./watches.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream, Senders } from "./operate_stream.ts";
@@ -20,7 +21,7 @@ import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
-import type { Address, Cancel, Listener, Services, World } from "../platform/ports.ts";
+import type { Address, Caller, Cancel, Listener, Services, World } from "../platform/ports.ts";
 import { Leftovers } from "../replication/leftovers.ts";
 import { Ownership, whyUnusable } from "../replication/ownership.ts";
 import type { OwnerParts } from "../replication/slot_owner.ts";
@@ -240,7 +241,10 @@ export class DataNode {
     bindDump(services, engine, ownership, settle);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
-    bindRouting(services, this.#rings, clock, { ping: () => this.#ping(), status: () => this.#status() });
+    bindRouting(services, this.#rings, clock, {
+      ping: () => this.#ping(),
+      status: (caller) => this.#status(caller),
+    });
     this.#health.bind(services);
     services.unary(cluster.offerRing, (message) => {
       this.#master?.offer(message);
@@ -348,7 +352,7 @@ export class DataNode {
     };
   }
 
-  #status(): StatusReply {
+  #status(caller: Caller): StatusReply {
     const { config: { minInSync, transferBytesPerSecond }, world: { clock } } = this.options;
     const { replica, replicator } = this.#slots;
     return {
@@ -363,6 +367,7 @@ export class DataNode {
       mismatches: replicator.mismatches(),
       keyBytesMax: this.options.config.keyBytesMax,
       valueBytesMax: this.options.config.valueBytesMax,
+      waiting: waitingKeys(this.#slots.transactions.overdue(), caller, clock.monotonicMs()),
       refusesWrites: this.#slots.engine.shortage,
       aside: this.#slots.engine.rescue.aside(),
       ...{ minInSync, transferBytesPerSecond },

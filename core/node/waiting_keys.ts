@@ -1,0 +1,41 @@
+/** The part of a node's status that names keys which a transaction at an unavailable slot holds. */
+
+import { DATABASES } from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import type { Caller } from "../platform/ports.ts";
+import { rangeOf } from "../ring/keys.ts";
+import { isGroup, type Name, spaceOf } from "../txn/names.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import type { WaitingKeys } from "../../proto/gen/kv/v1/kv.ts";
+
+/** With keys of 4 KiB, a status stays far below the message limit. */
+const NAMED_MAX = 100;
+
+/** Counts them all, and names the ones that the caller may read, the longest wait first. Undefined if there are none. */
+export function waitingKeys(
+  overdue: ReturnType<Transactions["overdue"]>,
+  caller: Caller,
+  nowMs: number,
+): WaitingKeys | undefined {
+  if (overdue.length === 0) return undefined;
+  const named = overdue.filter(({ name }) => mayRead(caller, name))
+    .sort((a, b) => a.wantedSinceMs - b.wantedSinceMs).slice(0, NAMED_MAX);
+  return {
+    count: overdue.length,
+    slots: [...new Set(overdue.map(({ slot }) => slot))],
+    holders: [...new Set(overdue.map(({ holder }) => holder))],
+    named: named.map(({ name, wantedSinceMs }) => ({
+      key: bytesFromBinary(name.slice(1)),
+      isPrefix: isGroup(name),
+      database: spaceOf(name),
+      waitedMs: nowMs - wantedSinceMs,
+    })),
+  };
+}
+
+function mayRead(caller: Caller, name: Name): boolean {
+  if (spaceOf(name) >= DATABASES) return false;
+  const key = bytesFromBinary(name.slice(1));
+  const { from, until } = rangeOf(key);
+  return (isGroup(name) ? caller.refusalOfAll(from, until) : caller.refusal("read", key)) === undefined;
+}
