@@ -193,7 +193,9 @@ async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>
 function timeoutError(missing: number[], reasons: ReadonlyMap<number | undefined, KvError>): KvError {
   const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== undefined);
   const why = reason?.message ?? "they have no owner yet, see kv status";
-  return new KvError(reason?.code ?? "unavailable", `slots ${slotRuns(missing)} could not be read: ${why}`);
+  // A wrong owner is a matter of routing, which callers never see.
+  const code = reason === undefined || reason.code === "wrong-owner" ? "unavailable" : reason.code;
+  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`);
 }
 
 /**
