@@ -70,7 +70,24 @@ async function search(mutant: Mutant, root: string, seeds: Seeds): Promise<Resul
     text = `seed ${seed}: ${violation.split("\n")[0]!.slice(0, 150)}`;
     return false;
   }).catch((error: Error) => text = error.message);
-  return { mutant, isFound: seed !== undefined, seed, runs, text };
+  if (seed === undefined || await isClean({ ...seeds, first: seed })) {
+    return { mutant, isFound: seed !== undefined, seed, runs, text };
+  }
+  return { mutant, isFound: false, seed: undefined, runs, text: `it fails without the mutant too: ${text}` };
+}
+
+const clean = new Map<number, Promise<boolean>>();
+
+/** Whether the first seed passes on the unchanged source. If not, it proves nothing about a mutant. */
+function isClean({ first, operations }: Seeds): Promise<boolean> {
+  const check = async () => {
+    let passes = false;
+    const seeds = { first, seeds: 1, stride: 1, operations };
+    await reportsOf(`${ROOT}/tests/sim/main.ts`, seeds, ({ violations }) => passes = violations.length === 0);
+    return passes;
+  };
+  if (!clean.has(first)) clean.set(first, check());
+  return clean.get(first)!;
 }
 
 /** A mutant that does not even load is not found: a test must fail, or an assertion of the source. */
