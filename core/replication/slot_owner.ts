@@ -293,13 +293,12 @@ export class SlotOwner implements Owner {
     return this.canAnswer ? undefined : this.#unavailable();
   }
 
-  /** Calls back when what was read in this turn may be returned. It depends on the records through `pendingLsn`. */
+  /**
+   * Calls back when what was read in this turn may be returned. It depends on the records through `pendingLsn`. The lease
+   * must have been checked in this turn, before or after the reading: the state does not change within a turn.
+   */
   whenReadable(pendingLsn: number, waiter: CommitWaiter): void {
-    const done = () => {
-      const refusal = this.readRefusal();
-      if (refusal !== undefined) waiter.failed(refusal);
-      else this.confirm(waiter, () => waiter.done());
-    };
+    const done = () => this.confirm(waiter, () => waiter.done());
     this.appender.whenCommitted(pendingLsn, { done, failed: (error) => waiter.failed(error) });
   }
 

@@ -103,13 +103,10 @@ export class BatchJob implements Waiting {
   #finish(run: Run, isStuck: boolean, nowMs: number): boolean {
     const { batch, parts: { owner, access, waiters, engine } } = this;
     const effects = run.rows.overlay.bySlot();
-    if (run.hasEffects) {
-      const refusal = owner.writeRefusal();
-      if (refusal !== undefined) {
-        return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
-      }
-      if (effects.get(batch.slot)?.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
-    }
+    // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
+    const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
+    if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
+    if (effects.get(batch.slot)?.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
     const outcome = this.#outcomeOf(run.results);
     if (run.hasEffects) this.#log(run, effects, outcome);
     // An earlier attempt may still arrive, and must find this result.
@@ -144,7 +141,7 @@ export class BatchJob implements Waiting {
     ) => [...own, ...holder.outboxEffects({ epoch: owner.epoch, number }, effects)];
     const isRefused = batch.kind === "transaction" && !this.#isRepeatable(run.results);
     const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
-    const lsn = owner.appender.appendEffects(all, run.rows.growth <= 1, stamp);
+    const lsn = owner.appender.appendEffects(all, !run.rows.grows, stamp);
     holder.logged({ epoch: owner.epoch, number: lsn }, effects);
     const done = () => {
       for (const send of run.messages) send(subscribers());

@@ -46,7 +46,11 @@ export class Overlay {
     this.bytes = this.#savedBytes;
   }
 
-  /** The net effects. */
+  /** The net effects, on all slots. */
+  effects(): Iterable<Effect> {
+    return this.#rows.values().map(({ effect }) => effect);
+  }
+
   bySlot(): Map<number, Effect[]> {
     const bySlot = new Map<number, Effect[]>();
     for (const { slot, effect } of this.#rows.values()) {

@@ -1,6 +1,6 @@
 /** Carries messages between slots: within this node directly, and to each other node over one stream. */
 
-import type { Address, Outgoing, Transport } from "../platform/ports.ts";
+import type { Address, Outgoing, World } from "../platform/ports.ts";
 import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { methodsOf } from "../rpc/messages.ts";
 import type { Ages } from "./pins.ts";
@@ -10,6 +10,9 @@ export const delegation = methodsOf(DelegationDefinition);
 
 /** Small messages of one turn share a frame up to this size. A larger one goes alone. */
 const FRAME_BYTES = 256 << 10;
+
+/** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
+const FLUSHES_PER_YIELD = 256;
 
 interface Peer {
   readonly stream: Outgoing<SlotMessages>;
@@ -21,10 +24,11 @@ interface Peer {
 export class Peers {
   readonly #peers = new Map<Address, Peer>();
   #queue: SlotMessage[] = [];
+  #flushes = 0;
   #isClosed = false;
 
   constructor(
-    private readonly transport: Transport,
+    private readonly world: Pick<World, "clock" | "transport">,
     private readonly self: NodeRef,
     private readonly ring: () => Ring | undefined,
     private readonly ages: Ages,
@@ -32,7 +36,9 @@ export class Peers {
   ) {}
 
   send(message: SlotMessage): void {
-    if (this.#queue.push(message) === 1) queueMicrotask(() => this.#flush());
+    if (this.#queue.push(message) > 1) return;
+    if (++this.#flushes % FLUSHES_PER_YIELD === 0) this.world.clock.after(0, () => this.#flush());
+    else queueMicrotask(() => this.#flush());
   }
 
   close(): void {
@@ -62,7 +68,7 @@ export class Peers {
   }
 
   #open(address: Address): Peer {
-    const stream = this.transport.stream(address, delegation.deliver, {
+    const stream = this.world.transport.stream(address, delegation.deliver, {
       message: () => {},
       drained: () => void (peer.isBlocked = false),
       closed: () => void this.#peers.delete(address),

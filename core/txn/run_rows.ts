@@ -54,8 +54,8 @@ export class RunRows implements Rows {
   claims = new Map<RowName, Claim & { readonly holds: boolean }>();
   /** The newest uncommitted record that the run has read. */
   pendingLsn = 0;
-  /** By how much the run's writes exceed what it has read. A run that does not grow may use the disk's reserve. */
-  growth = 0;
+  /** The sizes of the rows that were read from below the overlay. */
+  readonly #storedBytes = new Map<RowName, number>();
   readonly #clocks = new Map<number, ClockReading>();
 
   constructor(
@@ -63,6 +63,17 @@ export class RunRows implements Rows {
     private readonly access: KeyAccess,
     private readonly run: RunHooks,
   ) {}
+
+  /** Whether the run's writes take more space than the rows that they replace. If not, they may use the disk's reserve. */
+  get grows(): boolean {
+    let growth = 0;
+    for (const { space, key, row } of this.overlay.effects()) {
+      if (space === Space.Garbage) continue;
+      growth += (row === undefined ? 0 : 1 + row.value.length) -
+        (this.#storedBytes.get(rowName(space, key)) ?? 0);
+    }
+    return growth > 0;
+  }
 
   /** Starts the next command. */
   next(): void {
@@ -211,7 +222,7 @@ export class RunRows implements Rows {
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
-    this.growth -= bytes;
+    this.#storedBytes.set(rowName(space, key), found.row === undefined ? 0 : 1 + bytes);
     return found;
   }
 
@@ -289,7 +300,6 @@ export class RunRows implements Rows {
   #set(slot: number, effect: Effect): void {
     const bytes = effect.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
-    this.growth += effect.space === Space.Garbage ? 0 : bytes + (effect.row === undefined ? 0 : 1);
     this.overlay.set(slot, effect);
   }
 

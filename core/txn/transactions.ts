@@ -54,9 +54,9 @@ export class Transactions {
   #isStopped = false;
 
   constructor(private readonly parts: TransactionsParts) {
-    const { engine, ownership, self, transport } = parts;
+    const { engine, ownership, self } = parts;
     const ages = new Ages();
-    this.#peers = new Peers(transport, self, () => ownership.ring, ages, (message) => this.#receive(message));
+    this.#peers = new Peers(parts, self, () => ownership.ring, ages, (message) => this.#receive(message));
     this.#node = {
       ...parts,
       ages,

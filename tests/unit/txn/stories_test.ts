@@ -352,3 +352,14 @@ story("a grantor that has lost its grant applies nothing, and the holder says so
   assertEquals([replacement.stored(b1), a.engine.rowCount(A, Space.Outbox)], [undefined, 0]);
   assert(a.logged.some((line) => line.includes("has lost data")));
 });
+
+story("a run that outlasts the lease still gets its reply", async (bench, a) => {
+  const follower = { id: "follower", incarnation: 1 };
+  a.owner.adopt({ owner: a.self, epoch: 1, isr: [a.self, follower], isrSeq: 2 }, [follower]);
+  a.owner.leaseRenewed(a.owner.inSync.followers[0]!, a.clock.monotonicMs(), a.clock.wallMs());
+  const slow = a.send(command([a1], (context) => (a.clock.advance(1000), numberAt(context, a1))), {
+    kind: "read",
+  });
+  await bench.settle();
+  assertEquals(slow.text, "0");
+});
