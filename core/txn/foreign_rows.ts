@@ -8,6 +8,8 @@ import type { FetchReply, Mark } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A fetch without a reply is sent again after this time. */
 const REFETCH_MS = 100;
+/** Likewise one whose reply was of no use, as when the row's file was locked. Within a node, a retry at once would never yield. */
+const RETRY_MS = 2;
 /** With a missing page come so many that are likely to be read next. */
 const UPCOMING_MAX = 256;
 
@@ -68,7 +70,11 @@ export class ForeignRows {
   /** Takes fetched rows, unless they were read before the grantor's last reply. The key's name must be in use. */
   fetched({ rows, lsn }: FetchReply): void {
     if (lsn >= this.grantorLsn) { for (const row of rows) this.#keep(fromForeignRow(row), row.changedLsn); }
-    this.#fetching.clear();
+    const sentMs = this.parts.clock.monotonicMs() + RETRY_MS - REFETCH_MS;
+    for (const name of this.#fetching.keys()) {
+      if (this.#cache.has(name)) this.#fetching.delete(name);
+      else this.#fetching.set(name, sentMs);
+    }
   }
 
   forgetWrites(): void {
