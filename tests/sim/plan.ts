@@ -13,9 +13,9 @@ export type Habit = typeof HABITS[number];
 
 export type WayName = keyof typeof NATIVE_WAYS | keyof typeof REDIS_WAYS;
 
-const WAYS: readonly WayName[] = ["MULTI", "WATCH", "MGET", "command", "get and put", "list"];
+const WAYS: readonly WayName[] = ["MULTI", "WATCH", "script", "MGET", "command", "get and put", "list"];
 /** Every run has one of these. */
-const WRITING_WAYS: readonly WayName[] = ["MULTI", "WATCH"];
+const WRITING_WAYS: readonly WayName[] = ["MULTI", "WATCH", "script"];
 /** Of the runs in other profiles, this share has transactions, too. */
 const TRANSACTIONS_SHARE = 0.25;
 

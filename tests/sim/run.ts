@@ -1,5 +1,6 @@
 /** One simulated run: load under faults, recovery, and the final checks. */
 
+import { resetScripting } from "../../core/keyspace/redis/scripting/runtime.ts";
 import { followersOf, placementOf } from "../../core/ring/placement.ts";
 import { membersOf, type Ring, sameRef } from "../../core/ring/ring.ts";
 import { TIMEOUTS_MS } from "./client.ts";
@@ -42,6 +43,7 @@ const DELEGATED_MS_MAX = 15_000;
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
   const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
+  if (plan.transactions?.ways.includes("script")) await resetScripting();
   const cluster = new Cluster(plan, random, options.onTrace);
   const rejected = (event: PromiseRejectionEvent) => {
     event.preventDefault();

@@ -20,12 +20,13 @@ const BACKOFF_MS = 100;
 const EXPECTED_CODES = [
   "unavailable",
   "unreachable",
+  "wrong-owner",
   "outcome-unknown",
   "disk-full",
   "damaged",
   "overloaded",
 ];
-const EXPECTED_REPLIES = new RegExp(`^(TRYAGAIN|UNKNOWN|${CLOSED})`);
+const EXPECTED_REPLIES = new RegExp(`^(TRYAGAIN|UNKNOWN|ERR .*no space left|${CLOSED})`);
 
 /** Shared by all clients of a run. */
 export class TransactionLoad {

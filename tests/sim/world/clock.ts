@@ -4,6 +4,8 @@ import type { Cancel, Clock } from "../../../core/platform/ports.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimProcess } from "./scheduler.ts";
 
+const READS_PER_EVENT_MAX = 1_000_000;
+
 export interface ClockSettings {
   /** Local milliseconds per true millisecond, about 1. */
   readonly rate: number;
@@ -32,6 +34,9 @@ export class SimClock implements Clock {
   /** A suspension has stopped both clocks at some time. */
   isMisled = false;
 
+  #reads = 0;
+  #readsInStep = 0;
+
   constructor(
     readonly process: SimProcess,
     readonly random: SeededRandom,
@@ -41,8 +46,18 @@ export class SimClock implements Clock {
   }
 
   monotonicMs(): number {
+    this.#detectSpin();
     const trueMs = this.#suspendedAtMs ?? this.#trueMs();
     return this.settings.offsetMs + (trueMs - this.#startMs - this.#sleptMs) * this.settings.rate;
+  }
+
+  /** Virtual time stands still within an event, so a loop that waits for it would hang the run. */
+  #detectSpin(): void {
+    const { steps } = this.process.scheduler;
+    if (steps !== this.#readsInStep) [this.#readsInStep, this.#reads] = [steps, 0];
+    if (++this.#reads > READS_PER_EVENT_MAX && steps > 0) {
+      throw new Error(`${this.process.name} spins without yielding`);
+    }
   }
 
   /**
