@@ -6,10 +6,12 @@ import { BackupFile } from "./backup/reader.ts";
 import { usersOf } from "./backup/users.ts";
 import { nextVersion } from "./backup/versions.ts";
 import { BackupWriter, targetOf } from "./backup/writer.ts";
+import { keyName } from "./bulk/limits.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
-import type { Client, Listed } from "../core/client/api.ts";
+import type { Client, SavedRow } from "../core/client/api.ts";
 import { countOf } from "./status/cluster_view.ts";
+import { KvError } from "../core/platform/errors.ts";
 import { restBehind } from "../core/platform/own_time.ts";
 import { systemClock } from "../core/platform/system.ts";
 
@@ -20,10 +22,10 @@ export const backupCommand: Command = {
   summary: "save all keys and users in a file, while the cluster is in use",
   usage: "backup FILE [flags]",
   description:
-    `Saves all keys with their TTLs, and all users with their rights and token hashes. Only an admin can
-save the users. Clients may read and write meanwhile. Each slot is a consistent snapshot, but the
-slots are saved one after the other: of two writes to different keys, the backup may have only the
-later one.
+    `Saves the keys of all Redis databases with their TTLs, the function libraries, and all users with
+their rights and token hashes. Only an admin can save the users. Clients may read and write meanwhile.
+Each slot is a consistent snapshot, but the slots are saved one after the other: the backup may have
+only the later of two writes, or only a part of a transaction that ran meanwhile.
 FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.`,
   examples: ["kv backup monday.kv", "kv backup monday.kv --verify"],
   arity: [1, 1],
@@ -77,6 +79,12 @@ async function save({ io, flags, connect }: Context, path: string): Promise<void
   else if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
 }
 
-async function snapshotOf(client: Client, slot: number): Promise<{ entries: Listed[]; atMs: number }> {
-  return { entries: await client.snapshot(slot), atMs: systemClock.wallMs() };
+async function snapshotOf(client: Client, slot: number): Promise<{ entries: SavedRow[]; atMs: number }> {
+  const entries = await client.snapshot(slot);
+  const collection = entries.find(({ type }) => type !== undefined);
+  if (collection !== undefined) {
+    const what = `${keyName(collection.key)} of database ${collection.space ?? 0} is a ${collection.type}`;
+    throw new KvError("refused", `${what}, and this version of kv saves only strings. No backup was made`);
+  }
+  return { entries, atMs: systemClock.wallMs() };
 }

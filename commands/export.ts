@@ -5,6 +5,7 @@ import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode } from "./framework/command.ts";
 import { bytesOf, jsonLine } from "./framework/io.ts";
 import { noKeyMessage } from "./lists.ts";
+import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { jsonField } from "../core/platform/text.ts";
 
@@ -15,6 +16,7 @@ export const exportCommand: Command = {
     `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not
 UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if there is one. kv import
 reads the output. It is not a snapshot: a key that exists throughout is printed exactly once.
+Only Redis' database 0 is exported; kv backup saves all databases, and the function libraries.
 An export that fails after its first line prints a count and exits with 5.`,
   examples: ["kv export > all.jsonl", "kv export user: > users.jsonl"],
   arity: [0, 1],
@@ -45,6 +47,18 @@ An export that fails after its first line prints a count and exits with 5.`,
         : "";
       io.err(noKeyMessage(word) + hint);
     }
+    if (word === "" && await hasMore(client)) {
+      io.err(
+        "warning: the cluster also has other Redis databases or function libraries. Only kv backup saves those",
+      );
+    }
     return ExitCode.done;
   },
 };
+
+/** Whether any node that replies has rows which native calls do not see. */
+async function hasMore(client: Client): Promise<boolean> {
+  const status = await client.status().catch(() => undefined);
+  const slots = status?.servers.flatMap(({ reply }) => reply?.slots ?? []) ?? [];
+  return slots.some(({ otherKeys = 0, functionRows = 0 }) => otherKeys + functionRows > 0);
+}

@@ -12,18 +12,21 @@ import {
   limitViolation,
   Rejections,
 } from "./bulk/limits.ts";
-import { BulkPut, type Entry } from "./bulk/put.ts";
+import { BulkPut, type Entry, inBatches } from "./bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
 import { countOf } from "./status/cluster_view.ts";
+import { Space } from "../core/keyspace/rows.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { systemClock } from "../core/platform/system.ts";
-import { FINE_SKIPPING_LEVEL } from "../core/ring/ring.ts";
+import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const POLL_MS = 200;
+/** Well below what one transaction may write. */
+const FUNCTION_BATCH_BYTES = 1 << 20;
 /** A cluster that has just started needs some time until it serves every slot. */
 const SERVED_TIMEOUT_MS = 60_000;
 
@@ -54,8 +57,12 @@ A restore that fails after its first write prints a count and exits with 5.`,
     }
     const backup = await file.verify();
     const client = await connect();
-    await client.ring();
-    const present = (await servedSlots(client)).reduce((sum, { keys }) => sum + keys, 0);
+    if ((await client.ring()).level < TRANSACTIONS_LEVEL && backup.otherKeys > 0) {
+      const what = "the backup has Redis databases or functions, which older servers cannot store";
+      throw new KvError("refused", `${what}. Nothing was restored. Upgrade all servers first`);
+    }
+    const slots = await servedSlots(client);
+    const present = slots.reduce((sum, { keys, functionRows = 0 }) => sum + keys + functionRows, 0);
     if (present > 0 && !flags.boolean("into-existing")) {
       throw new UsageError(
         `the cluster has ${present} keys. Restore into a new cluster, or add --into-existing to keep them`,
@@ -67,7 +74,13 @@ A restore that fails after its first write prints a count and exits with 5.`,
     await servedSlots(client, raised.version);
     const puts = new BulkPut(client, new Bar(io, backup.keys), { ifAbsent: true });
     try {
-      await restoreKeys(context, file, limits, puts);
+      const functions = await restoreKeys(context, file, limits, puts);
+      await restoreFunctions(
+        context,
+        client,
+        functions,
+        slots.some(({ functionRows = 0 }) => functionRows > 0),
+      );
       await restoreUsers(context, client, backup);
     } catch (error) {
       throw puts.interruptedBy(error, "To finish, run kv restore again with --into-existing");
@@ -117,23 +130,32 @@ async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Sum
   );
 }
 
-function violationOf({ key, value }: SavedKey, limits: Limits): string | undefined {
+function violationOf({ space, key, value }: SavedKey, limits: Limits): string | undefined {
+  if (space === Space.System) return undefined;
   return limitViolation(limits, { keyBytes: key.length, valueBytes: value.length });
 }
 
-async function restoreKeys({ io }: Context, file: BackupFile, limits: Limits, puts: BulkPut): Promise<void> {
+/** Returns the rows of the function libraries, which it does not write. */
+async function restoreKeys(
+  { io }: Context,
+  file: BackupFile,
+  limits: Limits,
+  puts: BulkPut,
+): Promise<SavedKey[]> {
+  const functions: SavedKey[] = [];
   let [expired, skipped, capped] = [0, 0, 0];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of file.keys()) {
       const [nowMs, group] = [systemClock.wallMs(), [] as Entry[]];
       for (const saved of keys) {
-        const { key, value, expiresMs } = saved;
-        if (expiresMs !== undefined && expiresMs <= nowMs) expired++;
+        const { space, key, value, expiresMs } = saved;
+        if (space === Space.System) functions.push(saved);
+        else if (expiresMs !== undefined && expiresMs <= nowMs) expired++;
         else if (violationOf(saved, limits) !== undefined) skipped++;
         else if (expiresMs === undefined) group.push(saved);
         else {
           if (expiresMs - nowMs > TTL_MS_MAX) capped++;
-          group.push({ key, value, ttlMs: cappedTtlMs(expiresMs - nowMs) });
+          group.push({ space, key, value, ttlMs: cappedTtlMs(expiresMs - nowMs) });
         }
       }
       yield group;
@@ -148,6 +170,27 @@ async function restoreKeys({ io }: Context, file: BackupFile, limits: Limits, pu
   ] as const;
   const details = others.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`);
   io.err(`${puts.written} keys were restored${details.join("")}`);
+  return functions;
+}
+
+/** The rows of the libraries refer to each other, so they cannot be mixed with those that the cluster has. */
+async function restoreFunctions(
+  { io }: Context,
+  client: Client,
+  rows: readonly SavedKey[],
+  hasOwn: boolean,
+): Promise<void> {
+  if (rows.length === 0) return;
+  if (hasOwn) {
+    return io.err(
+      "the function libraries were not restored: the cluster has some. FUNCTION FLUSH removes those",
+    );
+  }
+  // Most often that is one transaction.
+  for (const batch of inBatches(rows, ({ value }) => value.length, FUNCTION_BATCH_BYTES)) {
+    await client.fill(batch);
+  }
+  io.err("the function libraries were restored");
 }
 
 /** Runs after the keys, so that a restored user does not see half of them. */

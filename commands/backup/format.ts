@@ -5,7 +5,10 @@
 
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
-/** Readers ignore fields that they do not know, so adding one needs no new format. */
+/**
+ * Readers ignore fields that they do not know, so adding one needs no new format. A line outside database 0 has `row` in
+ * place of `key`. So a reader that does not know `space` refuses the file, and still reads a backup without such lines.
+ */
 export const FORMAT = 1;
 /** The first bytes of the uncompressed text, in every format. */
 export const SIGNATURE = '{"kvBackup"';

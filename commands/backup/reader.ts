@@ -5,6 +5,7 @@ import { FORMAT, type Header, SIGNATURE, slotOrder } from "./format.ts";
 import { usersFromJson } from "./users.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../bulk/json.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../bulk/limits.ts";
+import { isKeySpace, rowName, Space } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { MSN_MAX } from "../../core/platform/limits.ts";
@@ -12,6 +13,8 @@ import { type Line, lineBatches } from "../../core/platform/text_input.ts";
 import { RAISED_VERSION_MAX } from "../../core/ring/ring.ts";
 
 export interface SavedKey {
+  /** A Redis database, or `Space.System`. Undefined: database 0. */
+  readonly space?: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** In milliseconds since 1970. Undefined: no TTL. */
@@ -21,6 +24,8 @@ export interface SavedKey {
 /** Facts about a complete backup. */
 export interface Summary extends Header {
   readonly keys: number;
+  /** Those of the keys that lie outside database 0. */
+  readonly otherKeys: number;
   /** The cluster had given out no higher version when the backup ended. */
   readonly versions: number;
   readonly longestKeyBytes: number;
@@ -160,7 +165,7 @@ class Parser {
   #header: Header | undefined;
   #order: readonly number[] = [];
   #hasEnded = false;
-  readonly #totals = { keys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
+  readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
 
   /** Returns the keys among the lines. */
@@ -170,8 +175,9 @@ class Parser {
       fromLine(line, (fields) => {
         if (this.#hasEnded) throw new FieldError("it comes after the end of the backup");
         if (this.#header === undefined) this.#takeHeader(fields);
-        else if ("key" in fields || "keyBase64" in fields) keys.push(this.#takeKey(fields, line));
-        else if ("end" in fields) this.#takeEnd(fields);
+        else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
+          keys.push(this.#takeKey(fields, line));
+        } else if ("end" in fields) this.#takeEnd(fields);
         else this.#takeSlotEnd(fields);
       });
     }
@@ -199,17 +205,23 @@ class Parser {
   }
 
   #takeKey(fields: Fields, line: Line): SavedKey {
-    const [key, value] = [bytesField(fields, "key"), bytesField(fields, "value")];
-    const violation = limitViolation(HIGHEST_LIMITS, { keyBytes: key.length, valueBytes: value.length });
+    const space = "space" in fields ? integerField(fields, "space", 1, Space.System) : 0;
+    if (!isKeySpace(space)) throw new FieldError(`there is no database ${space}`);
+    const [key, value] = [bytesField(fields, space === 0 ? "key" : "row"), bytesField(fields, "value")];
+    // The limit of values does not apply to function libraries.
+    const valueBytes = space === Space.System ? 0 : value.length;
+    const violation = limitViolation(HIGHEST_LIMITS, { keyBytes: key.length, valueBytes });
     if (violation !== undefined) throw new FieldError(violation);
-    this.#checkUnique(readBinary(key));
+    this.#checkUnique(rowName(space, readBinary(key)));
     const totals = this.#totals;
     if ("version" in fields) this.#noteVersion(fields, "version");
     totals.longestKeyBytes = Math.max(totals.longestKeyBytes, key.length);
-    totals.longestValueBytes = Math.max(totals.longestValueBytes, value.length);
+    totals.longestValueBytes = Math.max(totals.longestValueBytes, valueBytes);
+    if (space > 0) totals.otherKeys++;
     this.#slot.keys++;
     this.#slot.unhashed.push(line.text());
-    return { key, value, expiresMs: expiryField(fields) };
+    const saved = { key, value, expiresMs: expiryField(fields) };
+    return space === 0 ? saved : { ...saved, space };
   }
 
   /**

@@ -6,7 +6,7 @@ import { FORMAT, type Header } from "./format.ts";
 import { BackupFile } from "./reader.ts";
 import { userToJson } from "./users.ts";
 import { jsonLine, quietly } from "../framework/io.ts";
-import type { Listed } from "../../core/client/api.ts";
+import type { SavedRow } from "../../core/client/api.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { jsonField } from "../../core/platform/text.ts";
@@ -70,8 +70,8 @@ export class BackupWriter implements AsyncDisposable {
     await this.#write(jsonLine({ kvBackup: FORMAT, clusterId, slots, atMs, users: users?.map(userToJson) }));
   }
 
-  /** Slots must come in `slotOrder`, and their entries sorted by key. TTLs count from `atMs`. */
-  async slot(slot: number, entries: readonly Listed[], atMs: number): Promise<void> {
+  /** Slots must come in `slotOrder`, and their entries sorted by space and key. TTLs count from `atMs`. */
+  async slot(slot: number, entries: readonly SavedRow[], atMs: number): Promise<void> {
     const hash = createHash("sha256");
     for (let next = 0; next < entries.length;) {
       await systemClock.sleep(0);
@@ -125,7 +125,8 @@ async function sync(path: string): Promise<void> {
   await file.sync();
 }
 
-function lineOf({ key, value, version, ttlMs }: Listed, atMs: number): string {
+function lineOf({ space, key, value, version, ttlMs }: SavedRow, atMs: number): string {
   const expiresMs = ttlMs === undefined ? undefined : atMs + ttlMs;
-  return jsonLine({ ...jsonField("key", key), ...jsonField("value", value), version, expiresMs });
+  const name = space === undefined ? jsonField("key", key) : { space, ...jsonField("row", key) };
+  return jsonLine({ ...name, ...jsonField("value", value), version, expiresMs });
 }

@@ -3,10 +3,13 @@
 import { keyName } from "./limits.ts";
 import type { Bar } from "../framework/bar.ts";
 import type { Client, WriteOptions } from "../../core/client/api.ts";
+import { rowName } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 
 export interface Entry {
+  /** A Redis database other than 0. Such an entry is written only if its key does not exist. */
+  readonly space?: number | undefined;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
@@ -19,11 +22,15 @@ const BATCH_BYTES_MAX = 4 * 2 ** 20;
 const BATCHES_AHEAD = 1.5;
 
 /** Splits items into batches that are bounded in number and in bytes. A larger item gets a batch of its own. */
-export function* inBatches<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
+export function* inBatches<T>(
+  items: Iterable<T>,
+  bytesOf: (item: T) => number,
+  bytesMax: number = BATCH_BYTES_MAX,
+): Generator<T[]> {
   let [batch, bytes] = [[] as T[], 0];
   for (const item of items) {
     const more = bytesOf(item);
-    if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > BATCH_BYTES_MAX) {
+    if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > bytesMax) {
       yield batch;
       [batch, bytes] = [[], 0];
     }
@@ -34,7 +41,7 @@ export function* inBatches<T>(items: Iterable<T>, bytesOf: (item: T) => number):
 }
 
 interface Batch {
-  /** By key, as a binary string: its last entry in the batch. */
+  /** By row name: its last entry in the batch. */
   readonly entries: ReadonlyMap<string, Entry>;
   /** Its size as a share of a full batch. */
   readonly load: number;
@@ -89,7 +96,9 @@ export class BulkPut {
   async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
     for await (const group of groups) {
       for (const batch of inBatches(group, sizeOf)) {
-        const entries = new Map(batch.map((entry) => [readBinary(entry.key), entry]));
+        const entries = new Map(
+          batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
+        );
         // Two puts of one key must not be in flight together: a retry could reorder them.
         const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
         const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;
@@ -112,12 +121,14 @@ export class BulkPut {
     }
   }
 
-  async #put({ key, value, ttlMs }: Entry): Promise<void> {
+  async #put({ space, key, value, ttlMs }: Entry): Promise<void> {
     try {
       const options = ttlMs === undefined ? this.condition : { ...this.condition, ttlMs };
-      const { outcome } = await this.client.put(key, value, options);
-      if (outcome === "condition-failed") this.unchanged++;
-      else this.written++;
+      const isWritten = space === undefined
+        ? (await this.client.put(key, value, options)).outcome !== "condition-failed"
+        : await this.client.fill([{ space, key, value, ttlMs: ttlMs ?? 0 }]) > 0;
+      if (isWritten) this.written++;
+      else this.unchanged++;
     } catch (cause) {
       const code = cause instanceof KvError ? cause.code : "outcome-unknown";
       if (code === "outcome-unknown") this.#inDoubt++;

@@ -82,6 +82,14 @@ export interface Listed extends Versioned {
   readonly key: Uint8Array;
 }
 
+/** A key of any Redis database, or a row of the function libraries. */
+export interface SavedRow extends Listed {
+  /** Undefined: database 0. */
+  readonly space?: number | undefined;
+  /** Only for a collection, which comes without its content. */
+  readonly type?: string | undefined;
+}
+
 export interface LockOptions extends CallOptions {
   /** The lock expires if its holder has not renewed it for this long. Default: 10,000. */
   readonly ttlMs?: number;
@@ -240,8 +248,10 @@ export interface Client {
    */
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
 
-  /** A consistent snapshot of one slot, in byte order. `timeoutMs` bounds the time without progress. */
-  snapshot(slot: number, options?: CallOptions): Promise<Listed[]>;
+  /** A consistent snapshot of one slot, sorted by space and key. `timeoutMs` bounds the time without progress. */
+  snapshot(slot: number, options?: CallOptions): Promise<SavedRow[]>;
+  /** Atomically writes those of the rows that do not exist, and resolves with their number. After a retry that may be too low. */
+  fill(rows: readonly Omit<SavedRow, "version">[], options?: CallOptions): Promise<number>;
 
   /** Waits for the lock, which is the key `name`, and renews it until the release. See `lock.ts`. */
   lock(name: string, options?: LockOptions): Promise<Lock>;

@@ -13,6 +13,7 @@ import type {
   ListOptions,
   Lock,
   LockOptions,
+  SavedRow,
   Sum,
   TransactionWork,
   TtlOptions,
@@ -24,6 +25,7 @@ import type {
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
 import { Dispatcher } from "./dispatcher.ts";
+import { fill } from "./fill.ts";
 import { count, list, type ListContext } from "./lists.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
@@ -154,9 +156,13 @@ class KvClient implements Client {
     return this.#unlessFull(() => this.#scoped(options, deleteThem));
   }
 
-  async snapshot(slot: number, options?: CallOptions): Promise<Listed[]> {
+  async snapshot(slot: number, options?: CallOptions): Promise<SavedRow[]> {
     const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
-    return entries.filter(({ key }) => !isTicket(key));
+    return entries.filter(({ space, key }) => space !== undefined || !isTicket(key));
+  }
+
+  fill(rows: readonly Omit<SavedRow, "version">[], options?: CallOptions): Promise<number> {
+    return this.#scoped(options, (context) => fill(context, rows));
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {

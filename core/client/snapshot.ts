@@ -1,7 +1,7 @@
 /** A consistent snapshot of one slot, for backups. */
 
 import { abortable, deferred } from "./abort.ts";
-import type { Listed } from "./api.ts";
+import type { SavedRow } from "./api.ts";
 import { type ListContext, pause } from "./lists.ts";
 import { isPermanent } from "./operation.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -18,7 +18,7 @@ import type { ListedEntry, SlotNews, WatchReply } from "../../proto/gen/kv/v1/kv
 /** The snapshot checks this often whether the owner is silent, or has lost the slot. */
 const CHECK_PERIOD_MS = 100;
 const EMPTY = new Uint8Array(0);
-const ALL_KEYS = { ...rangeOf(EMPTY), anyOrder: true };
+const ALL_KEYS = { ...rangeOf(EMPTY), anyOrder: true, rows: true };
 
 /**
  * Watches the slot until the owner has sent all entries, and all changes made meanwhile. The result is the slot as it
@@ -33,7 +33,7 @@ export class Snapshot {
   }
 
   /** See `Client.snapshot`. */
-  async read(): Promise<Listed[]> {
+  async read(): Promise<SavedRow[]> {
     const { random, source, signal, timeoutMs } = this.context;
     await abortable(source.wait(timeoutMs), signal);
     for (let round = 1;; round++) {
@@ -49,8 +49,9 @@ export class Snapshot {
       await Promise.all([source.ask(), pause(this.context, backoffMs(round, random))]);
     }
     return [...this.#found.keys()].sort().map((name) => {
-      const { key, value, version, ttlMs } = this.#found.get(name)!;
-      return ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+      const { key, value, version, ttlMs, space, type } = this.#found.get(name)!;
+      const row = ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+      return space === undefined && type === undefined ? row : { ...row, space, type };
     });
   }
 
@@ -95,13 +96,18 @@ export class Snapshot {
   #take({ changes, stretch }: SlotNews): boolean {
     this.#heardMs = this.context.clock.monotonicMs();
     for (const change of changes) {
-      if (change.deleted) this.#found.delete(readBinary(change.key));
-      else this.#found.set(readBinary(change.key), change);
+      if (change.deleted) this.#found.delete(nameOf(change));
+      else this.#found.set(nameOf(change), change);
     }
     if (stretch === undefined) return false;
     // The owner also starts over if its log does not reach back to the previous reply.
     if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
-    for (const entry of stretch.entries) this.#found.set(readBinary(entry.key), entry);
+    for (const entry of stretch.entries) this.#found.set(nameOf(entry), entry);
     return stretch.until.length === 0;
   }
+}
+
+/** Names sort by space, then by key. */
+function nameOf({ space = 0, key }: ListedEntry): string {
+  return String.fromCharCode(space) + readBinary(key);
 }

@@ -7,6 +7,8 @@ import { Executor } from "./executor.ts";
 import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
 import { Expiry } from "./expiry.ts";
+import { bindFill } from "./fill.ts";
+import { Space } from "../keyspace/rows.ts";
 import { Lists } from "./lists.ts";
 import type { Settle } from "./settle.ts";
 import { waitingKeys } from "./waiting_keys.ts";
@@ -238,6 +240,7 @@ export class DataNode {
     const { settle } = this.#slots;
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);
+    bindFill(services, transactions, clock, config.msn);
     bindDump(services, engine, ownership, settle);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);
@@ -583,10 +586,15 @@ export class Copies {
   status(ring: Ring | undefined): SlotStatus[] {
     return (ring?.slots ?? []).flatMap(({ owner, epoch }, slot) => {
       if (owner?.id !== this.self.id) return [];
-      const { lastLsn, committedLsn, keys, bytes, damage } = this.engine.slot(slot);
+      const view = this.engine.slot(slot);
+      const { lastLsn, committedLsn, keys, bytes, damage } = view;
+      const [otherKeys, functionRows] = [
+        keys - view.rowsIn(0) || undefined,
+        view.rowsIn(Space.System) || undefined,
+      ];
       const reason = this.ownership.why(slot);
       const state = { serving: reason === "", reason, damaged: damage !== undefined };
-      return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, ...state }];
+      return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
     });
   }
 

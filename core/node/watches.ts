@@ -2,7 +2,7 @@
 
 import { listedEntry } from "./listed.ts";
 import type { Settle } from "./settle.ts";
-import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import { type Effect, isKeySpace, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -14,7 +14,7 @@ import { checkSlots } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
-import { effectsOf } from "../storage/log/effects.ts";
+import { effectsOf, SPACES } from "../storage/log/effects.ts";
 import { type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 import type {
   Change,
@@ -39,6 +39,8 @@ const REPLY_BYTES = 64 * 1024;
 const REPLY_MS = 0.8;
 /** After a full reply, a stream yields for this multiple of the time that the reply took. */
 const THROTTLE_FACTOR = 2;
+
+const KEY_SPACES = Array.from({ length: SPACES }, (_, space) => space).filter(isKeySpace);
 
 const EMPTY = new Uint8Array(0);
 /** The `until` of an unordered stretch that is not the last one. */
@@ -92,7 +94,7 @@ interface SlotWatch {
   /** The initial listing continues at this key; undefined: it is complete. from <= below */
   below: string | undefined;
   /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
-  unlisted: Iterator<string> | undefined;
+  unlisted: Iterator<readonly [space: number, key: string]> | undefined;
   /** Whether the delegated keys have come home once since the watch began, or why they have not. */
   settled: "no" | "waiting" | "yes" | KvError;
 }
@@ -108,6 +110,8 @@ class WatchStream implements Incoming<WatchRequest> {
   #anyOrder = false;
   /** The client knows of collections. */
   #types = false;
+  /** The spaces that it watches. */
+  #spaces: readonly number[] = [0];
   readonly #slots = new Map<number, SlotWatch>();
   /** Watches that may have something to send. */
   #awake = new Set<SlotWatch>();
@@ -127,14 +131,18 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken, anyOrder, types }: WatchRequest): void {
+  message({ from, until, places, taken, anyOrder, types, rows }: WatchRequest): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
       this.#from = boundOf(from);
       this.#until = boundOf(until);
       this.#anyOrder = anyOrder;
-      this.#types = types === true;
+      this.#types = types === true || rows === true;
+      if (rows && !anyOrder) {
+        throw new KvError("invalid", "a watch of all databases must take its keys in any order");
+      }
+      if (rows) this.#spaces = KEY_SPACES;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -288,7 +296,7 @@ class WatchStream implements Incoming<WatchRequest> {
   #isSettled(watch: SlotWatch): boolean {
     if (watch.settled instanceof KvError) throw watch.settled;
     if (watch.settled !== "no") return watch.settled === "yes";
-    const range = { space: 0, from: this.#from, until: this.#until };
+    const range = { space: this.#spaces.length > 1 ? undefined : 0, from: this.#from, until: this.#until };
     const waiting = this.watches.settle(watch.slot, range, () => this.#slots.get(watch.slot) === watch);
     watch.settled = waiting === undefined ? "yes" : "waiting";
     void waiting?.then(() => "yes" as const, asKvError).then((settled) => {
@@ -325,16 +333,25 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   /** A client that knows only strings hears that a collection's key is deleted: it may have held a string before. */
-  #changeOf({ key, row, expired }: Effect, version: number, owner: SlotOwner): Change {
+  #changeOf({ space, key, row, expired }: Effect, version: number, owner: SlotOwner): Change {
+    const where = space === 0 ? undefined : space;
     if (row === undefined || !this.#shows(row.type)) {
-      return { key: bytesFromBinary(key), value: EMPTY, version, deleted: true, expired, ttlMs: 0 };
+      return {
+        key: bytesFromBinary(key),
+        value: EMPTY,
+        version,
+        deleted: true,
+        expired,
+        ttlMs: 0,
+        space: where,
+      };
     }
     const entry = listedEntry(
       key,
       { type: row.type, value: row.value, version },
       owner.ttlToTell(row.expiresAtMs),
     );
-    return Object.assign(entry, { deleted: false, expired: false });
+    return Object.assign(entry, { deleted: false, expired: false, space: where });
   }
 
   #shows(type: RowType): boolean {
@@ -352,7 +369,8 @@ class WatchStream implements Incoming<WatchRequest> {
 
   /** Whether the row is a key in the range that the listing may already have passed. */
   #isVisible({ below }: SlotWatch, space: number, key: string): boolean {
-    return space === 0 && this.#isInRange(key) && (this.#anyOrder || below === undefined || key < below);
+    return this.#spaces.includes(space) && this.#isInRange(key) &&
+      (this.#anyOrder || below === undefined || key < below);
   }
 
   #isInRange(key: string): boolean {
@@ -383,17 +401,21 @@ class WatchStream implements Incoming<WatchRequest> {
   #listUnordered(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Stretch {
     const { engine } = this.watches;
     const from = watch.unlisted === undefined ? bytesFromBinary(this.#from) : EMPTY;
-    const unlisted = watch.unlisted ??= engine.anyKeys(watch.slot);
+    const unlisted = watch.unlisted ??= this.#spaces.values().flatMap((space) =>
+      engine.anyKeys(watch.slot, space).map((key) => [space, key] as const)
+    );
     const entries: ListedEntry[] = [];
     while (!budget.isSpent) {
-      const { done, value: key } = unlisted.next();
+      const { done, value } = unlisted.next();
       if (done) {
         owner.checkAnswer();
         watch.below = undefined;
         return { from, until: EMPTY, entries };
       }
-      const entry = this.#isInRange(key) ? engine.readAside(watch.slot, key) : undefined;
-      if (entry !== undefined) entries.push(listedEntry(key, entry, owner.ttlToTell(entry.dueMs)));
+      const [space, key] = value;
+      const entry = this.#isInRange(key) ? engine.readAside(watch.slot, key, space) : undefined;
+      const listed = entry && listedEntry(key, entry, owner.ttlToTell(entry.dueMs));
+      if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
     }
     return { from, until: MORE, entries };

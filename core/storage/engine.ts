@@ -344,7 +344,7 @@ export class Engine {
 
   /** The number of committed rows in the space, including expired ones. */
   rowCount(slot: number, space: number): number {
-    return this.#intact(slot).indexOf(space)?.size ?? 0;
+    return this.#intact(slot).rowsIn(space);
   }
 
   /** The keys of the space's committed rows, in any order. The iterator is valid until the next commit. */

@@ -48,6 +48,10 @@ export class SlotState extends SlotLog implements SlotView {
     return this.#indexes[space] ??= new KeyIndex(this.index.places);
   }
 
+  rowsIn(space: number): number {
+    return this.#indexes[space]?.size ?? 0;
+  }
+
   /** Counts a row that was added (1) or removed (-1). */
   count(space: number, change: 1 | -1): void {
     this.rows += change;
@@ -144,6 +148,8 @@ export interface SlotView {
   readonly keys: number;
   /** The number of committed rows in all spaces. keys <= rows */
   readonly rows: number;
+  /** The number of committed rows in one space. */
+  rowsIn(space: number): number;
   /** The number of rows in space 0 that are not strings. */
   readonly collections: number;
   /** By database: the number of rows with a TTL. */

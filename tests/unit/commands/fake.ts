@@ -162,6 +162,10 @@ export class FakeClient implements Client {
     return { sum, version: this.#set(key, String(sum)) };
   }
 
+  fill(): Promise<number> {
+    return Promise.reject(new Error("the fake has only database 0"));
+  }
+
   async snapshot(slot: number): Promise<Listed[]> {
     const { settings: { msn } } = await this.ring();
     const all = await Array.fromAsync(this.list(""));

@@ -50,6 +50,24 @@ export interface SizesReply {
   slotsDone: number;
 }
 
+export interface FillRequest {
+  rows: FilledRow[];
+}
+
+/** A string. */
+export interface FilledRow {
+  /** A database, or 21 for function libraries, which only an admin may write. */
+  space: number;
+  key: Uint8Array;
+  value: Uint8Array;
+  /** 0: it does not expire. */
+  ttlMs: number;
+}
+
+export interface FillReply {
+  written: number;
+}
+
 function createBaseScanRequest(): ScanRequest {
   return { slots: [], position: 0, db: 0, count: 0, pattern: undefined, type: undefined, flush: false };
 }
@@ -368,9 +386,141 @@ export const SizesReply = {
   },
 };
 
+function createBaseFillRequest(): FillRequest {
+  return { rows: [] };
+}
+
+export const FillRequest = {
+  encode(message: FillRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.rows) {
+      FilledRow.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FillRequest): FillRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.rows.push(FilledRow.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFilledRow(): FilledRow {
+  return { space: 0, key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, ttlMs: 0 };
+}
+
+export const FilledRow = {
+  encode(message: FilledRow, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.space !== 0) {
+      writer.uint32(8).uint32(message.space);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(26).bytes(message.value);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FilledRow): FilledRow {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFilledRow();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.space = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.value = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFillReply(): FillReply {
+  return { written: 0 };
+}
+
+export const FillReply = {
+  encode(message: FillReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.written !== 0) {
+      writer.uint32(8).uint32(message.written);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FillReply): FillReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.written = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 /**
- * What a Redis front end needs for commands on whole databases, such as SCAN and DBSIZE. Served by data nodes.
- * Both calls go through the slots in the order of the request. They stop before a slot that the node cannot serve, and
+ * Calls on whole Redis databases, for front ends and `kv restore`. Served by data nodes.
+ * Scan and Sizes go through the slots in the order of the request. They stop before a slot that the node cannot serve, and
  * fail if that is the first one.
  */
 export type DatabasesDefinition = typeof DatabasesDefinition;
@@ -393,6 +543,15 @@ export const DatabasesDefinition = {
       requestType: SizesRequest,
       requestStream: false,
       responseType: SizesReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Atomically writes those of the rows that do not exist. Send it to the owner of the first row's slot. */
+    fill: {
+      name: "Fill",
+      requestType: FillRequest,
+      requestStream: false,
+      responseType: FillReply,
       responseStream: false,
       options: {},
     },

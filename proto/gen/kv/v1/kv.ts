@@ -306,7 +306,11 @@ export interface ListedEntry {
   /** As in GetReply. */
   ttlMs: number;
   /** Only for a collection: "hash", "list", "set", "zset" or "stream". */
-  type?: string | undefined;
+  type?:
+    | string
+    | undefined;
+  /** Only in a watch with `rows`: the database if it is not 0, or 21 for a row of the function libraries. */
+  space?: number | undefined;
 }
 
 export interface ListReply {
@@ -340,7 +344,11 @@ export interface WatchRequest {
    * As in ListRequest; it counts in the first message. Without it, every write of a collection is reported as a delete
    * of its key, and `any_order` is refused for a slot that has anything but strings in database 0.
    */
-  types?: boolean | undefined;
+  types?:
+    | boolean
+    | undefined;
+  /** For backups: watch all Redis databases and the function libraries. It needs `any_order`, and implies `types`. */
+  rows?: boolean | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -384,6 +392,7 @@ export interface Change {
   ttlMs: number;
   /** As in ListedEntry. */
   type?: string | undefined;
+  space?: number | undefined;
 }
 
 export interface Stretch {
@@ -469,6 +478,12 @@ export interface SlotStatus {
   reason: string;
   /** This node's replica is corrupt. */
   damaged: boolean;
+  /** Those of `keys` that lie in Redis' databases 1 to 15. */
+  otherKeys?:
+    | number
+    | undefined;
+  /** Rows of function libraries, which `keys` does not count. */
+  functionRows?: number | undefined;
 }
 
 /** Snapshots being sent to another node. */
@@ -2002,7 +2017,7 @@ export const ListRequest = {
 };
 
 function createBaseListedEntry(): ListedEntry {
-  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, ttlMs: 0, type: undefined };
+  return { key: _m0.EMPTY_BYTES, value: _m0.EMPTY_BYTES, version: 0, ttlMs: 0, type: undefined, space: undefined };
 }
 
 export const ListedEntry = {
@@ -2021,6 +2036,9 @@ export const ListedEntry = {
     }
     if (message.type !== undefined) {
       writer.uint32(42).string(message.type);
+    }
+    if (message.space !== undefined) {
+      writer.uint32(48).uint32(message.space);
     }
     return writer;
   },
@@ -2066,6 +2084,13 @@ export const ListedEntry = {
           }
 
           message.type = reader.string();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.space = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -2174,7 +2199,15 @@ export const CountReply = {
 };
 
 function createBaseWatchRequest(): WatchRequest {
-  return { from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, places: [], taken: 0, anyOrder: false, types: undefined };
+  return {
+    from: _m0.EMPTY_BYTES,
+    until: _m0.EMPTY_BYTES,
+    places: [],
+    taken: 0,
+    anyOrder: false,
+    types: undefined,
+    rows: undefined,
+  };
 }
 
 export const WatchRequest = {
@@ -2196,6 +2229,9 @@ export const WatchRequest = {
     }
     if (message.types !== undefined) {
       writer.uint32(48).bool(message.types);
+    }
+    if (message.rows !== undefined) {
+      writer.uint32(56).bool(message.rows);
     }
     return writer;
   },
@@ -2248,6 +2284,13 @@ export const WatchRequest = {
           }
 
           message.types = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.rows = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2438,6 +2481,7 @@ function createBaseChange(): Change {
     expired: false,
     ttlMs: 0,
     type: undefined,
+    space: undefined,
   };
 }
 
@@ -2463,6 +2507,9 @@ export const Change = {
     }
     if (message.type !== undefined) {
       writer.uint32(58).string(message.type);
+    }
+    if (message.space !== undefined) {
+      writer.uint32(64).uint32(message.space);
     }
     return writer;
   },
@@ -2522,6 +2569,13 @@ export const Change = {
           }
 
           message.type = reader.string();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.space = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -3097,6 +3151,8 @@ function createBaseSlotStatus(): SlotStatus {
     serving: false,
     reason: "",
     damaged: false,
+    otherKeys: undefined,
+    functionRows: undefined,
   };
 }
 
@@ -3128,6 +3184,12 @@ export const SlotStatus = {
     }
     if (message.damaged !== false) {
       writer.uint32(96).bool(message.damaged);
+    }
+    if (message.otherKeys !== undefined) {
+      writer.uint32(104).uint64(message.otherKeys);
+    }
+    if (message.functionRows !== undefined) {
+      writer.uint32(112).uint64(message.functionRows);
     }
     return writer;
   },
@@ -3201,6 +3263,20 @@ export const SlotStatus = {
           }
 
           message.damaged = reader.bool();
+          continue;
+        case 13:
+          if (tag !== 104) {
+            break;
+          }
+
+          message.otherKeys = reader.uint64();
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+
+          message.functionRows = reader.uint64();
           continue;
       }
       reader.skip(tag);

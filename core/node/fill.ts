@@ -1,0 +1,60 @@
+/** The call `Databases.Fill`, with which a restore writes the rows that native puts cannot reach. */
+
+import type { Context } from "../keyspace/context.ts";
+import { isKeySpace, rowName, RowType } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Clock, Services } from "../platform/ports.ts";
+import { fnv1a32, slotOf } from "../ring/keys.ts";
+import { errorFromDetail } from "../rpc/errors.ts";
+import { databases } from "../rpc/messages.ts";
+import type { Batch, BatchReply } from "../txn/batch.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import type { FilledRow } from "../../proto/gen/kv/v1/databases.ts";
+
+const EMPTY = new Uint8Array(0);
+/** A repeated call finds its rows, so it needs no write ID. */
+const NO_ID = { clientId: "", sequence: 0, lowestUnfinished: 0, retry: false };
+/** For a caller without a deadline. */
+const WAIT_MS_MAX = 10_000;
+
+/** Serves the call. The transaction layer checks rights and limits. */
+export function bindFill(services: Services, transactions: Transactions, clock: Clock, msn: number): void {
+  services.unary(databases.fill, async ({ rows }, caller, call) => {
+    if (rows[0] === undefined) return { written: 0 };
+    const strange = rows.find(({ space }) => !isKeySpace(space));
+    if (strange !== undefined) throw new KvError("invalid", `there is no database ${strange.space}`);
+    // The last run is the one that commits.
+    let written = 0;
+    const run = (context: Context) => {
+      written = rows.filter((row) => fill(context, row)).length;
+      return EMPTY;
+    };
+    const keys = rows.map(({ space, key }) => rowName(space, readBinary(key)));
+    const batch: Batch = {
+      kind: "transaction",
+      slot: slotOf(fnv1a32(rows[0].key), msn),
+      caller,
+      commands: [{ keys, connection: 0, age: 0, stay: true, run }],
+      identity: NO_ID,
+      requestHash: 1,
+      untilMs: clock.monotonicMs() + Math.min(call.timeLeftMs(), WAIT_MS_MAX),
+      isAbandoned: () => call.timeLeftMs() <= 0,
+    };
+    const reply = await new Promise<BatchReply>((done, failed) => transactions.run(batch, { done, failed }));
+    const result = reply.results[0]?.result;
+    if (result?.$case === "refused") throw errorFromDetail(result.refused);
+    if (result?.$case === "notDone") {
+      throw new KvError("unavailable", "the keys are in use; nothing was done");
+    }
+    return { written };
+  });
+}
+
+function fill({ rows }: Context, { space, key: bytes, value, ttlMs }: FilledRow): boolean {
+  const key = readBinary(bytes);
+  if (rows.read(space, key) !== undefined) return false;
+  const expiresAtMs = ttlMs === 0 ? 0 : rows.clock(space, key).latestMs + ttlMs;
+  rows.write(space, key, { type: RowType.String, value, expiresAtMs });
+  return true;
+}

@@ -1,0 +1,90 @@
+/** Redis' databases with real processes: the commands on whole databases, and backup and restore. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+
+const KEYS = 200;
+const LIBRARY = String.raw`"#!lua name=lib\nredis.register_function('hello', function() return 'hi' end)"`;
+
+async function start(dir: string) {
+  const up = new KvProcess([
+    "up",
+    "--addr",
+    "127.0.0.1:",
+    "--http",
+    "127.0.0.1:",
+    "--redis",
+    "127.0.0.1:",
+    "--dir",
+    dir,
+  ]);
+  const addr = await up.ready("master");
+  const port = Number((await up.line(/^ready redis .*:(\d+)$/))[1]);
+  await up.errorLine(/^kv is ready/);
+  /** Sends inline commands on a new connection, and returns the lines of the replies without the lengths of strings. */
+  const redis = async (...commands: string[]) => {
+    const connection = await Deno.connect({ hostname: "127.0.0.1", port });
+    await connection.writable.getWriter().write(
+      new TextEncoder().encode([...commands, "QUIT", ""].join("\r\n")),
+    );
+    return (await new Response(connection.readable).text()).split("\r\n").slice(0, -2).filter((line) =>
+      !/^\$\d/.test(line)
+    );
+  };
+  return {
+    redis,
+    kv: (...words: string[]) => runKv([...words, "--addr", addr]),
+    [Symbol.asyncDispose]: () => up[Symbol.asyncDispose](),
+  };
+}
+
+Deno.test("databases: scanned, counted, saved, restored and flushed", async () => {
+  await using folder = await TempFolder.make();
+  const file = `${folder.path}/all.kv`;
+  await using cluster = await start(`${folder.path}/data`);
+  const { redis, kv } = cluster;
+  const pairs = Array.from({ length: KEYS }, (_, i) => `key${i} ${i}`).join(" ");
+  const written = await redis(
+    "SET key7 native",
+    `FUNCTION LOAD ${LIBRARY}`,
+    "SELECT 3",
+    "SET ttl x EX 1000",
+    `MSET ${pairs}`,
+    "DBSIZE",
+  );
+  assertEquals(written, ["+OK", "lib", "+OK", "+OK", "+OK", `:${KEYS + 1}`]);
+  assertEquals(await redis("SELECT 3", "KEYS t*", "SCAN 0 MATCH key7 COUNT 1000"), [
+    "+OK",
+    "*1",
+    "ttl",
+    "*2",
+    "0",
+    "*1",
+    "key7",
+  ]);
+  assertMatch(
+    (await redis(`EVAL "return redis.call('keys', '*')" 0`))[0]!,
+    /does not allow KEYS in a script/,
+  );
+  assertMatch((await kv("export")).err, /Only kv backup saves those/);
+  const saved = await kv("backup", file);
+  assertEquals(saved.code, 0, saved.err);
+
+  assertEquals(await redis("FLUSHALL", "RANDOMKEY", "SELECT 3", "DBSIZE"), ["+OK", "$-1", "+OK", ":0"]);
+  assertMatch((await kv("restore", file)).err, /the cluster has \d+ keys/);
+  await redis("FUNCTION FLUSH");
+  const restored = await kv("restore", file);
+  assertEquals(restored.code, 0, restored.err);
+  assertEquals(await redis("GET key7", "FCALL hello 0", "SELECT 3", "GET key7"), [
+    "native",
+    "hi",
+    "+OK",
+    "7",
+  ]);
+  assert((await redis("INFO keyspace")).includes(`db3:keys=${KEYS + 1},expires=1,avg_ttl=0`));
+  assertMatch((await redis("SELECT 3", "TTL ttl", "SET key7 newer"))[1]!, /^:\d{3,4}$/);
+
+  const again = await kv("restore", file, "--into-existing");
+  assertMatch(again.err, /0 keys were restored; 202 had a value already\n.*libraries were not restored/);
+  assertEquals(await redis("SELECT 3", "GET key7"), ["+OK", "newer"]);
+});
