@@ -2,6 +2,7 @@
 
 import type { Dice } from "../dice.ts";
 import type { Family } from "../family.ts";
+import { FAR_SECONDS } from "../times.ts";
 
 const key = (d: Dice) => d.key("hll");
 const source = (d: Dice) => d.chance(0.05) ? d.anyKey() : key(d);
@@ -13,5 +14,8 @@ export default {
     (d) => ["pfcount", ...d.repeat(1, 3, () => source(d))],
     (d) => ["pfmerge", key(d), ...d.repeat(0, 2, () => source(d))],
     (d) => [d.chance(0.1) ? "del" : "pfcount", key(d)],
+    // Only these keys can have equal expiry times on both sides: RENAME and COPY round those of the others up.
+    (d) => ["pexpireat", key(d), FAR_SECONDS * 1000 + d.pick([0, 499, 500]), d.pick(["gt", "lt"])],
+    (d) => [d.pick(["expiretime", "pexpiretime"]), key(d)],
   ],
 } satisfies Family;

@@ -1,0 +1,32 @@
+/** Random commands of all families, to a cluster of three data nodes and to the installed Redis. */
+
+import { assert } from "@std/assert";
+import { hasReferenceRedis, startReferenceRedis } from "../differential/redis.ts";
+import { Connection } from "../differential/resp.ts";
+import { compareWithRedis } from "../differential/run.ts";
+import { KvProcess, TempFolder } from "./harness/process.ts";
+
+Deno.test(
+  { name: "Redis: random commands get the same replies from a cluster", ignore: !hasReferenceRedis() },
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { path } = stack.use(await TempFolder.make());
+    const up = stack.use(
+      new KvProcess([
+        "up",
+        "--addr",
+        "127.0.0.1:",
+        "--redis",
+        "127.0.0.1:",
+        "--dir",
+        `${path}/cluster`,
+        "--data",
+        "3",
+      ]),
+    );
+    const port = Number((await up.ready("redis")).split(":").at(-1));
+    await up.errorLine(/^kv is ready/);
+    const ours = stack.use(await Connection.open(port));
+    assert(await compareWithRedis(ours, await startReferenceRedis(stack), 2000) > 0);
+  },
+);
