@@ -65,18 +65,18 @@ interface DataNodeOptions extends ServerOptions {
   readonly role: NodeRole;
 }
 
-/** A new data node calls itself ready when it has its share of the slots, or after this time. */
+/** A new data node reports ready when it has its share of the slots, or after this time. */
 const SHARE_WAIT_MS = 5000;
-/** A disk that has not synced an append for so long is taken for stuck. A slow one may need four syncs for it. */
+/** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
 const UNSYNCED_MS_MAX = 3000;
-/** A node that has left tries to delete its copies for so long. */
+/** How long a node that has left tries to delete its replicas. */
 const LEFTOVERS_WAIT_MS = 3000;
 /** A node that stops waits no longer than this for others to take over. */
 const RETIRE_MS_MAX = 2000;
 
 /**
- * A node from start to stop: it owns slots and serves their keys, and copies slots of others. A standby only copies, until
- * the ring gives it a label. Needs neither master nor coordinator to go on serving.
+ * A node from start to stop: it serves the slots that it owns, and follows others. A standby only follows, until
+ * the ring gives it a label. A node keeps serving without a master or coordinator.
  */
 export class DataNode {
   readonly #stopped = Promise.withResolvers<Error | undefined>();
@@ -146,7 +146,7 @@ export class DataNode {
     return this.#health.serving;
   }
 
-  /** For people who watch it. */
+  /** The node's metrics, for monitoring. */
   metrics(): Metric[] {
     return this.#copies?.metrics() ?? [];
   }
@@ -169,15 +169,15 @@ export class DataNode {
   }
 
   /**
-   * Lets other nodes serve its slots, as far as they are in sync, so that clients notice nothing. Then it makes a checkpoint
-   * and unlocks the folder. It keeps its data and its label, and fetches only what has changed when it is back.
+   * Hands its slots over to in-sync followers, so that clients notice nothing. Then it writes a checkpoint and
+   * unlocks the directory. It keeps its data and its label, and after a restart fetches only what has changed.
    */
   async stop(): Promise<void> {
     if (this.#stopping === undefined) await this.#retire();
     await this.#stop(undefined);
   }
 
-  /** Hands its slots over and has its copies replaced, as far as there are others for that, then stops. */
+  /** Hands its slots over and has its replicas replaced, as far as other nodes can take them, then stops. */
   async leave(): Promise<void> {
     const reason = await this.#handAllOver();
     if (reason !== undefined) {
@@ -186,7 +186,7 @@ export class DataNode {
     await this.stop();
   }
 
-  /** Opens the storage, takes up the ring that was saved, listens, and registers. */
+  /** Opens the storage, loads the saved ring, listens, and registers. */
   async #open(): Promise<void> {
     const { world, config, folder, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
@@ -263,7 +263,7 @@ export class DataNode {
     services.unary(admin.drain, (request) => this.#drain(request));
   }
 
-  /** Takes over a newer ring, wherever it came from. */
+  /** Adopts a newer ring, from any source. */
   #adopt(ring: Ring): void {
     if (this.#stopping !== undefined) return;
     const { engine, ownership } = this.#slots;
@@ -273,7 +273,8 @@ export class DataNode {
     if (successor !== undefined) return this.#fail(replacedBy(successor.address));
     try {
       checkSameSettings(clusterSettingsOf(this.options.config), ring.settings);
-      // Does not tie the folder to an empty ring. The coordinator may have lost its data, and the real ring may come back.
+      // Does not bind the directory to a blank ring: the coordinator may have lost its data, and the real ring may
+      // come back.
       if (engine.clusterId !== undefined || !isBlank(ring)) {
         engine.adoptCluster(ring.clusterId, ring.settings);
       }
@@ -339,7 +340,7 @@ export class DataNode {
     };
   }
 
-  /** An operator is about to force another owner on the slots: this process answers nothing for them any more. */
+  /** An operator is about to force another owner on the slots: this process stops serving them. */
   #giveUp({ node, slots, epochs }: GiveUpRequest): GiveUpReply {
     checkMeant(node, this.self);
     for (const [i, slot] of slots.entries()) this.#slots.ownership.heard(slot, epochs[i]!);
@@ -380,7 +381,7 @@ export class DataNode {
     };
   }
 
-  /** An operator wants the node to leave. If it has to keep what it has, it goes on serving. */
+  /** An operator drains the node. If it must keep its data, it continues to serve. */
   #drain({ node }: DrainRequest): DrainReply {
     checkMeant(node, this.self);
     const { ring } = this.#rings;
@@ -396,7 +397,7 @@ export class DataNode {
     return {};
   }
 
-  /** Resolves when nobody needs this node any more, or with the reason why it has to keep what it has. */
+  /** Resolves when no slot needs this node any more, or with the reason why it must keep its data. */
   async #handAllOver(): Promise<string | undefined> {
     const membership = this.#membership;
     if (membership === undefined || this.#stopping !== undefined) return undefined;
@@ -407,7 +408,7 @@ export class DataNode {
     return await Promise.race([left, this.stopped.then(() => undefined)]);
   }
 
-  /** Resolves when no slot needs this node any more, or when nobody can do anything about that. */
+  /** Resolves when no slot needs this node any more, or when no other node can take over. */
   async #retire(): Promise<void> {
     const copies = this.#copies;
     if (copies === undefined || !await this.#master?.answers()) return;
@@ -457,7 +458,7 @@ function isNeeded({ slots }: Ring, self: NodeRef): boolean {
   return slots.some(({ isr }) => isr.length > 1 && isr.some((ref) => sameRef(ref, self)));
 }
 
-/** Only a process on another folder can be listed in the place of one that runs. */
+/** Only a process on another directory can replace a running one in the ring. */
 function replacedBy(address: Address): KvError {
   const message =
     `the process at ${address} has taken the place of this one: one of the two folders is a copy of ` +
@@ -469,7 +470,7 @@ function stoppedEarly(): KvError {
   return new KvError("unavailable", "the node was stopped before it was ready");
 }
 
-/** The slots of a node: those that it owns, and those that it copies for others. */
+/** The slots of a node: those that it owns, and those that it follows. */
 export class Copies {
   readonly ownership: Ownership;
   readonly replicator: Replicator;
@@ -582,7 +583,7 @@ export class Copies {
     this.replicator.stop();
   }
 
-  /** The slots that the ring gives to this node, in whatever incarnation, for people. */
+  /** The slots that the ring gives to this node, in whatever incarnation, for messages. */
   status(ring: Ring | undefined): SlotStatus[] {
     return (ring?.slots ?? []).flatMap(({ owner, epoch }, slot) => {
       if (owner?.id !== this.self.id) return [];
@@ -598,7 +599,7 @@ export class Copies {
     });
   }
 
-  /** The node's copies of these slots, for operators. */
+  /** The node's replicas of these slots, for operators. */
   states(slots: readonly number[]): CopyState[] {
     return slots.map((slot) => {
       const view = this.engine.slot(slot);

@@ -1,6 +1,6 @@
 /**
- * A stranger reaches the ports of a cluster with certificates, and so does a user who may read a few keys. They try what
- * would harm a cluster without. Nothing is lost, nobody stops, and programs beside them go on.
+ * An unauthenticated client, and a user who may read a few keys, reach the ports of a cluster with TLS. They try
+ * what would harm a cluster without TLS. No data is lost, no server exits, and other clients continue.
  */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
@@ -95,7 +95,7 @@ async function flood(to: Address, { pems }: Certificates): Promise<void> {
   await closed;
 }
 
-Deno.test("strangers and users without rights harm nobody", async () => {
+Deno.test("unauthenticated clients and users without rights do no harm", async () => {
   await using folder = await TempFolder.make();
   const dir = `${folder.path}/cluster`;
   await using up = new KvProcess([

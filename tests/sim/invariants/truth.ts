@@ -41,7 +41,7 @@ export class SlotTruth {
   acknowledged = 0;
   /** The highest LSN that an owner committed. */
   committed = 0;
-  /** By place of the LSN: the epoch of the committed record; undefined where nobody could look. */
+  /** By place of the LSN: the epoch of the committed record; undefined where the checker could not read it. */
   readonly epochs: (number | undefined)[] = [0];
   /** By place of the LSN: the digest of the state after the committed records up to it. */
   readonly digests: (number | undefined)[] = [];

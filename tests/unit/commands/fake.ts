@@ -1,4 +1,4 @@
-/** A client that keeps its keys in memory, and an Io that remembers, for the tests of the command line. */
+/** An in-memory client and a recording Io, for the tests of the command line. */
 
 import type { Io } from "../../../commands/framework/io.ts";
 import { program } from "../../../commands/program.ts";
@@ -36,7 +36,7 @@ import { Told } from "../client/insight_world.ts";
 
 const MSN = 137;
 
-/** A good copy. */
+/** A healthy replica. */
 export const COPY: CopyState = {
   ...{
     slot: 0,
@@ -274,7 +274,7 @@ export class FakeClient implements Client {
   }
 }
 
-/** Has no end but its caller's. */
+/** Ends only when its caller ends it. */
 class FakeWatch implements AsyncIterableIterator<Change> {
   readonly #changes: Change[] = [];
   #wake: () => void = () => {};

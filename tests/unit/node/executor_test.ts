@@ -32,7 +32,7 @@ class Answering {
   executed = 0;
   readonly waiting: (() => void)[] = [];
 
-  constructor(readonly valueBytes: number, readonly when: "at once" | "when told") {}
+  constructor(readonly valueBytes: number, readonly when: "at once" | "on demand") {}
 
   read(_command: unknown, key: Uint8Array, reader: Reader): void {
     this.executed++;
@@ -121,7 +121,7 @@ for (const [count, bytes] of [[64, MIB], [128, 64 << 10], [4, 2 * MIB]] as const
 }
 
 Deno.test("operate: gets of 1 MiB that all complete later, at the same time, all get their replies", async () => {
-  const operations = new Answering(MIB, "when told");
+  const operations = new Answering(MIB, "on demand");
   const get = operations.read.bind(operations);
   operations.read = (command, key, reader) => {
     get(command, key, reader);
@@ -161,7 +161,7 @@ Deno.test("operate: while the client does not read, no operation is started and 
 });
 
 Deno.test("operate: replies to operations started before the client stopped reading go out in small messages", async () => {
-  const [operations, sent] = [new Answering(100 << 10, "when told"), new Sent()];
+  const [operations, sent] = [new Answering(100 << 10, "on demand"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   stream.message(gets(200));
   stream.ended();
@@ -179,7 +179,7 @@ Deno.test("operate: replies to operations started before the client stopped read
 });
 
 Deno.test("operate: the number of waiting gets is bounded, and at the bound no message is read", async () => {
-  const [operations, sent] = [new Answering(1, "when told"), new Sent()];
+  const [operations, sent] = [new Answering(1, "on demand"), new Sent()];
   const stream = new OperateStream(operations, new TestClock(), sent);
   for (let i = 0; i < 2; i++) stream.message(gets(200));
   assertEquals([operations.executed, sent.paused], [256, true]);
@@ -205,7 +205,7 @@ Deno.test("operate: a busy stream yields the event loop to others", () => {
 
 for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [48, 48]]] as const) {
   Deno.test(`operate: a busy stream gets a smaller window while another one is active: ${disks} disks`, async () => {
-    const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
+    const [operations, clock, senders] = [new Answering(1, "on demand"), new TestClock(), new Senders()];
     const open = () => new OperateStream(operations, clock, new Sent(), senders);
     const [greedy, modest] = [open(), open()];
     const answerAll = async () => {
@@ -233,7 +233,7 @@ for (const [disks, storedMs, begun] of [["slow", 10, [128, 192]], ["quick", 1, [
 }
 
 Deno.test("operate: the replies of all streams are sent before any of them starts further writes", async () => {
-  const [operations, clock, senders] = [new Answering(1, "when told"), new TestClock(), new Senders()];
+  const [operations, clock, senders] = [new Answering(1, "on demand"), new TestClock(), new Senders()];
   const begunAtReply: number[] = [];
   const sent = Object.assign(new Sent(), { send: () => begunAtReply.push(operations.executed) > 0 });
   new OperateStream(operations, clock, sent, senders).message(puts(1));

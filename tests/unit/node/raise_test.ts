@@ -10,7 +10,7 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
 
 const SETTLED_MS = 15_000;
 
-Deno.test("raise: later writes get higher versions, and no slot changes its epoch or its copies", async () => {
+Deno.test("raise: later writes get higher versions, and no slot changes its epoch or its replicas", async () => {
   const load = { keys: KEYS, operations: 5000, clientConcurrency: 4, thinkMs: 20 };
   const cluster = new Cluster(quietPlan({ dataNodes: 2, standbys: 2, ...load }), new SeededRandom(1));
   const { scheduler, rings } = cluster;
