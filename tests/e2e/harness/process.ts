@@ -206,7 +206,7 @@ class Patience implements Disposable {
 
 export type Kind = "master" | "data" | "standby";
 
-const ANNOUNCED = /^(ready|waiting) (\w+) (\S+)$/;
+const ANNOUNCED = /^(ready|waiting) (master|data|standby) (\S+)$/;
 
 /** The state and role that a server printed last. */
 export interface Announced {

@@ -45,6 +45,25 @@ Deno.test("a client that has only stopped sending gets its replies", async () =>
   assertEquals([await client.ask(), client.isClosed], [":1 $4 done", true]);
 });
 
+Deno.test("a blocking command holds back the next ones, and ends with its client", async () => {
+  const world = await FrontWorld.start();
+  const command = { name: "block", arity: 1, flags: ["write", "blocking"], group: "list", run: () => null };
+  const commands = new Map<string, unknown>(world.frontEnd.commands).set("block", {
+    where: "owner",
+    command,
+  });
+  Object.assign(world.frontEnd, { commands });
+  const client = world.connect(), other = world.connect();
+  world.held = [];
+  assertEquals([await client.ask("ping", "block", "incr n"), world.units.length], ["+PONG", 1]);
+  const lane = world.lanes[0]!;
+  lane.isBlocked = true;
+  assertStringIncludes(await other.ask("info clients"), "blocked_clients:1 ");
+  client.receiver.ended!();
+  assertStringIncludes(await other.ask("info clients"), "blocked_clients:0 ");
+  assertEquals([lane.isClosed, client.isClosed, world.units.length], [true, true, 1]);
+});
+
 Deno.test("a transaction is one unit, and the front end's commands take their places in its reply", async () => {
   const world = await FrontWorld.start(), client = world.connect();
   await client.ask("multi", "set a 1", "echo hi", "select 3", "incr a", "client setname me");

@@ -1,0 +1,33 @@
+/** Starts the Redis clients that the tests use. */
+
+import { assertEquals } from "@std/assert";
+import { KvProcess, runKv } from "../harness/process.ts";
+
+/** Debian installs redis-py for this interpreter. */
+export const PYTHON = "/usr/bin/python3";
+
+function succeeds(command: string): boolean {
+  return new Deno.Command("sh", { args: ["-c", command] }).outputSync().success;
+}
+
+export const hasRedisCli = succeeds("command -v redis-cli");
+export const hasRedisPy = succeeds(`${PYTHON} -c 'import redis'`);
+
+export function portOf(address: string): string {
+  return address.split(":").at(-1)!;
+}
+
+/** What redis-cli prints for these arguments. */
+export async function redisCli(args: readonly string[], stdin = ""): Promise<string> {
+  const { code, out, err } = await runKv(args, { program: "redis-cli", stdin });
+  assertEquals(code, 0, out + err);
+  return out.trim();
+}
+
+/** Runs a program of this directory with the libraries of its lock file. */
+export function startLibraries(file: string, port: string): KvProcess {
+  const here = import.meta.dirname!;
+  const permissions = ["--allow-net=127.0.0.1", "--allow-env", "--allow-read", "--allow-sys"];
+  const args = ["run", "--quiet", "--config", `${here}/deno.json`, ...permissions, `${here}/${file}`, port];
+  return new KvProcess(args, { program: Deno.execPath() });
+}

@@ -1,0 +1,45 @@
+"""Uses redis-py as an application does: `redis_py.py PORT`. It talks to its test as libraries.mjs does."""
+
+import signal
+import sys
+import time
+import traceback
+
+import redis
+
+client = redis.Redis(port=int(sys.argv[1]), db=1, client_name="py")
+counters = [f"py:{i}" for i in range(12)]
+add = client.register_script("return redis.call('incrby', KEYS[1], ARGV[1])")
+
+
+def add_one_if_unchanged(pipe):
+    value = int(pipe.get("py:watched") or 0)
+    pipe.multi()
+    pipe.set("py:watched", value + 1)
+
+
+def one_round(n):
+    pipe = client.pipeline()
+    for key in counters:
+        pipe.incr(key)
+    assert pipe.execute() == [n] * len(counters)
+    client.transaction(add_one_if_unchanged, "py:watched")
+    with client.lock("py:lock", timeout=600):
+        assert add(keys=["py:scripted"], args=[2]) == 2 * n
+
+
+stops = []
+signal.signal(signal.SIGTERM, lambda *_: stops.append(True))
+try:
+    rounds = 0
+    while not stops:
+        time.sleep(0.1)
+        rounds += 1
+        one_round(rounds)
+        print("round redis-py", flush=True)
+    assert client.mget(counters + ["py:watched"]) == [str(rounds).encode()] * 13
+    assert client.info()["db1"]["keys"] == client.dbsize() == 14
+    assert "py" in [each["name"] for each in client.client_list()]
+    print("ok redis-py")
+except Exception:
+    print("failed redis-py:", repr(traceback.format_exc()))
