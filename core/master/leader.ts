@@ -236,7 +236,7 @@ export class Leader {
     try {
       change = await force(this.#view(), request, { clock, transport, ask });
     } catch (error) {
-      return reject(asKvError(error));
+      return reject(orUnavailable(error));
     }
     const { node, by, slots } = request;
     log("warn", "an operator forced an owner on slots: acknowledged writes may be lost", {
@@ -256,7 +256,7 @@ export class Leader {
         }
         resolve(await this.#accept(request.from));
       } catch (error) {
-        reject(asKvError(error));
+        reject(orUnavailable(error));
       }
     }
   }
@@ -502,6 +502,6 @@ function notWritten(cause: unknown): KvError {
   return new KvError("unavailable", `the ring could not be written: ${messageOf(cause)}`);
 }
 
-function asKvError(error: unknown): KvError {
+function orUnavailable(error: unknown): KvError {
   return error instanceof KvError ? error : new KvError("unavailable", messageOf(error));
 }

@@ -1,35 +1,28 @@
+/** The life cycle of a data node or standby, and the services that it binds. */
+
 import { RingAccess } from "../cluster/access.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
-import type { ServerOptions } from "../cluster/session.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing, VERSION } from "../cluster/rings.ts";
-import { Executor } from "./executor.ts";
+import type { ServerOptions } from "../cluster/session.ts";
 import { Databases } from "./databases.ts";
 import { bindDump } from "./dump.ts";
+import { Executor } from "./executor.ts";
 import { Expiry } from "./expiry.ts";
 import { bindFill } from "./fill.ts";
-import { Space } from "../keyspace/rows.ts";
 import { Lists } from "./lists.ts";
-import type { Settle } from "./settle.ts";
-import { waitingKeys } from "./waiting_keys.ts";
-import { Watches } from "./watches.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
-import { OperateStream, Senders } from "./operate_stream.ts";
-import { RedisService } from "./redis/service.ts";
+import { OperateStream } from "./operate_stream.ts";
+import { NodeSlots } from "./slots.ts";
 import { UnaryCalls } from "./unary_calls.ts";
+import { waitingKeys } from "./waiting_keys.ts";
 import { advertisedFor } from "../platform/address.ts";
 import { known } from "../platform/assert.ts";
-import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
-import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
-import type { Address, Caller, Cancel, Listener, Services, World } from "../platform/ports.ts";
-import { Leftovers } from "../replication/leftovers.ts";
-import { Ownership, whyUnusable } from "../replication/ownership.ts";
-import type { OwnerParts } from "../replication/slot_owner.ts";
-import { Uncommitted } from "../replication/pending.ts";
-import { Replica } from "../replication/replica.ts";
-import { Replicator } from "../replication/replicator.ts";
+import { type Metric } from "../platform/metrics.ts";
+import type { Address, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
+import { whyUnusable } from "../replication/ownership.ts";
 import { checkSlots } from "../ring/keys.ts";
 import { placementOf, withoutMember } from "../ring/placement.ts";
 import {
@@ -42,21 +35,19 @@ import {
   type Ring,
   sameRef,
 } from "../ring/ring.ts";
+import { Health } from "../rpc/health.ts";
 import { admin, kv } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
-import { Health } from "../rpc/health.ts";
 import { Engine } from "../storage/engine.ts";
 import { Transactions } from "../txn/transactions.ts";
-import { RecentRecords } from "../storage/log/recent.ts";
-import type { CopyState, DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
+import type { DrainReply, DrainRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type {
   GiveUpReply,
   GiveUpRequest,
   InspectReply,
   InspectRequest,
-  Proposal,
 } from "../../proto/gen/kv/v1/cluster.ts";
-import type { FollowerStatus, SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 interface DataNodeOptions extends ServerOptions {
   /** The data directory. */
@@ -92,7 +83,7 @@ export class DataNode {
   readonly #readyListeners = new Listeners<[NodeRole]>();
   /** The steps of {@link start}, in their order. */
   #opening: Promise<void> | undefined;
-  #copies: Copies | undefined;
+  #opened: NodeSlots | undefined;
   #listener: Listener | undefined;
   #membership: Membership | undefined;
   #expiry: Expiry | undefined;
@@ -128,7 +119,7 @@ export class DataNode {
 
   /** For checkers: the slot as it is now; undefined as long as the storage is not open. */
   replica(slot: number) {
-    return this.#copies?.view(slot);
+    return this.#opened?.view(slot);
   }
 
   /** For checkers; only after {@link start}. */
@@ -148,7 +139,7 @@ export class DataNode {
 
   /** The node's metrics, for monitoring. */
   metrics(): Metric[] {
-    return this.#copies?.metrics() ?? [];
+    return this.#opened?.metrics() ?? [];
   }
 
   /** Calls the listener when the node is ready in its first role, and again whenever it is in another one. */
@@ -194,7 +185,7 @@ export class DataNode {
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
     const master = this.#master = new MasterCalls(world.transport, this.#rings, self, knowsMaster);
-    this.#copies = new Copies(engine, self, master, config, world, () => this.#lookWhetherReady());
+    this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#lookWhetherReady());
     this.#checkGoesOn();
     engine.onFailure((error) => this.#fail(error));
 
@@ -209,7 +200,13 @@ export class DataNode {
     this.#checkGoesOn();
 
     this.#membership = new Membership({
-      ...{ world, coordinator, config, self, role, master, rings: this.#rings },
+      world,
+      coordinator,
+      config,
+      self,
+      role,
+      master,
+      rings: this.#rings,
       address: this.address,
       failed: (error) => this.#fail(error),
     });
@@ -220,8 +217,8 @@ export class DataNode {
     if (this.#stopping !== undefined) throw stoppedEarly();
   }
 
-  get #slots(): Copies {
-    return known(this.#copies, "the node's slots");
+  get #slots(): NodeSlots {
+    return known(this.#opened, "the node's slots");
   }
 
   #bind(services: Services): void {
@@ -336,7 +333,9 @@ export class DataNode {
       unconfirmed: slots.filter((slot) =>
         !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)
       ),
-      ...{ clusterId, ringVersion: version, ringNonce: nonce },
+      clusterId,
+      ringVersion: version,
+      ringNonce: nonce,
     };
   }
 
@@ -374,10 +373,12 @@ export class DataNode {
       waiting: waitingKeys(this.#slots.transactions.overdue(), caller, clock.monotonicMs()),
       refusesWrites: this.#slots.engine.shortage,
       aside: this.#slots.engine.rescue.aside(),
-      ...{ minInSync, transferBytesPerSecond },
+      minInSync,
+      transferBytesPerSecond,
       longestPauseMs: replica.watch.time.longestPauseMs,
       traffic: this.#slots.senders.metrics.traffic(clock.monotonicMs()),
-      ...{ masters: [...this.#membership?.masters ?? []], halted: "" },
+      masters: [...this.#membership?.masters ?? []],
+      halted: "",
     };
   }
 
@@ -410,9 +411,9 @@ export class DataNode {
 
   /** Resolves when no slot needs this node any more, or when no other node can take over. */
   async #retire(): Promise<void> {
-    const copies = this.#copies;
-    if (copies === undefined || !await this.#master?.answers()) return;
-    copies.retire();
+    const slots = this.#opened;
+    if (slots === undefined || !await this.#master?.answers()) return;
+    slots.retire();
     const { promise, resolve } = Promise.withResolvers<void>();
     const look = () => {
       if (this.#rings.ring === undefined || !isNeeded(this.#rings.ring, this.self)) resolve();
@@ -445,11 +446,11 @@ export class DataNode {
     this.#ready.reject(stoppedEarly());
     await this.#opening?.catch(() => {});
     this.#expiry?.stop();
-    this.#copies?.stop();
+    this.#opened?.stop();
     await this.#membership?.stop();
     await this.#listener?.close();
     await this.#saved.idle();
-    await this.#copies?.engine.close();
+    await this.#opened?.engine.close();
   }
 }
 
@@ -468,163 +469,4 @@ function replacedBy(address: Address): KvError {
 
 function stoppedEarly(): KvError {
   return new KvError("unavailable", "the node was stopped before it was ready");
-}
-
-/** The slots of a node: those that it owns, and those that it follows. */
-export class Copies {
-  readonly ownership: Ownership;
-  readonly replicator: Replicator;
-  readonly replica: Replica;
-  readonly leftovers: Leftovers;
-  readonly watches: Watches;
-  readonly transactions: Transactions;
-  readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
-  readonly redis: RedisService;
-  readonly uncommitted: Uncommitted;
-  readonly senders = new Senders();
-
-  /** @param began called when a slot has begun to be served */
-  constructor(
-    readonly engine: Engine,
-    readonly self: NodeRef,
-    master: MasterCalls,
-    config: Config,
-    world: World,
-    began: () => void,
-  ) {
-    const common = { ...config, ...world, self, engine };
-    const memory = {
-      recent: new RecentRecords(engine.limits.recentBytesMax),
-      recentOfCopied: new RecentRecords(engine.limits.recentOfCopiedBytesMax),
-    };
-    const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
-    const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
-    const committed: OwnerParts["committed"] = (slot, records) => {
-      this.redis.committed(slot, records);
-      return this.watches.committed(slot, records);
-    };
-    const onBegan: OwnerParts["began"] = (owner) => {
-      this.transactions.began(owner);
-      began();
-    };
-    const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
-    const ownership = this.ownership = new Ownership(owners);
-    this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
-    const propose = (proposals: Proposal[]) => master.propose(proposals);
-    this.replicator = new Replicator({ ...common, ownership, propose });
-    const suspect = (owner: NodeRef) => master.suspect(owner);
-    const replica = this.replica = new Replica({ ...common, ...memory, ownership, suspect });
-    this.leftovers = new Leftovers({ ...common, ownership, replica });
-    this.transactions = new Transactions({
-      ...world,
-      self,
-      engine,
-      ownership,
-      config,
-      commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
-    });
-    const { transactions, senders: { metrics } } = this;
-    this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
-  }
-
-  metrics(): Metric[] {
-    const { engine, ownership, replicator, uncommitted } = this;
-    const followers = replicator.followers();
-    const perFollower = (name: string, help: string, of: (follower: FollowerStatus) => number): Metric => (
-      { name, kind: "gauge", help, values: followers.map((each) => [{ follower: each.address }, of(each)]) }
-    );
-    return [
-      ...this.senders.metrics.metrics(),
-      histogram("kv_log_sync_duration_seconds", "The time of a sync of the log.", engine.syncTimes),
-      histogram("kv_replication_wait_seconds", "The time until a copy answers.", replicator.answerTimes),
-      perFollower("kv_follower_lag_records", "Records that a copy has not stored yet.", ({ lag }) => lag),
-      perFollower(
-        "kv_transfer_bytes_left",
-        "Bytes of whole slots that are still to be sent.",
-        ({ transfer }) => transfer?.bytesLeft ?? 0,
-      ),
-      eventLoopDelay(this.replica.watch.time),
-      gauge("kv_owned_slots", "Slots that this server answers for.", ownership.owners.size),
-      counter("kv_owner_changes_total", "How often this server has got a slot.", ownership.begun),
-      counter(
-        "kv_promises_lapsed_total",
-        "Operations that had to wait, because the copies had not renewed their promises in time.",
-        ownership.lapses,
-      ),
-      gauge("kv_disk_free_bytes", "Free room on the disk of the data folder.", engine.freeBytes),
-      gauge(
-        "kv_disk_reserve_bytes",
-        "With less than this free, writes are refused.",
-        engine.limits.reserveBytes,
-      ),
-      gauge("kv_pending_bytes", "Bytes of writes that wait to be stored.", uncommitted.bytes),
-      gauge("kv_pending_limit_bytes", "With more than this, writes are refused.", uncommitted.bytesMax),
-    ];
-  }
-
-  bind(services: Services): void {
-    services.stream(cluster.replicate, (replies) => this.replica.open(replies));
-    this.transactions.bind(services);
-    this.redis.bind(services);
-    services.unary(cluster.mayDelete, (request) => this.leftovers.answer(request));
-  }
-
-  /** Others are to do without this node. */
-  retire(): void {
-    this.replica.isStopping = true;
-    this.replicator.retire();
-  }
-
-  stop(): void {
-    this.transactions.stop();
-    this.leftovers.stop();
-    this.ownership.salvages.stop();
-    this.replica.stop();
-    this.replicator.stop();
-  }
-
-  /** The slots that the ring gives to this node, in whatever incarnation, for messages. */
-  status(ring: Ring | undefined): SlotStatus[] {
-    return (ring?.slots ?? []).flatMap(({ owner, epoch }, slot) => {
-      if (owner?.id !== this.self.id) return [];
-      const view = this.engine.slot(slot);
-      const { lastLsn, committedLsn, keys, bytes, damage } = view;
-      const [otherKeys, functionRows] = [
-        keys - view.rowsIn(0) || undefined,
-        view.rowsIn(Space.System) || undefined,
-      ];
-      const reason = this.ownership.why(slot);
-      const state = { serving: reason === "", reason, damaged: damage !== undefined };
-      return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
-    });
-  }
-
-  /** The node's replicas of these slots, for operators. */
-  states(slots: readonly number[]): CopyState[] {
-    return slots.map((slot) => {
-      const view = this.engine.slot(slot);
-      const { lastEpoch, lastLsn, keys, bytes } = view;
-      const serving = this.ownership.owners.get(slot)?.state === "serving";
-      const salvaged = this.ownership.salvages.report(slot);
-      return { slot, lastEpoch, lastLsn, keys, bytes, unusable: whyUnusable(view), serving, salvaged };
-    });
-  }
-
-  /** For checkers. */
-  view(slot: number) {
-    const owner = this.ownership.owners.get(slot);
-    return {
-      log: this.engine.slot(slot),
-      hasFailed: this.engine.failure !== undefined,
-      highestEpoch: this.ownership.highest(slot),
-      notBeforeMs: this.ownership.notBeforeMs(slot),
-      owner: owner && {
-        epoch: owner.epoch,
-        startLsn: owner.startLsn,
-        canAnswer: owner.canAnswer,
-        isrSeq: owner.inSync.isrSeq,
-        effectiveIsr: owner.inSync.members,
-      },
-    };
-  }
 }

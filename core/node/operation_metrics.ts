@@ -109,14 +109,17 @@ export class OperationMetrics {
     const times = [...NAMES].map(([code, name]) => [{ operation: name }, this.#times[code]!] as const);
     return [
       {
-        ...{ name: "kv_operations_total", kind: "counter", help: "Completed operations." },
+        name: "kv_operations_total",
+        kind: "counter",
+        help: "Completed operations.",
         values: counted.map(({ count, at }) => {
           const [operation, outcome] = [NAMES.get(Math.floor(at / PLACES)) ?? "", nameOf(at % PLACES)];
           return [{ operation, outcome }, count];
         }),
       },
       {
-        ...{ name: "kv_operation_duration_seconds", kind: "histogram" },
+        name: "kv_operation_duration_seconds",
+        kind: "histogram",
         help: "Latency inside the server, from arrival to reply.",
         values: times,
       },

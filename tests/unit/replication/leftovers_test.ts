@@ -3,7 +3,7 @@
 import type { ReplicateReply } from "../../../proto/gen/kv/v1/cluster.ts";
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
-import { Copies } from "../../../core/node/data_node.ts";
+import { NodeSlots } from "../../../core/node/slots.ts";
 import { MasterCalls } from "../../../core/node/membership.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 import { known } from "../../../core/platform/assert.ts";
@@ -177,7 +177,7 @@ async function two() {
     const log: Log = (_level, message, fields) => void world.logged.push(`${message} ${fields?.slots}`);
     const ports = { clock, random, disk, transport: world.transport(process), log };
     const master = new MasterCalls(ports.transport, rings, ref, () => true);
-    const copies = new Copies(
+    const copies = new NodeSlots(
       engine,
       ref,
       master,

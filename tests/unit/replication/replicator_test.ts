@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, fail } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
-import { Copies } from "../../../core/node/data_node.ts";
+import { NodeSlots } from "../../../core/node/slots.ts";
 import { MasterCalls } from "../../../core/node/membership.ts";
 import { COMMANDS } from "../../../core/keyspace/commands.ts";
 import { type Config, defaultConfig } from "../../../core/platform/config.ts";
@@ -50,7 +50,7 @@ async function node(
   const ports = { clock, random, disk, transport: world.transport(process), log };
   const master = new MasterCalls(ports.transport, rings, ref, () => true);
   const config = { ...defaultConfig(), msn: MSN, ...changed };
-  const copies = new Copies(engine, ref, master, config, ports, () => {});
+  const copies = new NodeSlots(engine, ref, master, config, ports, () => {});
   rings.onRing((ring) => copies.ownership.adopt(ring));
   await ports.transport.listen(address, (services) => copies.bind(services));
   return { rings, copies, disk };
@@ -86,7 +86,7 @@ async function cluster(
 
 /** Writes to the slot. */
 function put(
-  { ownership }: Copies,
+  { ownership }: NodeSlots,
   slot: number,
   bytes: number,
   done: () => void,

@@ -1,0 +1,192 @@
+/** Wires up what a node does with its slots, once its storage is open. */
+
+import { Space } from "../keyspace/rows.ts";
+import { MasterCalls } from "./membership.ts";
+import { Senders } from "./operate_stream.ts";
+import { RedisService } from "./redis/service.ts";
+import type { Settle } from "./settle.ts";
+import { Watches } from "./watches.ts";
+import type { Config } from "../platform/config.ts";
+import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
+import type { Services, World } from "../platform/ports.ts";
+import { Leftovers } from "../replication/leftovers.ts";
+import { Ownership, whyUnusable } from "../replication/ownership.ts";
+import { Uncommitted } from "../replication/pending.ts";
+import { Replica } from "../replication/replica.ts";
+import { Replicator } from "../replication/replicator.ts";
+import type { OwnerParts } from "../replication/slot_owner.ts";
+import { type NodeRef, type Ring } from "../ring/ring.ts";
+import { cluster } from "../rpc/server_messages.ts";
+import { Engine } from "../storage/engine.ts";
+import { RecentRecords } from "../storage/log/recent.ts";
+import { Transactions } from "../txn/transactions.ts";
+import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
+import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
+import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The slots of a node: those that it owns, and those that it follows. */
+export class NodeSlots {
+  readonly ownership: Ownership;
+  readonly replicator: Replicator;
+  readonly replica: Replica;
+  readonly leftovers: Leftovers;
+  readonly watches: Watches;
+  readonly transactions: Transactions;
+  readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
+  readonly redis: RedisService;
+  readonly uncommitted: Uncommitted;
+  readonly senders = new Senders();
+
+  /** @param began called when a slot has begun to be served */
+  constructor(
+    readonly engine: Engine,
+    readonly self: NodeRef,
+    master: MasterCalls,
+    config: Config,
+    world: World,
+    began: () => void,
+  ) {
+    const common = { ...config, ...world, self, engine };
+    const memory = {
+      recent: new RecentRecords(engine.limits.recentBytesMax),
+      recentOfCopied: new RecentRecords(engine.limits.recentOfCopiedBytesMax),
+    };
+    const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
+    const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
+    const committed: OwnerParts["committed"] = (slot, records) => {
+      this.redis.committed(slot, records);
+      return this.watches.committed(slot, records);
+    };
+    const onBegan: OwnerParts["began"] = (owner) => {
+      this.transactions.began(owner);
+      began();
+    };
+    const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
+    const ownership = this.ownership = new Ownership(owners);
+    this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
+    const propose = (proposals: Proposal[]) => master.propose(proposals);
+    this.replicator = new Replicator({ ...common, ownership, propose });
+    const suspect = (owner: NodeRef) => master.suspect(owner);
+    const replica = this.replica = new Replica({ ...common, ...memory, ownership, suspect });
+    this.leftovers = new Leftovers({ ...common, ownership, replica });
+    this.transactions = new Transactions({
+      ...world,
+      self,
+      engine,
+      ownership,
+      config,
+      commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
+    });
+    const { transactions, senders: { metrics } } = this;
+    this.redis = new RedisService({ ...common, nodeId: self.id, ownership, transactions, metrics });
+  }
+
+  metrics(): Metric[] {
+    const { engine, ownership, replicator, uncommitted } = this;
+    const followers = replicator.followers();
+    const perFollower = (name: string, help: string, of: (follower: FollowerStatus) => number): Metric => (
+      { name, kind: "gauge", help, values: followers.map((each) => [{ follower: each.address }, of(each)]) }
+    );
+    return [
+      ...this.senders.metrics.metrics(),
+      histogram("kv_log_sync_duration_seconds", "Latency of an fsync of the log.", engine.syncTimes),
+      histogram(
+        "kv_replication_wait_seconds",
+        "Round-trip time of heartbeats to followers.",
+        replicator.answerTimes,
+      ),
+      perFollower("kv_follower_lag_records", "Replication lag, in records.", ({ lag }) => lag),
+      perFollower(
+        "kv_transfer_bytes_left",
+        "Snapshot bytes left to send.",
+        ({ transfer }) => transfer?.bytesLeft ?? 0,
+      ),
+      eventLoopDelay(this.replica.watch.time),
+      gauge("kv_owned_slots", "Slots that this node owns.", ownership.owners.size),
+      counter("kv_owner_changes_total", "Times that this node became the owner of a slot.", ownership.begun),
+      counter(
+        "kv_promises_lapsed_total",
+        "Operations that waited because a lease had lapsed.",
+        ownership.lapses,
+      ),
+      gauge("kv_disk_free_bytes", "Free disk space of the data directory.", engine.freeBytes),
+      gauge(
+        "kv_disk_reserve_bytes",
+        "Writes are refused below this much free disk space.",
+        engine.limits.reserveBytes,
+      ),
+      gauge("kv_pending_bytes", "Bytes of uncommitted writes.", uncommitted.bytes),
+      gauge(
+        "kv_pending_limit_bytes",
+        "Writes are refused above this many uncommitted bytes.",
+        uncommitted.bytesMax,
+      ),
+    ];
+  }
+
+  bind(services: Services): void {
+    services.stream(cluster.replicate, (replies) => this.replica.open(replies));
+    this.transactions.bind(services);
+    this.redis.bind(services);
+    services.unary(cluster.mayDelete, (request) => this.leftovers.answer(request));
+  }
+
+  /** Asks other nodes to take over its slots, and to stop waiting for its replicas. */
+  retire(): void {
+    this.replica.isStopping = true;
+    this.replicator.retire();
+  }
+
+  stop(): void {
+    this.transactions.stop();
+    this.leftovers.stop();
+    this.ownership.salvages.stop();
+    this.replica.stop();
+    this.replicator.stop();
+  }
+
+  /** The slots that the ring gives to this node, in whatever incarnation, for messages. */
+  status(ring: Ring | undefined): SlotStatus[] {
+    return (ring?.slots ?? []).flatMap(({ owner, epoch }, slot) => {
+      if (owner?.id !== this.self.id) return [];
+      const view = this.engine.slot(slot);
+      const { lastLsn, committedLsn, keys, bytes, damage } = view;
+      const [otherKeys, functionRows] = [
+        keys - view.rowsIn(0) || undefined,
+        view.rowsIn(Space.System) || undefined,
+      ];
+      const reason = this.ownership.why(slot);
+      const state = { serving: reason === "", reason, damaged: damage !== undefined };
+      return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
+    });
+  }
+
+  /** The node's replicas of these slots, for operators. */
+  states(slots: readonly number[]): CopyState[] {
+    return slots.map((slot) => {
+      const view = this.engine.slot(slot);
+      const { lastEpoch, lastLsn, keys, bytes } = view;
+      const serving = this.ownership.owners.get(slot)?.state === "serving";
+      const salvaged = this.ownership.salvages.report(slot);
+      return { slot, lastEpoch, lastLsn, keys, bytes, unusable: whyUnusable(view), serving, salvaged };
+    });
+  }
+
+  /** For checkers. */
+  view(slot: number) {
+    const owner = this.ownership.owners.get(slot);
+    return {
+      log: this.engine.slot(slot),
+      hasFailed: this.engine.failure !== undefined,
+      highestEpoch: this.ownership.highest(slot),
+      notBeforeMs: this.ownership.notBeforeMs(slot),
+      owner: owner && {
+        epoch: owner.epoch,
+        startLsn: owner.startLsn,
+        canAnswer: owner.canAnswer,
+        isrSeq: owner.inSync.isrSeq,
+        effectiveIsr: owner.inSync.members,
+      },
+    };
+  }
+}
