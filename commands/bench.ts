@@ -38,6 +38,14 @@ const checkFlags: readonly Flag[] = [
   flag("mix WEIGHTS", "check: the weight of each kind of operation; those with -if are conditional", {
     default: DEFAULT_MIX,
   }),
+  flag(
+    "transactions",
+    "check: run transactions on a few keys (--keys: 16, unless given), and check that they are strictly serializable",
+  ),
+  flag(
+    "redis ADDR",
+    "check --transactions: also use this Redis front end; HOST:PORT, or a redis:// or rediss:// URL",
+  ),
   flag("history FILE", "check: write the history to this file, each operation as a line of JSON"),
   flag("verify FILE", "check: check the history in this file; needs no cluster"),
   flag("keep", "check: do not remove the keys of this run"),
@@ -64,6 +72,8 @@ export const benchCommand: Command = {
                 duplicated  a write took effect twice
                 stale       a result was older than an earlier one
                 other       for example, a failed write is visible
+              With --transactions, clients append to lists in transactions over several keys, and it
+              checks that the history is strictly serializable. If not, it shows the shortest cycle.
               It uses its own keys, check-..., and removes them at the end. Exit codes: 0 passed,
               1 violated, 3 no server answered, 6 not shown: a key could not be read or checked
   speed       measures the throughput and latency of writes and reads, in 10 s
@@ -74,6 +84,7 @@ export const benchCommand: Command = {
   examples: [
     "kv bench speed",
     "kv bench check --addr :9666,:9667 --seconds 60 --rate 1000 --history run.jsonl",
+    "kv bench check --transactions --redis :6379 --seconds 60",
     "kv bench check --verify run.jsonl --output json",
     "kv bench crazyloop --addr :9666,:9667 --seconds 60",
     "kv bench sequential",
@@ -86,7 +97,7 @@ export const benchCommand: Command = {
       "seconds N",
       "crazyloop: stop after N seconds; speed: measure for N seconds (default 10); check: run for N seconds " +
         "(default 30). N times --rate may be at most " +
-        "20000000: the history stays in memory until the end",
+        "20000000, or a tenth of that with --transactions: the history stays in memory until the end",
       { min: 1, unitMs: 1000 },
     ),
     flag("interval-ms MS", "crazyloop: pause between two operations", {

@@ -1,7 +1,11 @@
 /** `kv bench check`: runs a workload or reads a saved history, and prints the checker's verdict. */
 
+import { type HistoryLine, HistoryWriter, openHistory } from "./history_file.ts";
 import { type CheckedRun, parseMix, runCheck, type RunOptions } from "./load.ts";
-import { type Context, ExitCode, printResult, UsageError } from "../framework/command.ts";
+import { isTransactionLine } from "./transactions/lines.ts";
+import { reportText } from "./transactions/report.ts";
+import { checkTransactions, verifyTransactions } from "./transactions/run.ts";
+import { type Context, ExitCode, printResult, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { describe } from "../../core/check/history.ts";
 import { lineOf, recordOf, Records } from "../../core/check/records.ts";
@@ -14,13 +18,11 @@ import {
   type Percentiles,
   type RunVerdict,
 } from "../../core/check/verdict.ts";
-import { systemDisk } from "../../core/platform/disk.ts";
-import type { DiskFile } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
-import { fileLines } from "../../core/platform/text_input.ts";
 
-/** The history is in memory until the verdict. This many operations take a few GB. */
+/** The history is in memory until the verdict. This many operations, or transactions, take a few GB. */
 const OPERATIONS_MAX = 20_000_000;
+const TRANSACTIONS_MAX = 2_000_000;
 
 /** Resolves with the exit code. */
 export async function runBenchCheck(context: Context): Promise<number> {
@@ -29,7 +31,17 @@ export async function runBenchCheck(context: Context): Promise<number> {
   if (path !== undefined && flags.text("history") !== undefined) {
     throw new UsageError("--verify reads a history, --history writes one: give one of them");
   }
-  const { records, watched } = path === undefined ? await load(context) : readHistory(path);
+  const saved = path === undefined ? undefined : openHistory(path);
+  if (flags.boolean("transactions") || saved?.first !== undefined && isTransactionLine(saved.first.text)) {
+    refuseTyped(context.typed, ["mix"], (flag) => `${flag} is not for a check of transactions`);
+    const report = saved === undefined
+      ? await checkTransactions(context, paceOf(context, TRANSACTIONS_MAX, "transactions"))
+      : verifyTransactions(saved.lines);
+    printResult(context, report, reportText(report));
+    return EXIT_CODES[report.verdict];
+  }
+  refuseTyped(context.typed, ["redis"], (flag) => `${flag} needs --transactions`);
+  const { records, watched } = saved === undefined ? await load(context) : readHistory(saved.lines);
   io.err(`checking ${records.size} operations`);
   const verdict = judge(records, watched);
   printResult(context, verdictJson(verdict), verdictText(verdict));
@@ -58,19 +70,22 @@ async function load(context: Context): Promise<CheckedRun> {
   }
 }
 
-function runOptions({ flags, config }: Context): RunOptions {
+function paceOf({ flags }: Context, max: number, unit: string): Pick<RunOptions, "rate" | "durationMs"> {
   const rate = Number(flags.required("rate"));
   const seconds = flags.integer("seconds") ?? 30;
-  const operations = rate * seconds;
-  if (operations > OPERATIONS_MAX) {
+  if (rate * seconds > max) {
     throw new UsageError(
-      `${operations} operations are too many: kv can check ${OPERATIONS_MAX}. With --rate ${rate}, give at most ` +
-        `--seconds ${Math.floor(OPERATIONS_MAX / rate)}`,
+      `${rate * seconds} ${unit} are too many: kv can check ${max}. With --rate ${rate}, give at most ` +
+        `--seconds ${Math.floor(max / rate)}`,
     );
   }
+  return { rate, durationMs: seconds * 1000 };
+}
+
+function runOptions(context: Context): RunOptions {
+  const { flags, config } = context;
   return {
-    rate,
-    durationMs: seconds * 1000,
+    ...paceOf(context, OPERATIONS_MAX, "operations"),
     clients: Number(flags.required("clients")),
     keys: Number(flags.required("keys")),
     mix: parseMix(flags.required("mix")),
@@ -199,42 +214,12 @@ function latencyJson(percentiles: Percentiles | undefined): Record<string, numbe
   return { p50: p50Us / 1000, p99: p99Us / 1000, max: maxUs / 1000 };
 }
 
-const BUFFER_CHARACTERS = 1 << 16;
-
-/** Writes the lines of a history to a file, which it empties first. Throws `DiskError`. */
-class HistoryWriter {
-  readonly #file: DiskFile;
-  #buffer = "";
-
-  constructor(path: string) {
-    this.#file = systemDisk.open(path, "if-missing");
-    this.#file.truncate(0);
-  }
-
-  add(line: string): void {
-    this.#buffer += line;
-    if (this.#buffer.length >= BUFFER_CHARACTERS) this.#flush();
-  }
-
-  close(): void {
-    this.#flush();
-    this.#file.close();
-  }
-
-  #flush(): void {
-    this.#file.write(new TextEncoder().encode(this.#buffer), this.#file.sizeBytes());
-    this.#buffer = "";
-  }
-}
-
 /** Throws `KvError` `invalid` for a malformed line. */
-function readHistory(path: string): Partial<CheckedRun> & Pick<CheckedRun, "records"> {
+function readHistory(lines: Iterable<HistoryLine>): Partial<CheckedRun> & Pick<CheckedRun, "records"> {
   const records = new Records();
   const byKey = new Map<string, readonly Told[]>();
   let readyAt = 0;
-  for (const line of fileLines(path)) {
-    const [text, place] = [line.text(), `${path}:${line.number}`];
-    if (text.trim() === "") continue;
+  for (const { text, place } of lines) {
     const told = toldOf(text, place);
     if (told === undefined) {
       records.add(recordOf(text, place));

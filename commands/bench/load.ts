@@ -36,7 +36,7 @@ interface RunContext {
 
 const PROGRESS_MS = 1000;
 /** The last read of a key may have to wait for a failover that has just begun. */
-const LAST_READ_MS = 60_000;
+export const LAST_READ_MS = 60_000;
 const LAST_READS_AT_ONCE = 64;
 const WARM_UP_KEYS = 100;
 /** One in this many clients has a stale reader. */
@@ -110,13 +110,21 @@ function progress(recorder: Recorder, { report }: RunContext): () => void {
 }
 
 /** A write of unknown outcome may still recreate a key later; that cannot be prevented. */
-async function removeAll(client: Client, prefix: string, { report }: RunContext): Promise<void> {
+export async function removeAll(
+  client: Client,
+  prefix: string,
+  { report }: Pick<RunContext, "report">,
+): Promise<void> {
   await client.deleteAll(prefix).catch((error) => {
     report(`not all keys of the run could be removed: ${messageOf(error)}. Try: kv del --prefix ${prefix}`);
   });
 }
 
-async function inParallel(keys: readonly string[], act: (key: string) => Promise<unknown>): Promise<void> {
+/** For the last reads. */
+export async function inParallel<Key>(
+  keys: readonly Key[],
+  act: (key: Key) => Promise<unknown>,
+): Promise<void> {
   const queue = keys.values();
   const work = async () => {
     for (const key of queue) await act(key);

@@ -1,8 +1,9 @@
 /**
  * Runs a real cluster under random faults and membership changes, each process in its own network namespace, while
- * `kv bench check` checks linearizability.
+ * `kv bench check` checks linearizability. A second one checks transactions, also through a Redis front end that stays.
  *
  *     deno task chaos [--minutes 3] [--every 5] [--seed S] [--rate 600] [--data 3] [--standbys 2] [--history FILE]
+ *                     [--transactions 100]
  *
  * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
  */
@@ -26,15 +27,25 @@ export interface ChaosOptions {
   readonly seed: string;
   /** Operations per second. */
   readonly rate: number;
+  /** Transactions per second; 0: none. */
+  readonly transactions: number;
   readonly data: number;
   readonly standbys: number;
-  /** Where the history of operations is to be kept. */
+  /** Where the history of operations is to be kept. That of transactions goes beside it. */
   readonly history?: string | undefined;
 }
 
-export const DEFAULTS: ChaosOptions = { minutes: 3, every: 5, seed: "", rate: 600, data: 3, standbys: 2 };
+export const DEFAULTS: ChaosOptions = {
+  minutes: 3,
+  every: 5,
+  seed: "",
+  rate: 600,
+  transactions: 100,
+  data: 3,
+  standbys: 2,
+};
 
-/** Returns the exit code of the check, and 1 when a kept key is missing; rejects when the cluster does not recover from a fault. */
+/** Returns the exit code of the first check that failed, and 1 when a kept key is missing; rejects when the cluster does not recover from a fault. */
 export async function chaos(network: Network, options: ChaosOptions): Promise<number> {
   const { seed, every, minutes } = options;
   const seconds = Math.ceil(minutes * 60);
@@ -43,31 +54,48 @@ export async function chaos(network: Network, options: ChaosOptions): Promise<nu
   await using world = await World.start(network, folder.path, options);
   const kept = new NumberedKeys(world.observer.client);
   await kept.fill(KEPT_KEYS);
-  await using check = new KvProcess(checkArgs(world.cluster.masterAddresses, seconds, options));
+  await using stack = new AsyncDisposableStack();
+  const checks = await startChecks(stack, world.cluster.masterAddresses.join(), seconds, options);
   const run = new Chaos(world, { seed, everyMs: every * 1000, seconds }, console.log);
   try {
-    await run.run(check);
+    await run.run(checks);
   } finally {
     for (const [kind, count] of [...run.counts].toSorted()) {
       console.log(`${String(count).padStart(5)}  ${kind}`);
     }
     console.log(`${String(run.missed).padStart(5)}  turns without an available target`);
   }
-  const code = await check.ended();
+  const codes = await Promise.all(checks.map((check) => check.ended()));
   for (const group of GROUPS) await world.recovered(group);
-  // The progress on standard error is of interest only when something is wrong.
-  if (code !== 0) console.log(check.err.trimEnd());
-  console.log(`${check.out.trimEnd()}\nexit code of the check: ${code}`);
+  for (const [i, { out, err }] of checks.entries()) {
+    // The progress on standard error is of interest only when something is wrong.
+    if (codes[i] !== 0) console.log(err.trimEnd());
+    console.log(`${out.trimEnd()}\nexit code of the check: ${codes[i]}`);
+  }
   const { count, examples } = await kept.wrong();
   console.log(`${count} of ${KEPT_KEYS} kept keys are missing`, ...examples);
-  return count > 0 ? 1 : code;
+  return count > 0 ? 1 : codes.find((code) => code !== 0) ?? 0;
 }
 
-function checkArgs(masters: readonly string[], seconds: number, { rate, history }: ChaosOptions): string[] {
-  const load = { seconds, rate, clients: CLIENTS, keys: KEYS };
-  const flags = { addr: masters.join(","), ...load, output: "json", "log-level": "warn" };
-  const args = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  return ["bench", "check", ...args, ...(history === undefined ? [] : ["--history", history])];
+async function startChecks(
+  stack: AsyncDisposableStack,
+  addr: string,
+  seconds: number,
+  { rate, transactions, history }: ChaosOptions,
+): Promise<KvProcess[]> {
+  const start = (flags: Record<string, unknown>, ...more: string[]) => {
+    const all = Object.entries({ addr, seconds, clients: CLIENTS, "log-level": "warn", ...flags });
+    const args = all.flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, String(value)]);
+    return stack.use(new KvProcess(["bench", "check", ...args, ...more]));
+  };
+  const single = { rate, keys: KEYS, output: "json", history };
+  if (transactions === 0) return [start(single)];
+  const frontEnd = stack.use(new KvProcess(["redis", "--addr", addr, "--listen", "127.0.0.1:"]));
+  const redis = await frontEnd.ready("redis");
+  return [
+    start(single),
+    start({ rate: transactions, redis, history: history && `${history}.transactions` }, "--transactions"),
+  ];
 }
 
 /** Prints the problems and returns undefined if the arguments are invalid. */
@@ -79,7 +107,7 @@ function optionsOf(args: readonly string[]): ChaosOptions | undefined {
     return false;
   };
   const given = parseArgs([...args], { string: names, unknown });
-  const number = (name: "minutes" | "every" | "rate" | "data" | "standbys") => {
+  const number = (name: "minutes" | "every" | "rate" | "transactions" | "data" | "standbys") => {
     const value = Number(given[name] ?? DEFAULTS[name]);
     if (!(value >= 0)) problems.push(`--${name} ${given[name]} is not a non-negative number`);
     return value;
@@ -89,6 +117,7 @@ function optionsOf(args: readonly string[]): ChaosOptions | undefined {
     every: number("every"),
     seed: String(given.seed ?? crypto.randomUUID().slice(0, 8)),
     rate: number("rate"),
+    transactions: number("transactions"),
     data: number("data"),
     standbys: number("standbys"),
     history: given.history as string | undefined,

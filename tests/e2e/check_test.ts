@@ -29,6 +29,21 @@ Deno.test("kv bench check", async (t) => {
     assertEquals((await runKv(["dump", "--addr", addr])).out.match(/key: check-/g), null);
   });
 
+  await t.step("transactions pass, through transact and a Redis front end, and leave nothing", async () => {
+    const history = `${folder.path}/transactions.jsonl`;
+    const redis = await up.ready("redis");
+    const run = await check("--transactions", "--redis", redis, "--output", "json", "--history", history);
+    assertEquals(run.code, 0, run.out + run.err);
+    const report = JSON.parse(run.out);
+    assertEquals([report.verdict, report.strictlySerializable], ["passed", "yes"]);
+    for (const way of ["transact", "MULTI", "WATCH", "script", "MGET"]) {
+      assert(report.outcomes[way].done > 0, run.out);
+    }
+    const verified = await runKv(["bench", "check", "--verify", history, "--output", "json"]);
+    assertEquals([verified.code, JSON.parse(verified.out)], [0, report], verified.err);
+    assertEquals((await runKv(["dump", "--addr", addr])).out.match(/key: check-/g), null);
+  });
+
   await t.step("a signal ends the load early, and there is a verdict", async () => {
     await using run = new KvProcess(["bench", "check", "--addr", addr, "--seconds", "600", "--keys", "20"]);
     await run.errorLine(/^([2-9]|\d\d+) s: /);

@@ -13,9 +13,18 @@ export type Habit = typeof HABITS[number];
 
 export type WayName = keyof typeof NATIVE_WAYS | keyof typeof REDIS_WAYS;
 
-const WAYS: readonly WayName[] = ["MULTI", "WATCH", "script", "MGET", "command", "get and put", "list"];
+const WAYS: readonly WayName[] = [
+  "transact",
+  "MULTI",
+  "WATCH",
+  "script",
+  "MGET",
+  "command",
+  "get and put",
+  "list",
+];
 /** Every run has one of these. */
-const WRITING_WAYS: readonly WayName[] = ["MULTI", "WATCH", "script"];
+const WRITING_WAYS: readonly WayName[] = ["transact", "MULTI", "WATCH", "script"];
 /** Of the runs in other profiles, this share has transactions, too. */
 const TRANSACTIONS_SHARE = 0.25;
 

@@ -12,6 +12,24 @@ export interface Native {
 
 const textOf = (found: Pick<Versioned, "value"> | undefined) => found && readBinary(found.value);
 
+/** If the function runs again, its reads replace those of the run before. */
+export const transact: Way<Native> = async ({ client, timeoutMs }, attempt) => {
+  await client.transact(async (tx) => {
+    const found = await Promise.all(
+      attempt.steps.map(({ list }) => Promise.all(list.keys.map((key) => tx.get(key)))),
+    );
+    for (const [i, step] of attempt.steps.entries()) {
+      const values = found[i]!.map(textOf);
+      attempt.read(step, values);
+      if (!step.appends) continue;
+      const { key, value, deletes } = attempt.update(step.list, values);
+      tx.put(key, value);
+      if (deletes !== undefined) tx.delete(deletes);
+    }
+  }, { timeoutMs });
+  return true;
+};
+
 /** A get, followed by a conditional put if the step appends. */
 const getAndPut: Way<Native> = async ({ client, timeoutMs }, attempt, random) => {
   const [step] = attempt.steps;
@@ -38,4 +56,4 @@ const list: Way<Native> = async ({ client, timeoutMs }, attempt) => {
 };
 
 /** By name. */
-export const NATIVE_WAYS = { "get and put": getAndPut, list } as const;
+export const NATIVE_WAYS = { transact, "get and put": getAndPut, list } as const;

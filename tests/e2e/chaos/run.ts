@@ -36,12 +36,12 @@ export class Chaos {
     this.#random = new SeededRandom(schedule.seed);
   }
 
-  /** Until the time is over or the check has ended. Rejects when a group does not recover. */
-  async run(check: KvProcess): Promise<void> {
+  /** Until the time is over or a check has ended. Rejects when a group does not recover. */
+  async run(checks: readonly KvProcess[]): Promise<void> {
     const { everyMs, seconds } = this.schedule;
     for (let turn = 1; turn * everyMs < seconds * 1000; turn++) {
       await pause(this.#startMs + turn * everyMs - performance.now());
-      if (check.hasEnded || this.#failure !== undefined) break;
+      if (checks.some(({ hasEnded }) => hasEnded) || this.#failure !== undefined) break;
       // A fork: what one fault draws does not depend on what those before it drew.
       const random = this.#random.fork(`fault ${turn}`);
       const fault = drawFault(random, await this.#scene(seconds * 1000 - turn * everyMs));

@@ -47,6 +47,18 @@ export class ExpiringKeys {
   useNative(by: WorkloadClient, way: keyof typeof NATIVE_WAYS, timeoutMs: number): Promise<void> {
     const { client } = by;
     const textOf = (found: Versioned | undefined) => found === undefined ? null : readBinary(found.value);
+    if (way === "transact") {
+      return this.#use(
+        by,
+        2,
+        (keys) =>
+          client.transact((tx) => Promise.all(keys.map((key) => tx.get(key).then(textOf))), { timeoutMs }),
+        (keys, value, ttlMs) =>
+          client.transact((tx) => Promise.resolve(keys.forEach((key) => tx.put(key, value, { ttlMs }))), {
+            timeoutMs,
+          }),
+      );
+    }
     const read = async (key: string) =>
       way === "list"
         ? (await Array.fromAsync(client.list(key, { timeoutMs })))[0]

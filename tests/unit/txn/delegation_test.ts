@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Space } from "../../../core/keyspace/rows.ts";
+import { fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { UserRights } from "../../../core/ring/users.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
 import type { BatchReply } from "../../../core/txn/batch.ts";
@@ -172,4 +173,16 @@ Deno.test("runs: a command that waits holds back its own connection only", async
   ) as BatchReply;
   const shown = results.map(({ result }) => result?.$case === "done" ? textOf(result.done) : result?.$case);
   assertEquals(shown, ["notDone", "notDone", "ok"]);
+});
+
+Deno.test("delegation: a holder waits for a locked file of a grantor on its own node, without spinning", async () => {
+  const { run, complete, slotOf, nodeOf, stage, client } = await world();
+  await run(client.put("bob", "7"));
+  const node = nodeOf(slotOf("bob"))!;
+  const holder = stage.cluster.slots.find((slot) => slot !== slotOf("bob") && nodeOf(slot) === node)!;
+  const lock = node.program!.storage.lockOf(fnv1a32Binary("bob"));
+  assert(lock.tryWrite());
+  node.clock!.after(50, () => lock.releaseWrite());
+  const { text } = await run(complete(holder, command(["bob"], (context) => numberAt(context, "bob"))));
+  assertEquals([text, stage.cluster.violations], ["7", []]);
 });

@@ -1,0 +1,179 @@
+/** `kv bench check --transactions`: runs contending transactions, or reads a saved history of them, and checks it. */
+
+import type { Context } from "../../framework/command.ts";
+import { stopSignal } from "../../framework/io.ts";
+import { type HistoryLine, HistoryWriter } from "../history_file.ts";
+import { inParallel, LAST_READ_MS, removeAll, type RunOptions } from "../load.ts";
+import type { FrontEndPool } from "./front_end.ts";
+import { lineOfTransaction, transactionOf } from "./lines.ts";
+import { type Attempt, Ledger } from "./ledger.ts";
+import { NATIVE_WAYS, transact } from "./native.ts";
+import { REDIS_WAYS } from "./redis.ts";
+import { clientName, countsText, type Report, Tally } from "./report.ts";
+import { SerializabilityChecker } from "../../../core/check/serializable.ts";
+import type { Client } from "../../../core/client/api.ts";
+import { KvError, messageOf } from "../../../core/platform/errors.ts";
+import { systemClock as clock, systemRandom as random } from "../../../core/platform/system.ts";
+import { printable } from "../../../core/platform/text.ts";
+
+/** Few, so that transactions contend. */
+const DEFAULT_LISTS = 16;
+const PROGRESS_MS = 1000;
+/** A client waits this long after an error, and sleeps no longer at a time, so that it notices a signal. */
+const PAUSE_MS = 100;
+
+type NamedWay = readonly [name: string, run: (attempt: Attempt) => Promise<boolean>];
+
+/** Runs the load, reads every list once more by a new client, and removes the keys. */
+export async function checkTransactions(
+  context: Context,
+  { rate, durationMs }: Pick<RunOptions, "rate" | "durationMs">,
+): Promise<Report> {
+  const { flags, io, typed } = context;
+  const [address, path] = [flags.text("redis"), flags.text("history")];
+  using pool = address === undefined
+    ? undefined
+    : new (await import("./front_end.ts")).FrontEndPool(address, context);
+  const prefix = `check-${random.uuid().slice(0, 8)}`;
+  const clients = await Promise.all(
+    Array.from({ length: flags.integer("clients")! }, () => context.connect()),
+  );
+  await Promise.all(clients.map((client) => client.ring()));
+  // A cluster that cannot run transactions, or a user without rights, fails here with its own error.
+  await clients[0]!.transact((tx) => Promise.resolve(tx.delete(`${prefix}:probe`)));
+  await pool?.checkSameCluster(clients[0]!, `${prefix}:probe`);
+  const writer = path === undefined ? undefined : new HistoryWriter(path);
+  const load = new Load(
+    context,
+    prefix,
+    typed.keys === undefined ? DEFAULT_LISTS : flags.integer("keys")!,
+    writer,
+  );
+  const cancel = clock.every(PROGRESS_MS, () => io.err(load.progress));
+  try {
+    void stopSignal(io, ["SIGINT", "SIGTERM"]).then(() => load.stop());
+    const pace = { everyMs: 1000 * clients.length / rate, untilMs: clock.monotonicMs() + durationMs };
+    await Promise.all(
+      clients.map((client, i) => load.loop(`c${i + 1}`, waysOf(client, context, pool), pace)),
+    );
+    const last = await context.connect();
+    await load.readAll(last);
+    if (!flags.boolean("keep")) await removeAll(last, prefix, { report: (line) => io.err(line) });
+    return load.report();
+  } finally {
+    load.stop();
+    cancel();
+    writer?.close();
+  }
+}
+
+/** Throws `KvError` `invalid` for a malformed line. */
+export function verifyTransactions(lines: Iterable<HistoryLine>): Report {
+  const [checker, tally] = [new SerializabilityChecker(), new Tally()];
+  for (const { text, place } of lines) {
+    const transaction = transactionOf(text, place);
+    if (checker.has(transaction.id)) {
+      throw new KvError("invalid", `${place} repeats transaction ${transaction.id}`);
+    }
+    checker.add(transaction);
+    tally.add(transaction);
+  }
+  return tally.report(checker.anomalies());
+}
+
+/** Each has the same chance, so `transact` is listed twice. */
+function waysOf(
+  client: Client,
+  { config: { timeoutMs } }: Context,
+  pool: FrontEndPool | undefined,
+): NamedWay[] {
+  const native = [...Object.entries(NATIVE_WAYS), ["transact", transact] as const];
+  return [
+    ...native.map((
+      [name, way],
+    ): NamedWay => [name, (attempt) => way({ client, timeoutMs }, attempt, random)]),
+    ...pool === undefined ? [] : Object.entries(REDIS_WAYS).map(([name, way]): NamedWay => [
+      name,
+      (attempt) => pool.use((redis) => way(redis, attempt, random)),
+    ]),
+  ];
+}
+
+/** Closed loops: with few keys, more transactions in flight would only wait for each other. */
+class Load {
+  readonly #startMs = clock.monotonicMs();
+  readonly #tally = new Tally();
+  readonly #ledger: Ledger;
+  #isStopped = false;
+  /** Since the last progress line. */
+  #lastError: string | undefined;
+
+  constructor(
+    private readonly context: Context,
+    prefix: string,
+    lists: number,
+    writer: HistoryWriter | undefined,
+  ) {
+    const nowUs = () => Math.floor(1000 * (clock.monotonicMs() - this.#startMs));
+    this.#ledger = new Ledger(prefix, lists, nowUs, (transaction) => {
+      this.#tally.add(transaction);
+      writer?.add(lineOfTransaction(transaction));
+      return transaction;
+    });
+  }
+
+  /** `12 s: 5000 done, 310 not done, 0 of unknown outcome`, and the latest error. */
+  get progress(): string {
+    const seconds = Math.round((clock.monotonicMs() - this.#startMs) / 1000);
+    const error = this.#lastError === undefined ? "" : `; ${printable(this.#lastError)}`;
+    this.#lastError = undefined;
+    return `${seconds} s: ${countsText(this.#tally.total)}${error}`;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  async loop(
+    name: string,
+    ways: readonly NamedWay[],
+    pace: { everyMs: number; untilMs: number },
+  ): Promise<void> {
+    let nextMs = clock.monotonicMs() + random.number() * pace.everyMs;
+    for (
+      let nowMs = clock.monotonicMs();
+      !this.#isStopped && nowMs < pace.untilMs;
+      nowMs = clock.monotonicMs()
+    ) {
+      if (nowMs < nextMs) {
+        await clock.sleep(Math.min(nextMs - nowMs, PAUSE_MS));
+        continue;
+      }
+      const [way, run] = ways[random.below(ways.length)]!;
+      const { error } = await this.#ledger.run(clientName(name, way), this.#ledger.draw(random), run);
+      if (error !== undefined) this.#lastError = `${way}: ${messageOf(error)}`;
+      nextMs = Math.max(
+        nextMs + pace.everyMs,
+        clock.monotonicMs() + (error === undefined ? -PAUSE_MS : PAUSE_MS),
+      );
+    }
+  }
+
+  async readAll(client: Client): Promise<void> {
+    const { lists } = this.#ledger;
+    this.context.io.err(`reading all ${lists.length} lists again`);
+    const untilMs = clock.monotonicMs() + LAST_READ_MS;
+    const read = (attempt: Attempt) => {
+      const timeoutMs = Math.max(PROGRESS_MS, Math.ceil(untilMs - clock.monotonicMs()));
+      return transact({ client, timeoutMs }, attempt, random);
+    };
+    await inParallel(
+      lists,
+      (list) => this.#ledger.run(clientName("last", "transact"), [{ list, appends: false }], read),
+    );
+  }
+
+  report(): Report {
+    return this.#tally.report(this.#ledger.anomalies());
+  }
+}
