@@ -14,6 +14,7 @@ import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import type { Atomic, Batch, BatchReply } from "../txn/batch.ts";
+import { CONTENDED_MS_MAX } from "../txn/slot.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import { Outcome, TxnReply, TxnRequest } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -21,9 +22,8 @@ import { Outcome, TxnReply, TxnRequest } from "../../proto/gen/kv/v1/kv.ts";
 const HELD_BYTES_MAX = 128 << 20;
 /** The memory of a condition, write or read, beside its key and value. */
 const ENTRY_BYTES = 256;
-/** A read whose keys have not arrived is repeated after this pause, for this long at most. */
+/** A read whose keys have not arrived is repeated after this pause. */
 const READ_PAUSE_MS = 10;
-const READ_WAIT_MS_MAX = 5000;
 /** A transaction stops waiting this long before its deadline, so that its caller still learns that nothing was done. */
 const REPLY_MS = 100;
 
@@ -111,7 +111,7 @@ export class NativeTransactions {
       untilMs,
       isAbandoned,
     };
-    const giveUpMs = Math.min(untilMs, nowMs + READ_WAIT_MS_MAX) - 2 * READ_PAUSE_MS;
+    const giveUpMs = Math.min(untilMs, nowMs + CONTENDED_MS_MAX) - 2 * READ_PAUSE_MS;
     for (let atomic = first;; await this.clock.sleep(READ_PAUSE_MS)) {
       const { outcome, results, age } = await new Promise<BatchReply>((done, failed) =>
         this.transactions.run({ ...batch, commands: [atomic] }, { done, failed })
@@ -124,7 +124,8 @@ export class NativeTransactions {
         return { ...details, outcome: isWrite ? outcome : details.outcome, age };
       }
       if (isWrite || this.clock.monotonicMs() >= giveUpMs) {
-        const message = "a key is at a slot that does not reply (see kv status); nothing was done";
+        const message =
+          "a key is in use by older commands, or is at a slot that does not reply; nothing was done";
         throw new KvError("unavailable", message, { slot: batch.slot });
       }
       atomic = { ...atomic, age: result.notDone.age };

@@ -14,7 +14,7 @@ import type { Batch, BatchWaiter } from "./batch.ts";
 import { ageOf, priorityOf } from "./pins.ts";
 import { Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
-import { isFileFree, type SlotParts } from "./slot.ts";
+import { CONTENDED_MS_MAX, isFileFree, type SlotParts } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -24,7 +24,7 @@ const WAIT_MS = 20;
 const RESERVED_MS = 100;
 /** The keys that a transaction reads after a conflict stay pinned this long, for its commit. */
 const READ_RESERVED_MS = 50;
-/** A transaction waits at its slot this long at most. Then its client sends it again. */
+/** A transaction waits this long for a slot that does not reply. Then its client sends it again. */
 const TRANSACTION_WAIT_MS = 5000;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
@@ -66,7 +66,10 @@ export class BatchJob implements Waiting {
     const { batch, parts: { owner } } = this;
     const waitedMs = nowMs - this.#arrivedMs;
     const isTransaction = batch.kind === "transaction" || batch.kind === "reserve";
-    if (batch.isAbandoned() || nowMs >= batch.untilMs || waitedMs >= TRANSACTION_WAIT_MS) {
+    const isOver = waitedMs >= CONTENDED_MS_MAX ||
+      waitedMs >= TRANSACTION_WAIT_MS &&
+        this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs));
+    if (batch.isAbandoned() || nowMs >= batch.untilMs || isOver) {
       throw this.#timedOut();
     }
     const isLast = !isTransaction && waitedMs >= WAIT_MS;
@@ -230,7 +233,9 @@ export class BatchJob implements Waiting {
 
   #timedOut(): KvError {
     const { slot } = this.batch;
-    const why = this.#misses.length > 0 ? "a key is at a slot that does not reply" : "the node was too busy";
+    const why = this.#misses.length > 0
+      ? "a key is in use by older commands, or is at a slot that does not reply"
+      : "the node was too busy";
     return new KvError(
       "unavailable",
       `slot ${slot} could not run the command in time: ${why}; nothing was done`,

@@ -38,7 +38,7 @@ export interface Delegation {
   /** When it was last recalled, and the oldest priority of all recalls: a younger one must not crowd that out. */
   recalledMs: number;
   priority: number;
-  /** Since when it has been recalled without a pause of a second. */
+  /** Since when it has been recalled without a pause of a second, and without an exchange from its holder. */
   wantedSinceMs: number;
 }
 
@@ -246,7 +246,11 @@ export class Grantor {
       const isOpen = (each: Delegation) => each.holder === holder && each.endLsn === Infinity;
       known(this.#delegations.get(name)?.find(isOpen), "the delegation that ends").endLsn = grant.lsn;
     }
-    for (const name of names) if (!held.has(name)) this.#add(name, holder, grant.lsn);
+    for (const name of names) {
+      if (!held.has(name)) this.#add(name, holder, grant.lsn);
+      // The holder is alive, so whoever waits for the name must keep its pins.
+      for (const each of this.#delegations.get(name)!) each.wantedSinceMs = this.parts.clock.monotonicMs();
+    }
     this.#heard.set(holder, { epoch: grant.id?.epoch ?? 0, atMs: this.parts.clock.monotonicMs() });
     return grant;
   }

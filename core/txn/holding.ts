@@ -176,6 +176,8 @@ export class Holding {
       if (isCrowded || nowMs - atMs >= idleMs) this.#leaveUnlessPinned(name, Infinity);
     }
     if (this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) this.hurry();
+    // A holder that keeps a recalled name for an older command shows that it is alive.
+    if (this.#hasRecalls && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;
     if (inFlight === undefined || nowMs - inFlight.sentMs < inFlight.resendMs) return;
     inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);

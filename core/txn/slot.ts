@@ -39,6 +39,8 @@ export interface SlotParts extends NodeParts {
 
 /** A slot that leaves a request unanswered for this long is taken to be unavailable. */
 export const STUCK_MS = 1000;
+/** A native operation waits this long at most for keys that are merely contended. Its retry would lose its place in the order. */
+export const CONTENDED_MS_MAX = 30_000;
 
 export const NO_MARK: Mark = { epoch: 0, number: 0 };
 

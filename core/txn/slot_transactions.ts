@@ -11,7 +11,7 @@ import { type Delegation, Grantor, isOverdue } from "./grantor.ts";
 import { Holder } from "./holder.ts";
 import type { KeyRange } from "./names.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
-import { type NodeParts, STUCK_MS } from "./slot.ts";
+import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
 import { Waiters, type Waiting } from "./waiters.ts";
 import type { SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -86,10 +86,11 @@ export class SlotTransactions {
   wait(key: RowName, writes: boolean, waiter: NativeWaiter): void {
     const { access, ages, clock, owner: { slot }, pins, waiters } = this.#parts;
     const priority = priorityOf(ages.stamp(), slot);
-    const untilMs = Math.min(waiter.untilMs, clock.monotonicMs() + STUCK_MS);
+    const [claim, sinceMs] = [{ key, slot, name: key, writes }, clock.monotonicMs()];
     const poll = (nowMs: number) => {
-      if (access.acquire({ key, slot, name: key, writes }, priority)) return waiter.resume(priority), true;
-      if (nowMs < untilMs) return false;
+      if (access.acquire(claim, priority)) return waiter.resume(priority), true;
+      const waitMs = access.isStuck(claim, nowMs) ? STUCK_MS : CONTENDED_MS_MAX;
+      if (nowMs < Math.min(waiter.untilMs, sinceMs + waitMs)) return false;
       const holder = access.grantor.delegationOf(key)?.holder;
       const why = holder === undefined
         ? "older transactions need it"
