@@ -45,6 +45,9 @@ const LISTS_MAX = 3;
 /** A watch that was aborted or lost its rights must end within this many steps, and one more for each of its events. */
 const END_STEPS_MAX = 100;
 
+/** A watch may end if a replica stays corrupt, or if the only server that answers belongs to another cluster. */
+const LASTING_ERRORS: readonly (string | undefined)[] = ["damaged", "replaced"];
+
 /** A watch of all keys, and what it has reported so far. */
 interface Watched {
   readonly by: Actor;
@@ -207,8 +210,7 @@ export class Programs {
     watched.isLive = true;
     const error = await this.#follow(watched, new Application(by.world, by.workload.masters));
     watched.isLive = false;
-    // A replica that stays corrupt is the only lasting error here.
-    if (error !== "damaged") {
+    if (!LASTING_ERRORS.includes(error)) {
       by.workload.violated(`the watch of ${by.name} ended by itself: ${error ?? "no error"}`);
     }
   }
@@ -233,7 +235,7 @@ export class Programs {
     for (let i = 0; i < steps() && (end === undefined || application.streams.size > 0); i++) {
       await clock.sleep(300);
     }
-    if (end !== (losesRights ? "forbidden" : "no error") && end !== "damaged") {
+    if (end !== (losesRights ? "forbidden" : "no error") && !LASTING_ERRORS.includes(end)) {
       const cause = losesRights ? "lost its rights" : "was aborted";
       workload.violated(`a watch of ${name} ${cause}, and then: ${end ?? "it did not end"}`);
     }
@@ -270,6 +272,9 @@ export class Programs {
         return undefined;
       } catch (error) {
         if (!(error instanceof PackageError)) throw error;
+        if (watched.events > 0 && /no server of the cluster answers.*another cluster/.test(error.message)) {
+          return "replaced";
+        }
         // A watch cannot start before the client has reached a server once.
         if (error.code !== "unavailable" || watched.events > 0) return error.code;
         await by.world.clock.sleep(100);
