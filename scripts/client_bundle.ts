@@ -11,6 +11,22 @@ import * as client from "../core/client/package.ts";
 const CLIENT = "core/client/package";
 const HEADER = `// Generated from ${CLIENT}.ts by "scripts/build gen". Do not edit.\n`;
 
+/**
+ * Bundled into an ES module by esbuild, CommonJS code cannot load Node's modules unless there is a global `require`. Only
+ * then, and only while it loads, the client provides one: for itself and for grpc-js.
+ */
+const LEND_REQUIRE = `const lendsRequire = (() => {
+  try {
+    require("node:process");
+    return false;
+  } catch {
+    globalThis.require = (name) => process.getBuiltinModule(name);
+    return true;
+  }
+})();
+`;
+const TAKE_REQUIRE_BACK = "if (lendsRequire) delete globalThis.require;\n";
+
 async function bundle(): Promise<string> {
   const external = Object.keys(manifest.dependencies).map((name) => `--external=${name}`);
   const { success, stdout } = await new Deno.Command(Deno.execPath(), {
@@ -29,7 +45,8 @@ const names = Object.keys(client).join(", ");
 const types = Deno.readTextFileSync(`${CLIENT}.d.ts`);
 const files = {
   // Node finds the named exports of a CommonJS file by reading its text. The last line is there for that.
-  "index.cjs": `"use strict";\n${await bundle()}0 && (module.exports = { ${names} });\n`,
+  "index.cjs": `"use strict";\n${LEND_REQUIRE}${await bundle()}${TAKE_REQUIRE_BACK}` +
+    `0 && (module.exports = { ${names} });\n`,
   "index.mjs": `export { ${names} } from "./index.cjs";\n`,
   // The default libraries of tsc lack AsyncDisposable.
   "index.d.cts": '/// <reference lib="esnext.disposable" />\n' + types,

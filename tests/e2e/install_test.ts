@@ -10,7 +10,7 @@ import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts
 import { KvProcess, TempFolder } from "./harness/process.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
-const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2"];
+const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
 const NOBODY = 65534;
 
 const BODY = `
@@ -95,6 +95,11 @@ async function checkClient(source: string, app: string, tools: string, address: 
     const run = (program: string) => output([...runtime, program], app, { KV_ADDR: address, NO_COLOR: "1" });
     const printed = [await run("app.mjs"), await run("app.cjs"), await run("both.cjs")];
     assertEquals(printed, ["42 true\n", "42 true\n", "true\n"], runtime[0]);
+  }
+  for (const [format, bundle] of Object.entries({ esm: "bundle.mjs", cjs: "bundle.cjs" })) {
+    const flags = ["--bundle", "--platform=node", `--format=${format}`, `--outfile=${bundle}`];
+    await output([`${tools}/.bin/esbuild`, "app.mjs", ...flags], app);
+    assertEquals(await output(["node", bundle], app, { KV_ADDR: address, NO_COLOR: "1" }), "42 true\n");
   }
   for (const flags of [[], ["--module", "node16"], ["--module", "preserve"]]) {
     await output([`${tools}/.bin/tsc`, "--strict", "--noEmit", ...flags, "esm.mts", "cjs.cts"], app);
