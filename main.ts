@@ -1,6 +1,6 @@
 /** The entry point of kv. The table of commands is in `commands/program.ts`. */
 
-import { ExitCode } from "./commands/framework/command.ts";
+import { ExitCode, loadFailure } from "./commands/framework/command.ts";
 import { type Io, systemIo } from "./commands/framework/io.ts";
 import { messageOf } from "./core/platform/errors.ts";
 
@@ -12,10 +12,7 @@ async function load() {
   try {
     return await import("./commands/program.ts");
   } catch (error) {
-    systemIo().err(
-      `kv: cannot be loaded: ${messageOf(error)}\n` +
-        "(The first start downloads the libraries in deno.lock from the npm registry. Check the network.)",
-    );
+    systemIo().err(`kv: ${loadFailure(error)}`);
     Deno.exit(ExitCode.other);
   }
 }

@@ -7,6 +7,7 @@ import {
   ExitCode,
   exitCodeOf,
   type Flag,
+  loadFailure,
   type Session,
   UsageError,
 } from "./framework/command.ts";
@@ -122,7 +123,8 @@ export async function program(
   } catch (error) {
     // The reader has seen enough, as in `kv dump | head -1`.
     if (error instanceof Deno.errors.BrokenPipe) return ExitCode.other;
-    io.err(`kv: ${messageOf(error)}`);
+    const isUnloaded = error instanceof TypeError && "code" in error && error.code === "ERR_MODULE_NOT_FOUND";
+    io.err(`kv: ${isUnloaded ? loadFailure(error) : messageOf(error)}`);
     if (error instanceof UsageError) io.err(`Help: ${help}`);
     return exitCodeOf(error);
   }

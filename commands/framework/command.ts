@@ -4,7 +4,7 @@ import { type Io, jsonLine } from "./io.ts";
 import type { Client } from "../../core/client/api.ts";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import type { Config } from "../../core/platform/config.ts";
-import { type ErrorCode, KvError } from "../../core/platform/errors.ts";
+import { type ErrorCode, KvError, messageOf } from "../../core/platform/errors.ts";
 import { parseDuration } from "../../core/platform/quantities.ts";
 import { excerpt } from "../../core/platform/text.ts";
 
@@ -246,4 +246,10 @@ export function exitCodeOf(error: unknown): number {
     return error.fault === "connection-loss" ? ExitCode.unavailable : ExitCode.other;
   }
   return ExitCode.other;
+}
+
+/** The message for a part of kv, or a library, that Deno could not load. */
+export function loadFailure(error: unknown): string {
+  return `cannot be loaded: ${messageOf(error)}\n` +
+    "(The first use of a command downloads the libraries in deno.lock from the npm registry. Check the network.)";
 }

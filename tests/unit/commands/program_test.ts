@@ -2,13 +2,13 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { exitCodeOf, UnfinishedError, UsageError } from "../../../commands/framework/command.ts";
 import { bytesOf, duration, jsonLine, oneLine, oneWord } from "../../../commands/framework/io.ts";
 import { parseCommandLine } from "../../../commands/framework/command_line.ts";
-import { COMMANDS } from "../../../commands/program.ts";
+import { COMMANDS, program } from "../../../commands/program.ts";
 import { splitWords } from "../../../commands/shell/words.ts";
 import { CoordinatorError } from "../../../core/coordination/coordinator.ts";
 import { ConfigError, settingFlags } from "../../../core/platform/config.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { jsonField } from "../../../core/platform/text.ts";
-import { bytes, FakeClient, kv } from "./fake.ts";
+import { bytes, FakeClient, kv, recordingIo } from "./fake.ts";
 
 const client = new FakeClient();
 
@@ -262,4 +262,11 @@ Deno.test("durations are in the largest unit that fits", () => {
     "2 h",
     "1 d",
   ]);
+});
+
+Deno.test("a library that a command cannot load gives exit code 6 and names the network", async () => {
+  const io = recordingIo("");
+  const missing = new URL("./no_such_library.ts", import.meta.url).href;
+  assertEquals(await program(["get", "a"], io, () => import(missing)), 6);
+  assertMatch(io.stderr(), /^kv: cannot be loaded: [^]*Check the network/);
 });
