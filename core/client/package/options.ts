@@ -79,9 +79,9 @@ const READS: readonly Method[] = ["get", "tx.get", "getMany", "list", "count", "
 
 // Both patterns match a name in lower case, with one space between its words.
 const LIKE_TTL =
-  /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|lifetime|lifespan)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
+  /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|life(time|span|\b)|retention|(delete|remove|evict) ?(after|at|in)\b)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
 const LIKE_CONDITION =
-  /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|replace|upsert|when|where)$/;
+  /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|\b(if|unless)\b|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|create|exclusive|replace|upsert|when|where)$/;
 
 /** Warnings that this process has given. The bound is for programs that pass their data as options. */
 const warned = new Set<string>();
