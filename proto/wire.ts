@@ -184,9 +184,19 @@ function varintBytes(value: number): number {
 export class Reader {
   pos = 0;
   readonly len: number;
+  #elements = 0;
 
-  constructor(private readonly buf: Uint8Array) {
+  /** @param elementsMax bounds all repeated fields together, at any depth */
+  constructor(private readonly buf: Uint8Array, private readonly elementsMax = Infinity) {
     this.len = buf.length;
+  }
+
+  /** Called before each element of a repeated field. One of 2 bytes can take a hundred times that in memory. */
+  countElement(): void {
+    if (++this.#elements <= this.elementsMax) return;
+    throw new RangeError(
+      `its repeated fields have more than ${this.elementsMax} elements; send less at once`,
+    );
   }
 
   static create(bytes: Uint8Array): Reader {

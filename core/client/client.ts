@@ -29,7 +29,7 @@ import { fill } from "./fill.ts";
 import { count, list, type ListContext } from "./lists.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
-import { isTicket } from "./lock/ticket.ts";
+import { isTicket } from "../ring/tickets.ts";
 import { type Answer, Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";

@@ -127,7 +127,7 @@ async function nextPages(
 export async function count(context: ListContext, range: Range): Promise<number> {
   const deadlineMs = deadlineOf(context);
   const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  const query = { ...range, limit: 0, keysOnly: true };
+  const query = { ...range, limit: 0, keysOnly: true, withoutWaiters: true };
   const { parts, failure } = await askOwners(context, kv.count, query, [...ring.slots.keys()], deadlineMs);
   if (failure !== undefined) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);

@@ -75,7 +75,10 @@ export class Lists {
     await this.#confirm(asked);
     const counts = new Map<number, number>();
     for (const slot of asked.slots) {
-      asked.attempt(slot, () => counts.set(slot, this.engine.countKeys(slot, from, until)));
+      asked.attempt(
+        slot,
+        () => counts.set(slot, this.engine.countKeys(slot, from, until, request.withoutWaiters)),
+      );
     }
     const refused = this.#checkLeases(asked);
     let keys = 0;

@@ -7,6 +7,7 @@ import { readBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { type Caller, type Clock, type Incoming, MEMBER, type Replies } from "../platform/ports.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
+import { REQUEST_ELEMENTS_MAX } from "../rpc/messages.ts";
 import type { Executor, Reader, Writer } from "./executor.ts";
 import { OperationMetrics } from "./operation_metrics.ts";
 import {
@@ -19,6 +20,7 @@ import {
   TxnReply,
   TxnRequest,
 } from "../../proto/gen/kv/v1/kv.ts";
+import { Reader as WireReader } from "../../proto/wire.ts";
 
 const EMPTY = new Uint8Array(0);
 
@@ -334,7 +336,7 @@ function bytesOf({ value, error }: Reply): number {
 function transactionOf({ value, condition, ttlMs }: Operation, { access }: TransactionCommand): TxnRequest {
   let request: TxnRequest;
   try {
-    request = TxnRequest.decode(value);
+    request = TxnRequest.decode(new WireReader(value, REQUEST_ELEMENTS_MAX));
   } catch (error) {
     throw new KvError("invalid", `the operation's value is not a TxnRequest: ${messageOf(error)}`);
   }

@@ -5,6 +5,10 @@ import type { Method } from "../platform/ports.ts";
 import { AdminDefinition } from "../../proto/gen/kv/v1/admin.ts";
 import { DatabasesDefinition } from "../../proto/gen/kv/v1/databases.ts";
 import { KVDefinition, RoutingDefinition } from "../../proto/gen/kv/v1/kv.ts";
+import { Reader } from "../../proto/wire.ts";
+
+/** The most elements of a request's repeated fields, in all. The largest transaction has 30,000. */
+export const REQUEST_ELEMENTS_MAX = 100_000;
 
 export const kv = methodsOf(KVDefinition);
 export const routing = methodsOf(RoutingDefinition);
@@ -13,7 +17,7 @@ export const admin = methodsOf(AdminDefinition);
 
 interface Codec<M> {
   encode(message: M): { finish(): Uint8Array };
-  decode(bytes: Uint8Array): M;
+  decode(input: Uint8Array | Reader): M;
 }
 
 interface MethodDefinition {
@@ -38,14 +42,17 @@ type MethodsOf<S extends ServiceDefinition> = {
 };
 
 /** The methods of a generated service, by their names. */
-export function methodsOf<S extends ServiceDefinition>(service: S): MethodsOf<S> {
+export function methodsOf<S extends ServiceDefinition>(
+  service: S,
+  elementsMax = REQUEST_ELEMENTS_MAX,
+): MethodsOf<S> {
   const methods = Object.entries(service.methods).map(([key, definition]) => {
     const { requestType: request, responseType: reply } = definition;
     const method: Method<unknown, unknown> = {
       path: `/${service.fullName}/${definition.name}`,
       requestStream: definition.requestStream,
       encodeRequest: (message) => request.encode(message).finish(),
-      decodeRequest: (bytes) => request.decode(bytes),
+      decodeRequest: (bytes) => request.decode(new Reader(bytes, elementsMax)),
       encodeReply: (message) => reply.encode(message).finish(),
       decodeReply: (bytes) => reply.decode(bytes),
     };

@@ -5,6 +5,9 @@ import { HealthDefinition } from "../../proto/gen/grpc/health/v1/health.ts";
 import { ClusterDefinition } from "../../proto/gen/kv/v1/cluster.ts";
 import { RedisDefinition } from "../../proto/gen/kv/v1/redis.ts";
 
-export const cluster = methodsOf(ClusterDefinition);
-export const redis = methodsOf(RedisDefinition);
+/** More than the commands of the longest MULTI that fits into a message. */
+const REDIS_ELEMENTS_MAX = 600_000;
+
+export const cluster = methodsOf(ClusterDefinition, Infinity);
+export const redis = methodsOf(RedisDefinition, REDIS_ELEMENTS_MAX);
 export const health = methodsOf(HealthDefinition);

@@ -485,9 +485,10 @@ export class Engine {
   }
 
   /** Counts the keys in [from, until). Throws like {@link keysFrom}. */
-  countKeys(slot: number, from: string, until: string): number {
+  countKeys(slot: number, from: string, until: string, withoutTickets = false): number {
     const { order } = this.#ordered(slot);
-    return Math.max(0, order.countFrom(from) - (until === "" ? 0 : order.countFrom(until)));
+    const all = Math.max(0, order.countFrom(from) - (until === "" ? 0 : order.countFrom(until)));
+    return withoutTickets ? all - order.countTickets(from, until) : all;
   }
 
   sessions(slot: number): ClientSessions {

@@ -6,7 +6,7 @@ import { methodsOf } from "../rpc/messages.ts";
 import type { Ages } from "./pins.ts";
 import { DelegationDefinition, type SlotMessage, type SlotMessages } from "../../proto/gen/kv/v1/txn.ts";
 
-export const delegation = methodsOf(DelegationDefinition);
+export const delegation = methodsOf(DelegationDefinition, Infinity);
 
 /** Small messages of one turn share a frame up to this size. A larger one goes alone. */
 const FRAME_BYTES = 256 << 10;

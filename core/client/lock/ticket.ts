@@ -14,19 +14,10 @@ import { bytesFromBinary, bytesFromText, readBinary } from "../../platform/bytes
 import type { KvError } from "../../platform/errors.ts";
 import type { Cancel } from "../../platform/ports.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import { isTicket, TICKET_MARKER, TICKET_SUFFIX_BYTES } from "../../ring/tickets.ts";
 
-const MARKER = "\xffwaiter\xff";
-const SUFFIX_BYTES = 20;
-/** A ticket is this much longer than the lock's name. */
-export const TICKET_EXTRA_BYTES = MARKER.length + SUFFIX_BYTES;
 /** A ticket has the lock's TTL, within these bounds. A crashed waiter blocks the queue for that long. */
 const TTL_MS = { min: 1000, max: 5000 };
-
-/** Whether the key is a ticket of any lock. Lists, watches and backups leave those out. */
-export function isTicket(key: Uint8Array): boolean {
-  const at = key.length - TICKET_EXTRA_BYTES;
-  return at > 0 && key[at] === 0xff && readBinary(key, at, at + MARKER.length) === MARKER;
-}
 
 /** The ticket of one claim. It exists on the servers between `enter` and `leave`. */
 export class Ticket {
@@ -40,7 +31,7 @@ export class Ticket {
   #cancelRenewal: Cancel = () => {};
 
   constructor(private readonly context: LockContext, private readonly claim: Claim) {
-    this.#prefix = readBinary(bytesFromText(claim.name)) + MARKER;
+    this.#prefix = readBinary(bytesFromText(claim.name)) + TICKET_MARKER;
     this.#ttlMs = Math.min(Math.max(claim.ttlMs, TTL_MS.min), TTL_MS.max);
   }
 
@@ -51,7 +42,7 @@ export class Ticket {
     const { slot, msn } = await this.#slot(signal);
     const id = Array.from(random.bytes(7), (byte) => byte.toString(16).padStart(2, "0")).join("");
     const candidate = (i: number) =>
-      this.#prefix + id + i.toString(16).padStart(SUFFIX_BYTES - id.length, "0");
+      this.#prefix + id + i.toString(16).padStart(TICKET_SUFFIX_BYTES - id.length, "0");
     let i = 0;
     while (slotOf(fnv1a32Binary(candidate(i)), msn) !== slot) i++;
     const key = this.#key = bytesFromBinary(candidate(i));
@@ -83,7 +74,7 @@ export class Ticket {
 
   async #slot(signal: AbortSignal): Promise<{ readonly slot: number; readonly msn: number }> {
     const { settings: { msn } } = await this.context.store.ring({ timeoutMs: this.claim.timeoutMs, signal });
-    return { slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -MARKER.length)), msn), msn };
+    return { slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -TICKET_MARKER.length)), msn), msn };
   }
 
   /** The put has no condition: a waiter whose ticket expired during a pause gets its place back. */

@@ -6,7 +6,7 @@
  * only if decoding can produce it, so two different strings never name the same key.
  */
 
-import { isTicket } from "../lock/ticket.ts";
+import { isTicket } from "../../ring/tickets.ts";
 import { describe, invalid, tagOf } from "./errors.ts";
 
 const ESCAPE_BASE = 0xdc00;

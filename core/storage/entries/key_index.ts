@@ -273,6 +273,11 @@ export class Places {
     return this.#keys.compare(this.#f64(row, KEY_AT), this.keyBytes(row), key);
   }
 
+  /** Whether the row's key has `part` at this offset. The part must end within the key. */
+  hasAt(row: number, offset: number, part: string): boolean {
+    return this.#keys.compare(this.#f64(row, KEY_AT) + offset, part.length, part) === 0;
+  }
+
   /** Where the row's key is stored, for {@link copyKeys}. The address stays readable after the row is released. */
   keyAddress(row: number): number {
     return this.#f64(row, KEY_AT);

@@ -1,6 +1,7 @@
 /** The sorted index of a slot's keys, for lists, counts and watches. */
 
 import { assert } from "../../platform/assert.ts";
+import { TICKET_EXTRA_BYTES, TICKET_MARKER } from "../../ring/tickets.ts";
 import type { KeyIndex, Places } from "./key_index.ts";
 import { inSteps, sortRows, STEP_ROWS, type Steps } from "./key_sort.ts";
 
@@ -40,6 +41,8 @@ export class KeyOrder {
   #backlog: Backlog | undefined;
   /** The sorted rows are in the blocks, so keys can be inserted. */
   #isFilled = false;
+  /** The rows in the blocks whose keys are tickets of lock waiters. */
+  readonly #tickets = new Set<number>();
   private readonly places: Places;
 
   constructor(private readonly index: KeyIndex) {
@@ -90,7 +93,13 @@ export class KeyOrder {
       if (changed.size > 0 && changed.has(row)) continue;
       if (block.size === BUILT_BLOCK_ROWS) this.#blocks.push(block = newBlock(this.places.key(row)));
       block.rows[block.size++] = row;
+      this.#noteTicket(row);
     }
+  }
+
+  #noteTicket(row: number): void {
+    const at = this.places.keyBytes(row) - TICKET_EXTRA_BYTES;
+    if (at > 0 && this.places.hasAt(row, at, TICKET_MARKER)) this.#tickets.add(row);
   }
 
   /** Adds a new key of the slot. Its row must already hold it. */
@@ -110,11 +119,13 @@ export class KeyOrder {
     }
     block.rows.copyWithin(place + 1, place, block.size++);
     block.rows[place] = row;
+    this.#noteTicket(row);
   }
 
   /** Removes a key of the slot. */
   delete(key: string, row: number): void {
     if (!this.#isFilled && this.#backlog === undefined) return;
+    this.#tickets.delete(row);
     this.#backlog?.changed.add(row);
     if (this.#backlog?.added.delete(row)) return;
     const at = this.#blockOf(key);
@@ -144,6 +155,17 @@ export class KeyOrder {
     const first = this.#blockOf(from);
     let count = -this.#placeIn(first, from);
     for (let at = first; at < this.#blocks.length; at++) count += this.#blocks[at]!.size;
+    return count;
+  }
+
+  /** Counts the tickets of lock waiters in [from, until). */
+  countTickets(from: string, until: string): number {
+    let count = 0;
+    for (const row of this.#tickets) {
+      if (this.places.compare(row, from) >= 0 && (until === "" || this.places.compare(row, until) < 0)) {
+        count++;
+      }
+    }
     return count;
   }
 

@@ -239,3 +239,20 @@ Deno.test("lists: a page holds at most one value of the largest size", async () 
   assertEquals(await walk(), [["a"], ["b"], ["c"]]);
   await engine.close();
 });
+
+Deno.test("lists: a count leaves out lock waiters on request, whenever they came", async () => {
+  const ticket = (name: string) => `${name}\xffwaiter\xff${"0".repeat(20)}`;
+  const { engine, count } = await listing(10, ["a", ticket("a"), ticket("b"), "c".repeat(40)]);
+  const counts = async (range: Partial<ListRequest> = {}) => [
+    (await count(range)).keys,
+    (await count({ ...range, withoutWaiters: true })).keys,
+  ];
+  assertEquals(await counts(), [4, 2]);
+  await written(engine, () => put(engine, 1, ticket("c"), ""));
+  assertEquals(await counts(), [5, 2]);
+  assertEquals(await counts({ from: bytesOf("b"), until: bytesOf("c") }), [1, 0]);
+  await written(engine, () => remove(engine, 1, ticket("c")));
+  await written(engine, () => put(engine, 1, "d", ""));
+  assertEquals(await counts(), [5, 3]);
+  await engine.close();
+});

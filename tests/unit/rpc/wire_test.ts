@@ -2,6 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import protobuf from "protobufjs";
+import { kv, REQUEST_ELEMENTS_MAX } from "../../../core/rpc/messages.ts";
 import { Reader, Writer } from "../../../proto/wire.ts";
 import { ErrorDetail, ListRequest, PutRequest } from "../../../proto/gen/kv/v1/kv.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -123,4 +124,14 @@ Deno.test("wire: the writer refuses an integer that does not fit, instead of wri
       assertThrows(() => new Writer()[type](value), RangeError, "out of range");
     }
   }
+});
+
+Deno.test("a request with too many elements is refused, packed or not", () => {
+  const repeated = (tag: number, count: number) => new Uint8Array(2 * count).map((_, i) => i % 2 ? 0 : tag);
+  const most = REQUEST_ELEMENTS_MAX;
+  assertEquals(kv.operate.decodeRequest(repeated(0x0a, most)).operations.length, most);
+  assertThrows(() => kv.operate.decodeRequest(repeated(0x0a, most + 1)), RangeError, "elements");
+  assertThrows(() => kv.watch.decodeRequest(repeated(0x1a, most + 1)), RangeError, "elements");
+  const packed = Writer.create().uint32(0x0a).bytes(new Uint8Array(most + 1)).finish();
+  assertThrows(() => kv.list.decodeRequest(packed), RangeError, "elements");
 });

@@ -59,6 +59,7 @@ export const Status = {
             break;
           }
 
+          reader.countElement();
           message.details.push(Any.decode(reader, reader.uint32()));
           continue;
       }

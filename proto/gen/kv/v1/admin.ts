@@ -228,6 +228,7 @@ export const CopiesRequest = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -236,6 +237,7 @@ export const CopiesRequest = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -276,6 +278,7 @@ export const CopiesReply = {
             break;
           }
 
+          reader.countElement();
           message.copies.push(CopyState.decode(reader, reader.uint32()));
           continue;
       }
@@ -467,6 +470,7 @@ export const SalvageReport = {
             break;
           }
 
+          reader.countElement();
           message.lost.push(reader.bytes());
           continue;
         case 7:
@@ -520,6 +524,7 @@ export const ForceOwnerRequest = {
             break;
           }
 
+          reader.countElement();
           message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
           continue;
         case 2:

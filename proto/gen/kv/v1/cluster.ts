@@ -411,6 +411,7 @@ export const InspectReply = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.unusable.push(reader.uint32());
 
             continue;
@@ -419,6 +420,7 @@ export const InspectReply = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.unusable.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -429,6 +431,7 @@ export const InspectReply = {
           break;
         case 4:
           if (tag === 32) {
+            reader.countElement();
             message.unconfirmed.push(reader.uint32());
 
             continue;
@@ -437,6 +440,7 @@ export const InspectReply = {
           if (tag === 34) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.unconfirmed.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -512,6 +516,7 @@ export const GiveUpRequest = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -520,6 +525,7 @@ export const GiveUpRequest = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -530,6 +536,7 @@ export const GiveUpRequest = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.epochs.push(reader.uint64());
 
             continue;
@@ -538,6 +545,7 @@ export const GiveUpRequest = {
           if (tag === 26) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.epochs.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -696,6 +704,7 @@ export const ProposeRequest = {
             break;
           }
 
+          reader.countElement();
           message.proposals.push(Proposal.decode(reader, reader.uint32()));
           continue;
       }
@@ -740,6 +749,7 @@ export const ProposeReply = {
             break;
           }
 
+          reader.countElement();
           message.refused.push(RefusedProposal.decode(reader, reader.uint32()));
           continue;
       }
@@ -930,6 +940,7 @@ export const MayDeleteRequest = {
             break;
           }
 
+          reader.countElement();
           message.copies.push(OldCopy.decode(reader, reader.uint32()));
           continue;
       }
@@ -1017,6 +1028,7 @@ export const MayDeleteReply = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -1025,6 +1037,7 @@ export const MayDeleteReply = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -1143,6 +1156,7 @@ export const ReplicateBatch = {
             break;
           }
 
+          reader.countElement();
           message.queries.push(SlotQuery.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -1150,6 +1164,7 @@ export const ReplicateBatch = {
             break;
           }
 
+          reader.countElement();
           message.begins.push(SlotBegin.decode(reader, reader.uint32()));
           continue;
         case 7:
@@ -1161,6 +1176,7 @@ export const ReplicateBatch = {
           continue;
         case 8:
           if (tag === 64) {
+            reader.countElement();
             message.committedSlots.push(reader.uint32());
 
             continue;
@@ -1169,6 +1185,7 @@ export const ReplicateBatch = {
           if (tag === 66) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.committedSlots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -1179,6 +1196,7 @@ export const ReplicateBatch = {
           break;
         case 9:
           if (tag === 72) {
+            reader.countElement();
             message.committedLsns.push(reader.uint64());
 
             continue;
@@ -1187,6 +1205,7 @@ export const ReplicateBatch = {
           if (tag === 74) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.committedLsns.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -1286,6 +1305,7 @@ export const Heartbeat = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -1294,6 +1314,7 @@ export const Heartbeat = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -1304,6 +1325,7 @@ export const Heartbeat = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.epochs.push(reader.uint64());
 
             continue;
@@ -1312,6 +1334,7 @@ export const Heartbeat = {
           if (tag === 26) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.epochs.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -1322,6 +1345,7 @@ export const Heartbeat = {
           break;
         case 4:
           if (tag === 32) {
+            reader.countElement();
             message.committedLsns.push(reader.uint64());
 
             continue;
@@ -1330,6 +1354,7 @@ export const Heartbeat = {
           if (tag === 34) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.committedLsns.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -1354,6 +1379,7 @@ export const Heartbeat = {
           continue;
         case 7:
           if (tag === 57) {
+            reader.countElement();
             message.clocksMs.push(reader.double());
 
             continue;
@@ -1362,6 +1388,7 @@ export const Heartbeat = {
           if (tag === 58) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.clocksMs.push(reader.double());
             }
             reader.expectEnd(end2);
@@ -1604,6 +1631,7 @@ export const SnapshotBegin = {
             break;
           }
 
+          reader.countElement();
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
       }
@@ -1708,6 +1736,7 @@ export const ReplicateReply = {
             break;
           }
 
+          reader.countElement();
           message.positions.push(SlotPosition.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -1722,6 +1751,7 @@ export const ReplicateReply = {
             break;
           }
 
+          reader.countElement();
           message.refusals.push(SlotRefusal.decode(reader, reader.uint32()));
           continue;
       }
@@ -1781,6 +1811,7 @@ export const HeartbeatReply = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.refusedSlots.push(reader.uint32());
 
             continue;
@@ -1789,6 +1820,7 @@ export const HeartbeatReply = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.refusedSlots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -1799,6 +1831,7 @@ export const HeartbeatReply = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.refusedEpochs.push(reader.uint64());
 
             continue;
@@ -1807,6 +1840,7 @@ export const HeartbeatReply = {
           if (tag === 26) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.refusedEpochs.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -1817,6 +1851,7 @@ export const HeartbeatReply = {
           break;
         case 4:
           if (tag === 32) {
+            reader.countElement();
             message.releasedSlots.push(reader.uint32());
 
             continue;
@@ -1825,6 +1860,7 @@ export const HeartbeatReply = {
           if (tag === 34) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.releasedSlots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -2051,6 +2087,7 @@ export const SlotPosition = {
           continue;
         case 6:
           if (tag === 48) {
+            reader.countElement();
             message.runEpochs.push(reader.uint64());
 
             continue;
@@ -2059,6 +2096,7 @@ export const SlotPosition = {
           if (tag === 50) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.runEpochs.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -2069,6 +2107,7 @@ export const SlotPosition = {
           break;
         case 7:
           if (tag === 56) {
+            reader.countElement();
             message.runLsns.push(reader.uint64());
 
             continue;
@@ -2077,6 +2116,7 @@ export const SlotPosition = {
           if (tag === 58) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.runLsns.push(reader.uint64());
             }
             reader.expectEnd(end2);

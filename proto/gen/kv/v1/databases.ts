@@ -109,6 +109,7 @@ export const ScanRequest = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -117,6 +118,7 @@ export const ScanRequest = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -208,6 +210,7 @@ export const ScanReply = {
             break;
           }
 
+          reader.countElement();
           message.keys.push(reader.bytes());
           continue;
         case 2:
@@ -268,6 +271,7 @@ export const SizesRequest = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -276,6 +280,7 @@ export const SizesRequest = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -337,6 +342,7 @@ export const SizesReply = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.keys.push(reader.uint64());
 
             continue;
@@ -345,6 +351,7 @@ export const SizesReply = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.keys.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -355,6 +362,7 @@ export const SizesReply = {
           break;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.expiring.push(reader.uint64());
 
             continue;
@@ -363,6 +371,7 @@ export const SizesReply = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.expiring.push(reader.uint64());
             }
             reader.expectEnd(end2);
@@ -410,6 +419,7 @@ export const FillRequest = {
             break;
           }
 
+          reader.countElement();
           message.rows.push(FilledRow.decode(reader, reader.uint32()));
           continue;
       }

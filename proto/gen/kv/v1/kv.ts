@@ -296,7 +296,11 @@ export interface ListRequest {
   /** Omit the values. */
   keysOnly: boolean;
   /** Include the keys that hold a Redis collection, with their type and without a value. */
-  types?: boolean | undefined;
+  types?:
+    | boolean
+    | undefined;
+  /** Count only: leave out the keys that hold a place in the queue of a lock. */
+  withoutWaiters?: boolean | undefined;
 }
 
 export interface ListedEntry {
@@ -1245,6 +1249,7 @@ export const TxnRequest = {
             break;
           }
 
+          reader.countElement();
           message.conditions.push(KeyCondition.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -1252,6 +1257,7 @@ export const TxnRequest = {
             break;
           }
 
+          reader.countElement();
           message.writes.push(TxnWrite.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -1259,6 +1265,7 @@ export const TxnRequest = {
             break;
           }
 
+          reader.countElement();
           message.reads.push(reader.bytes());
           continue;
         case 4:
@@ -1452,6 +1459,7 @@ export const TxnReply = {
             break;
           }
 
+          reader.countElement();
           message.failed.push(FailedCondition.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -1459,6 +1467,7 @@ export const TxnReply = {
             break;
           }
 
+          reader.countElement();
           message.values.push(GetReply.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -1738,6 +1747,7 @@ export const OperationBatch = {
             break;
           }
 
+          reader.countElement();
           message.operations.push(Operation.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -1902,6 +1912,7 @@ export const ReplyBatch = {
             break;
           }
 
+          reader.countElement();
           message.replies.push(Reply.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -1920,7 +1931,15 @@ export const ReplyBatch = {
 };
 
 function createBaseListRequest(): ListRequest {
-  return { slots: [], from: _m0.EMPTY_BYTES, until: _m0.EMPTY_BYTES, limit: 0, keysOnly: false, types: undefined };
+  return {
+    slots: [],
+    from: _m0.EMPTY_BYTES,
+    until: _m0.EMPTY_BYTES,
+    limit: 0,
+    keysOnly: false,
+    types: undefined,
+    withoutWaiters: undefined,
+  };
 }
 
 export const ListRequest = {
@@ -1945,6 +1964,9 @@ export const ListRequest = {
     if (message.types !== undefined) {
       writer.uint32(48).bool(message.types);
     }
+    if (message.withoutWaiters !== undefined) {
+      writer.uint32(56).bool(message.withoutWaiters);
+    }
     return writer;
   },
 
@@ -1957,6 +1979,7 @@ export const ListRequest = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -1965,6 +1988,7 @@ export const ListRequest = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -2007,6 +2031,13 @@ export const ListRequest = {
           }
 
           message.types = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.withoutWaiters = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -2130,6 +2161,7 @@ export const ListReply = {
             break;
           }
 
+          reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -2144,6 +2176,7 @@ export const ListReply = {
             break;
           }
 
+          reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
@@ -2188,6 +2221,7 @@ export const CountReply = {
             break;
           }
 
+          reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
@@ -2262,6 +2296,7 @@ export const WatchRequest = {
             break;
           }
 
+          reader.countElement();
           message.places.push(WatchPlace.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -2398,6 +2433,7 @@ export const WatchReply = {
             break;
           }
 
+          reader.countElement();
           message.news.push(SlotNews.decode(reader, reader.uint32()));
           continue;
       }
@@ -2448,6 +2484,7 @@ export const SlotNews = {
             break;
           }
 
+          reader.countElement();
           message.changes.push(Change.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -2629,6 +2666,7 @@ export const Stretch = {
             break;
           }
 
+          reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
       }
@@ -2665,6 +2703,7 @@ export const DumpRequest = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -2673,6 +2712,7 @@ export const DumpRequest = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -2784,6 +2824,7 @@ export const DumpPage = {
             break;
           }
 
+          reader.countElement();
           message.entries.push(DumpEntry.decode(reader, reader.uint32()));
           continue;
       }
@@ -3481,6 +3522,7 @@ export const MismatchStatus = {
             break;
           }
 
+          reader.countElement();
           message.wrong.push(NodeRef.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -3656,6 +3698,7 @@ export const StatusReply = {
             break;
           }
 
+          reader.countElement();
           message.slots.push(SlotStatus.decode(reader, reader.uint32()));
           continue;
         case 8:
@@ -3684,6 +3727,7 @@ export const StatusReply = {
             break;
           }
 
+          reader.countElement();
           message.followers.push(FollowerStatus.decode(reader, reader.uint32()));
           continue;
         case 12:
@@ -3705,6 +3749,7 @@ export const StatusReply = {
             break;
           }
 
+          reader.countElement();
           message.masters.push(reader.string());
           continue;
         case 15:
@@ -3712,6 +3757,7 @@ export const StatusReply = {
             break;
           }
 
+          reader.countElement();
           message.mismatches.push(MismatchStatus.decode(reader, reader.uint32()));
           continue;
         case 16:
@@ -3723,6 +3769,7 @@ export const StatusReply = {
           continue;
         case 17:
           if (tag === 136) {
+            reader.countElement();
             message.aside.push(reader.uint32());
 
             continue;
@@ -3731,6 +3778,7 @@ export const StatusReply = {
           if (tag === 138) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.aside.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -3830,6 +3878,7 @@ export const WaitingKeys = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -3838,6 +3887,7 @@ export const WaitingKeys = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -3848,6 +3898,7 @@ export const WaitingKeys = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.holders.push(reader.uint32());
 
             continue;
@@ -3856,6 +3907,7 @@ export const WaitingKeys = {
           if (tag === 26) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.holders.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -3869,6 +3921,7 @@ export const WaitingKeys = {
             break;
           }
 
+          reader.countElement();
           message.named.push(WaitingKey.decode(reader, reader.uint32()));
           continue;
       }
@@ -3986,6 +4039,7 @@ export const Traffic = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.reads.push(reader.uint32());
 
             continue;
@@ -3994,6 +4048,7 @@ export const Traffic = {
           if (tag === 18) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.reads.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -4004,6 +4059,7 @@ export const Traffic = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.writes.push(reader.uint32());
 
             continue;
@@ -4012,6 +4068,7 @@ export const Traffic = {
           if (tag === 26) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.writes.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -4022,6 +4079,7 @@ export const Traffic = {
           break;
         case 4:
           if (tag === 33) {
+            reader.countElement();
             message.slowMs.push(reader.double());
 
             continue;
@@ -4030,6 +4088,7 @@ export const Traffic = {
           if (tag === 34) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slowMs.push(reader.double());
             }
             reader.expectEnd(end2);

@@ -197,6 +197,7 @@ export const RedisRequests = {
             break;
           }
 
+          reader.countElement();
           message.requests.push(RedisRequest.decode(reader, reader.uint32()));
           continue;
       }
@@ -333,6 +334,7 @@ export const RedisEvents = {
             break;
           }
 
+          reader.countElement();
           message.events.push(RedisEvent.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -526,6 +528,7 @@ export const RedisBatch = {
             break;
           }
 
+          reader.countElement();
           message.units.push(RedisUnit.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -584,6 +587,7 @@ export const Subscriptions = {
             break;
           }
 
+          reader.countElement();
           message.subscriptions.push(Subscription.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -702,6 +706,7 @@ export const Census = {
             break;
           }
 
+          reader.countElement();
           message.names.push(reader.bytes());
           continue;
         case 3:
@@ -845,6 +850,7 @@ export const RedisUnit = {
             break;
           }
 
+          reader.countElement();
           message.calls.push(RedisCall.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -873,6 +879,7 @@ export const RedisUnit = {
             break;
           }
 
+          reader.countElement();
           message.watched.push(KeyPosition.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -880,6 +887,7 @@ export const RedisUnit = {
             break;
           }
 
+          reader.countElement();
           message.scripts.push(reader.bytes());
           continue;
         case 7:
@@ -1030,6 +1038,7 @@ export const KeyPositions = {
             break;
           }
 
+          reader.countElement();
           message.keys.push(KeyPosition.decode(reader, reader.uint32()));
           continue;
       }
@@ -1073,6 +1082,7 @@ export const Completion = {
             break;
           }
 
+          reader.countElement();
           message.replies.push(reader.bytes());
           continue;
         case 2:
@@ -1134,6 +1144,7 @@ export const BlockedOn = {
             break;
           }
 
+          reader.countElement();
           message.keys.push(KeyPosition.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -1148,6 +1159,7 @@ export const BlockedOn = {
             break;
           }
 
+          reader.countElement();
           message.retry.push(reader.bytes());
           continue;
       }

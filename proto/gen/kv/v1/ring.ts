@@ -543,6 +543,7 @@ export const SlotRun = {
             break;
           }
 
+          reader.countElement();
           message.isr.push(NodeRef.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -564,6 +565,7 @@ export const SlotRun = {
             break;
           }
 
+          reader.countElement();
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
       }
@@ -730,6 +732,7 @@ export const ForcedOwner = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
 
             continue;
@@ -738,6 +741,7 @@ export const ForcedOwner = {
           if (tag === 10) {
             const end2 = reader.uint32() + reader.pos;
             while (reader.pos < end2) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end2);
@@ -1091,6 +1095,7 @@ export const User = {
             break;
           }
 
+          reader.countElement();
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
       }
@@ -1238,6 +1243,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.nodes.push(RingNode.decode(reader, reader.uint32()));
           continue;
         case 5:
@@ -1245,6 +1251,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.slots.push(SlotRun.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -1273,6 +1280,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.standbys.push(RingStandby.decode(reader, reader.uint32()));
           continue;
         case 16:
@@ -1301,6 +1309,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.assigned.push(AssignedRun.decode(reader, reader.uint32()));
           continue;
         case 15:
@@ -1308,6 +1317,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.forced.push(ForcedOwner.decode(reader, reader.uint32()));
           continue;
         case 17:
@@ -1315,6 +1325,7 @@ export const Ring = {
             break;
           }
 
+          reader.countElement();
           message.users.push(User.decode(reader, reader.uint32()));
           continue;
         case 18:

@@ -202,6 +202,7 @@ export const SlotMessages = {
             break;
           }
 
+          reader.countElement();
           message.messages.push(SlotMessage.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -497,6 +498,7 @@ export const Outbox = {
             break;
           }
 
+          reader.countElement();
           message.rows.push(ForeignRow.decode(reader, reader.uint32()));
           continue;
       }
@@ -631,6 +633,7 @@ export const Exchange = {
             break;
           }
 
+          reader.countElement();
           message.records.push(Outbox.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -645,6 +648,7 @@ export const Exchange = {
             break;
           }
 
+          reader.countElement();
           message.keep.push(reader.bytes());
           continue;
         case 6:
@@ -652,6 +656,7 @@ export const Exchange = {
             break;
           }
 
+          reader.countElement();
           message.asks.push(Ask.decode(reader, reader.uint32()));
           continue;
         case 7:
@@ -719,6 +724,7 @@ export const Grant = {
             break;
           }
 
+          reader.countElement();
           message.names.push(reader.bytes());
           continue;
         case 4:
@@ -846,6 +852,7 @@ export const ExchangeReply = {
             break;
           }
 
+          reader.countElement();
           message.overdue.push(reader.bytes());
           continue;
       }
@@ -890,6 +897,7 @@ export const Fetch = {
             break;
           }
 
+          reader.countElement();
           message.rows.push(reader.bytes());
           continue;
       }
@@ -937,6 +945,7 @@ export const FetchReply = {
             break;
           }
 
+          reader.countElement();
           message.rows.push(ForeignRow.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -978,6 +987,7 @@ export const BatchResults = {
             break;
           }
 
+          reader.countElement();
           message.results.push(CommandResult.decode(reader, reader.uint32()));
           continue;
       }
