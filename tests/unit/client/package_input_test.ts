@@ -65,6 +65,8 @@ const ODD_VALUES: readonly (() => unknown)[] = [
   () => new Error("e"),
   () => new Blob(["a"]),
   () => new WeakMap(),
+  () => Object.create(Object.assign(Object.create(null), { inherited: 1 })),
+  () => ({ [Symbol.toStringTag]: "ArrayBuffer" }),
   () => new Date(NaN),
   () => new Secretive(),
   () => new Array(2),
@@ -265,7 +267,7 @@ Deno.test("an unknown TTL or condition is refused; any other unknown option gets
   const { kv, warnings } = world.application();
   const refused =
     "ttl TTL ttlms ttl_ms defaultTTL ttlSeconds EX px EXAT KEEPTTL expiresIn expirationTtl maxAge lease " +
-    "NX xx ifabsent if_absent ifNotExists ifMatch onlyIf version prevValue cas overwrite createOnly condition";
+    "NX xx ifabsent if_absent ifNotExists ifMatch onlyIf version prevValue cas overwrite createOnly condition createIfMissing";
   for (const name of refused.split(" ")) {
     assertStringIncludes(
       (await world.failure(kv.put("a", 1, { [name]: 1 }))).message,
