@@ -75,7 +75,7 @@ export function stages(): Stage[] {
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",
-      withEnv(e2e, { KV_CHAOS_SECONDS: "180" }),
+      withEnv(e2e, { KV_CHAOS_SECONDS: "180", KV_TRANSFER_ROUNDS: "5" }),
     ),
   ];
 }
