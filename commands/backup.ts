@@ -12,7 +12,7 @@ import { clientFlags, type Command, type Context, ExitCode, flag } from "./frame
 import type { Client, SavedRow } from "../core/client/api.ts";
 import { countOf } from "./status/cluster_view.ts";
 import { KvError } from "../core/platform/errors.ts";
-import { restBehind } from "../core/platform/own_time.ts";
+import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock } from "../core/platform/system.ts";
 
 /** Servers on a small machine notice a busy core, even at a low priority. So a verify sleeps 3 times as long as it works. */
@@ -45,7 +45,7 @@ async function verify({ io }: Context, path: string): Promise<void> {
   using file = await BackupFile.open(path);
   let startMs = systemClock.monotonicMs();
   const { keys, atMs, users = [] } = await file.verify(async () => {
-    await restBehind(systemClock, startMs, VERIFY_THROTTLE);
+    await throttleAfter(systemClock, startMs, VERIFY_THROTTLE);
     startMs = systemClock.monotonicMs();
   });
   io.out(`complete: ${keys} keys of ${new Date(atMs).toISOString()}\n`);

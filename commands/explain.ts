@@ -29,7 +29,7 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
 "version", "ringVersion"}. The exit code is 3 if the owner does not answer.`,
   examples: ["kv explain a", "kv explain a --output json"],
   arity: [1, 1],
-  isBrief: true,
+  isShortLived: true,
   flags: [...clientFlags, outputFlag],
   async run(context) {
     const key = bytesOf(context.args[0]!);

@@ -45,7 +45,7 @@ UTF-8 is in "valueBase64", and "ttlMs" is present if the key has a TTL.`,
     "kv get a --output json --addr :9666,127.0.0.1:9667",
   ],
   arity: [1, 10_000],
-  isBrief: true,
+  isShortLived: true,
   flags: [...clientFlags, outputFlag, flag("raw", "print the value of one key without a newline")],
   async run(context) {
     const { args } = context;
@@ -111,7 +111,7 @@ code is 1. Write -- before a key or value that looks like a flag: kv put -- mode
     "kv put session:7 Ada --ttl 30m",
   ],
   arity: [2, 2],
-  isBrief: true,
+  isShortLived: true,
   flags: [
     ...clientFlags,
     outputFlag,
@@ -138,7 +138,7 @@ counts as 0. A negative number subtracts: kv add stock -3
 The TTL counts from the add that creates the key.`,
   examples: ["kv add visits", "kv add visits 10", "kv add calls:7 --ttl 60s"],
   arity: [1, 2],
-  isBrief: true,
+  isShortLived: true,
   flags: [...clientFlags, outputFlag, ttlFlag],
   async run(context) {
     const [key, by = "1"] = context.args;
@@ -171,7 +171,7 @@ With --prefix it asks for confirmation, deletes all keys with that prefix, and p
 That is not atomic: if it fails halfway, it prints the number so far, and the exit code is 5.`,
   examples: ["kv del a", "kv del a --if-version 7", "kv del --prefix session:"],
   arity: [0, 1],
-  isBrief: true,
+  isShortLived: true,
   flags: [
     ...clientFlags,
     outputFlag,

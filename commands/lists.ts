@@ -14,7 +14,7 @@ keys. The list is not a snapshot, but a key that exists throughout is printed ex
 --output json it prints {"key", "value", "version"} for each key.`,
   examples: ["kv list user:", "kv list user: --keys-only --limit 10 --after user:41"],
   arity: [0, 1],
-  isBrief: true,
+  isShortLived: true,
   flags: [
     ...clientFlags,
     outputFlag,
@@ -62,7 +62,7 @@ export const countCommand: Command = {
   description: "Prints the number of keys with the prefix. Without a prefix it counts all keys.",
   examples: ["kv count user:"],
   arity: [0, 1],
-  isBrief: true,
+  isShortLived: true,
   flags: [...clientFlags, outputFlag],
   async run(context) {
     const client = await context.connect();

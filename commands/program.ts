@@ -25,7 +25,7 @@ import {
   wrap,
 } from "../core/platform/config.ts";
 import { messageOf } from "../core/platform/errors.ts";
-import { briefClock, environment, stderrLog } from "../core/platform/system.ts";
+import { environment, shortLivedClock, stderrLog } from "../core/platform/system.ts";
 import { didYouMean, excerpt } from "../core/platform/text.ts";
 
 /**
@@ -63,10 +63,10 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
 ]);
 
 /** Opens the client of a command; tests pass a fake. */
-type Connect = (config: Config, addresses: string | undefined, isBrief?: boolean) => Promise<Client>;
+type Connect = (config: Config, addresses: string | undefined, isShortLived?: boolean) => Promise<Client>;
 
-const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isBrief) => {
-  if (!isBrief || tls !== "off") {
+const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isShortLived) => {
+  if (!isShortLived || tls !== "off") {
     const { connect } = await import("../core/client/connect.ts");
     return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls });
   }
@@ -74,7 +74,7 @@ const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, a
     import("../core/client/open.ts"),
     import("../core/rpc/cli_transport.ts"),
   ]);
-  const ports = { clock: briefClock, log: stderrLog(logLevel, "kv") };
+  const ports = { clock: shortLivedClock, log: stderrLog(logLevel, "kv") };
   return openClient(
     addresses,
     { timeoutMs, pingPeriodMs, ...ports },
@@ -198,7 +198,7 @@ async function runCommand(
     tls = config.tls,
   ) => {
     if (shared !== undefined) return shared.client;
-    const client = await connect({ ...config, tls }, addresses, command.isBrief);
+    const client = await connect({ ...config, tls }, addresses, command.isShortLived);
     clients.push(client);
     return client;
   };

@@ -9,7 +9,7 @@ import {
   insecureFlag,
   serverFlags,
 } from "./framework/command.ts";
-import { unheeded } from "./framework/io.ts";
+import { ignoringOutputErrors } from "./framework/io.ts";
 import { REDIS_PORT, redisAddress } from "./redis/address.ts";
 import { openMonitor, stopRequest } from "./servers.ts";
 import { clusterAddresses } from "../core/platform/address.ts";
@@ -58,7 +58,7 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     await port.open(servers);
     const monitor = await openMonitor(context, [port.source], () => servers, port.certificates);
     cleanup.defer(async () => await monitor?.close());
-    unheeded(io).out(`ready redis ${port.address}\n`);
+    ignoringOutputErrors(io).out(`ready redis ${port.address}\n`);
     await stop;
     return ExitCode.done;
   },

@@ -11,7 +11,7 @@ import {
   type FlagValues,
   serverFlags,
 } from "./framework/command.ts";
-import { type Io, stopSignal, unheeded } from "./framework/io.ts";
+import { ignoringOutputErrors, type Io, stopSignal } from "./framework/io.ts";
 import type { Monitor } from "./monitor/http.ts";
 import type { LocalServer, Monitored } from "./monitor/sources.ts";
 import { redisAddress } from "./redis/address.ts";
@@ -47,7 +47,7 @@ has become the active one. SIGINT, SIGTERM or SIGHUP stops it.`,
     const master = new Master(options);
     return await serve(master, context, options.world, async () => {
       await master.start();
-      announceMaster(master, unheeded(context.io));
+      announceMaster(master, ignoringOutputErrors(context.io));
     });
   },
 };
@@ -100,18 +100,18 @@ keep the data. To remove it from the cluster, use "kv admin drain": it waits unt
 
 /** `role` is the first role of the node; the cluster may change it. */
 async function runNode(context: Context, role: NodeRole): Promise<number> {
-  const folder = context.flags.required("data");
+  const directory = context.flags.required("data");
   const { DataNode } = await import("../core/node/data_node.ts");
   const { Directories } = await import("./directories.ts");
   const redis = await redisPortOf(context);
   const options = await serverOptions(context, role);
   const { world } = options;
-  const node = new DataNode({ ...options, folder, role });
-  const io = unheeded(context.io);
+  const node = new DataNode({ ...options, directory, role });
+  const io = ignoringOutputErrors(context.io);
   announceNode(node, io);
   return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
     await redis?.checkAddress();
-    using directories = await Directories.check(world, context.config, [folder]);
+    using directories = await Directories.check(world, context.config, [directory]);
     await directories.join(await zookeeper(context.config, world));
     await node.start();
     if (redis === undefined) return;

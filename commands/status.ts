@@ -25,7 +25,7 @@ With --output json it prints {"verdict": {"state", "problems": [{"state", "what"
 "slots"}]}, "forced"}, and then a document for each server. "forced" lists the latest times that an
 operator forced an owner on slots; it is absent if that never happened.`,
   examples: ["kv status", "kv status --output json --addr :9666,:9667"],
-  isBrief: true,
+  isShortLived: true,
   flags: [
     ...clientFlags,
     outputFlag,

@@ -71,7 +71,7 @@ With --output json it prints {"outcome": "committed" or "condition-failed", "fai
     "kv txn if-absent user:7 put user:7 Ada put invite:7 sent ttl 2d del draft:7",
   ],
   arity: [2, 20_000],
-  isBrief: true,
+  isShortLived: true,
   flags: [...clientFlags, outputFlag],
   async run(context) {
     const plan = await planOf(context);

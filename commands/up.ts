@@ -9,10 +9,10 @@ import {
   FlagValues,
   insecureFlag,
 } from "./framework/command.ts";
-import { stopSignal, unheeded } from "./framework/io.ts";
+import { ignoringOutputErrors, stopSignal } from "./framework/io.ts";
 import type { Monitored } from "./monitor/http.ts";
 import { openMonitor } from "./servers.ts";
-import { checkFlags, folderOf, holdFolder, howToReach, planOf, Started } from "./up/cluster.ts";
+import { checkFlags, directoryOf, holdDirectory, howToReach, planOf, Started } from "./up/cluster.ts";
 import { checkRedis, openRedis } from "./up/redis.ts";
 import { REDIS_PORT } from "./redis/address.ts";
 import { Shell } from "./shell/lines.ts";
@@ -64,7 +64,7 @@ scripts/zk stop --dir DIR/zookeeper stops it.`,
   async run(context) {
     checkFlags(context);
     await checkRedis(context);
-    const release = holdFolder(folderOf(context.flags));
+    const release = holdDirectory(directoryOf(context.flags));
     try {
       return await open(context);
     } finally {
@@ -82,14 +82,14 @@ type Script = Promise<AsyncIterable<Line> | undefined>;
 /** Resolves with the exit code when the cluster has stopped again. */
 async function open(context: Context): Promise<number> {
   const { flags } = context;
-  const io = unheeded(context.io);
+  const io = ignoringOutputErrors(context.io);
   const script: Script = io.stdinIsTerminal ? Promise.resolve(undefined) : pendingScript(io);
   const hasScript = await Promise.race([script, systemClock.sleep(SCRIPT_WAIT_MS)]) !== undefined;
   const plan = planOf({ ...context, io }, io.stdinIsTerminal || hasScript);
   // SIGHUP comes when the terminal is closed.
   const signal = stopSignal(io, ["SIGINT", "SIGTERM", "SIGHUP"]);
   const say = (line: string) => io.stdinIsTerminal && io.err(line);
-  say(`starting a cluster in the directory ${plan.folder}`);
+  say(`starting a cluster in the directory ${plan.directory}`);
   const started = new Started();
   const starting = flags.boolean("zookeeper")
     ? import("./up/processes.ts").then(({ startProcesses }) => startProcesses(plan, started))
@@ -103,7 +103,7 @@ async function open(context: Context): Promise<number> {
     if (redisLine !== undefined) io.err(redisLine);
     return await Promise.race([run(running, masters, signal, script), started.failed]);
   } finally {
-    say(`stopping the cluster; its data stays in ${plan.folder}`);
+    say(`stopping the cluster; its data stays in ${plan.directory}`);
     await started.stop();
   }
 }
@@ -142,7 +142,7 @@ async function run(
     if (lines !== undefined) return await Promise.race([done, runScript(shell, lines, io)]);
     io.err("Type help to see all commands.");
     const { runTerminal } = await import("./shell/terminal.ts");
-    return await Promise.race([done, runTerminal(shell, unheeded(io))]);
+    return await Promise.race([done, runTerminal(shell, ignoringOutputErrors(io))]);
   } finally {
     client.close();
   }

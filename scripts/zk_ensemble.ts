@@ -24,17 +24,17 @@ export class EnsembleError extends Error {
 export class Ensemble {
   readonly servers: readonly ZooKeeperServer[];
 
-  private constructor(readonly folder: string, readonly shape: EnsembleShape) {
+  private constructor(readonly directory: string, readonly shape: EnsembleShape) {
     this.servers = Array.from(
       { length: shape.nodes },
       (_, i) =>
-        new ZooKeeperServer(i + 1, `${folder}/${i + 1}`, shape.basePort + 100 * i, undefined, shape.tls),
+        new ZooKeeperServer(i + 1, `${directory}/${i + 1}`, shape.basePort + 100 * i, undefined, shape.tls),
     );
   }
 
   /** The ensemble that was made in this directory, or undefined. */
-  static find(folder: string): Ensemble | undefined {
-    const path = resolve(folder);
+  static find(directory: string): Ensemble | undefined {
+    const path = resolve(directory);
     const file = `${path}/ensemble.json`;
     if (!existsSync(file)) return undefined;
     return new Ensemble(path, JSON.parse(Deno.readTextFileSync(file)) as EnsembleShape);
@@ -43,15 +43,15 @@ export class Ensemble {
   /**
    * Finds the ensemble, or makes it as `shape` says: by default 3 servers from port 2181 on.
    */
-  static findOrMake(folder: string, shape: Partial<EnsembleShape>): Ensemble {
+  static findOrMake(directory: string, shape: Partial<EnsembleShape>): Ensemble {
     const tls = shape.tls === undefined ? {} : { tls: resolve(shape.tls) };
-    const found = Ensemble.find(folder);
+    const found = Ensemble.find(directory);
     if (found) {
-      expectSame(folder, "nodes", found.shape.nodes, shape.nodes);
-      expectSame(folder, "base-port", found.shape.basePort, shape.basePort);
-      return new Ensemble(found.folder, { ...found.shape, ...tls });
+      expectSame(directory, "nodes", found.shape.nodes, shape.nodes);
+      expectSame(directory, "base-port", found.shape.basePort, shape.basePort);
+      return new Ensemble(found.directory, { ...found.shape, ...tls });
     }
-    return new Ensemble(resolve(folder), {
+    return new Ensemble(resolve(directory), {
       nodes: shape.nodes ?? 3,
       basePort: shape.basePort ?? 2181,
       ...tls,
@@ -75,9 +75,9 @@ export class Ensemble {
   async start(ids: readonly number[] = this.servers.map(({ id }) => id)): Promise<void> {
     const wanted = ids.map((id) => this.server(id));
     for (const server of wanted) if (!server.process) this.#expectFree(server);
-    ensureDirSync(this.folder);
-    Deno.writeTextFileSync(`${this.folder}/ensemble.json`, JSON.stringify(this.shape) + "\n");
-    for (const server of wanted) server.start(await javaCommand(server.folder), this.servers);
+    ensureDirSync(this.directory);
+    Deno.writeTextFileSync(`${this.directory}/ensemble.json`, JSON.stringify(this.shape) + "\n");
+    for (const server of wanted) server.start(await javaCommand(server.directory), this.servers);
     const ready = await poll(QUORUM_MS, async () => {
       for (const server of wanted) {
         if (!server.process) throw new EnsembleError(`server ${server.id} ended:\n${server.logTail()}`);
@@ -125,9 +125,9 @@ export function isFree(port: number): boolean {
   }
 }
 
-function expectSame(folder: string, flag: string, found: number, asked: number | undefined): void {
+function expectSame(directory: string, flag: string, found: number, asked: number | undefined): void {
   if (asked === undefined || asked === found) return;
   throw new EnsembleError(
-    `${folder} holds an ensemble with --${flag} ${found}, not ${asked}; choose another directory with --dir`,
+    `${directory} holds an ensemble with --${flag} ${found}, not ${asked}; choose another directory with --dir`,
   );
 }

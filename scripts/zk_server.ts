@@ -14,7 +14,7 @@ const STOP_MS = 10_000;
 export class ZooKeeperServer {
   constructor(
     readonly id: number,
-    readonly folder: string,
+    readonly directory: string,
     readonly clientPort: number,
     readonly host = "127.0.0.1",
     /** A certificate directory; absent: no TLS. */
@@ -31,12 +31,12 @@ export class ZooKeeperServer {
   }
 
   get logPath(): string {
-    return `${this.folder}/log`;
+    return `${this.directory}/log`;
   }
 
   /** The process that was started last, if it still runs. */
   get process(): ProcessIdentity | undefined {
-    const path = `${this.folder}/pid`;
+    const path = `${this.directory}/pid`;
     if (!existsSync(path)) return undefined;
     const [pid, startTicks] = Deno.readTextFileSync(path).trim().split(" ").map(Number);
     const identity = { pid: pid ?? -1, startTicks: startTicks ?? -1 };
@@ -46,16 +46,20 @@ export class ZooKeeperServer {
   /** Writes the configuration and starts the process, unless it runs. Does not wait until it serves. */
   start(command: JavaCommand, peers: readonly ZooKeeperServer[]): void {
     if (this.process) return;
-    ensureDirSync(`${this.folder}/data`);
-    Deno.writeTextFileSync(`${this.folder}/data/myid`, `${this.id}\n`);
-    Deno.writeTextFileSync(`${this.folder}/zoo.cfg`, this.#configuration(peers));
+    ensureDirSync(`${this.directory}/data`);
+    Deno.writeTextFileSync(`${this.directory}/data/myid`, `${this.id}\n`);
+    Deno.writeTextFileSync(`${this.directory}/zoo.cfg`, this.#configuration(peers));
     if (this.tls !== undefined) {
       const { ca, cert, key } = pemsIn(this.tls);
       Deno.writeTextFileSync(this.#trustStore, ca);
       Deno.writeTextFileSync(this.#keyStore, key + cert, { mode: 0o600 });
     }
-    const identity = startDetached(command.java, [...command.args, `${this.folder}/zoo.cfg`], this.logPath);
-    Deno.writeTextFileSync(`${this.folder}/pid`, `${identity.pid} ${identity.startTicks}\n`);
+    const identity = startDetached(
+      command.java,
+      [...command.args, `${this.directory}/zoo.cfg`],
+      this.logPath,
+    );
+    Deno.writeTextFileSync(`${this.directory}/pid`, `${identity.pid} ${identity.startTicks}\n`);
   }
 
   signal(name: Deno.Signal): void {
@@ -77,11 +81,11 @@ export class ZooKeeperServer {
   }
 
   get #keyStore(): string {
-    return `${this.folder}/server.pem`;
+    return `${this.directory}/server.pem`;
   }
 
   get #trustStore(): string {
-    return `${this.folder}/ca.pem`;
+    return `${this.directory}/ca.pem`;
   }
 
   async mode(): Promise<ServerMode> {
@@ -145,7 +149,7 @@ export class ZooKeeperServer {
       "tickTime=500",
       "initLimit=20",
       "syncLimit=4",
-      `dataDir=${this.folder}/data`,
+      `dataDir=${this.directory}/data`,
       ...this.tls === undefined
         ? [`clientPort=${this.clientPort}`, `clientPortAddress=${this.host}`]
         : this.#encryption(),
@@ -162,14 +166,17 @@ export class ZooKeeperServer {
 }
 
 /** The files of a certificate directory. ZooKeeper reads private keys only in PKCS#8. */
-function pemsIn(folder: string): { readonly ca: string; readonly cert: string; readonly key: string } {
-  const key = createPrivateKey(readPrivateKey(`${folder}/tls.key`)).export({ type: "pkcs8", format: "pem" });
-  const pemOf = (name: string) => certificatesToPem(readCertificates(`${folder}/${name}`));
+function pemsIn(directory: string): { readonly ca: string; readonly cert: string; readonly key: string } {
+  const key = createPrivateKey(readPrivateKey(`${directory}/tls.key`)).export({
+    type: "pkcs8",
+    format: "pem",
+  });
+  const pemOf = (name: string) => certificatesToPem(readCertificates(`${directory}/${name}`));
   return { ca: pemOf("ca.crt"), cert: pemOf("tls.crt"), key: key.toString() };
 }
 
-function connectEncrypted(place: Deno.ConnectOptions, folder: string): Promise<Deno.TlsConn> {
-  const { ca, cert, key } = pemsIn(folder);
+function connectEncrypted(place: Deno.ConnectOptions, directory: string): Promise<Deno.TlsConn> {
+  const { ca, cert, key } = pemsIn(directory);
   return Deno.connectTls({ ...place, caCerts: [ca], cert, key });
 }
 
@@ -203,7 +210,7 @@ export class MissingError extends Error {
 }
 
 /** Finds Java and ZooKeeper, or throws {@link MissingError}. */
-export async function javaCommand(logFolder: string): Promise<JavaCommand> {
+export async function javaCommand(logDirectory: string): Promise<JavaCommand> {
   const home = Deno.env.get("JAVA_HOME");
   const java = home ? `${home}/bin/java` : "java";
   await expectRuns(java);
@@ -219,7 +226,7 @@ export async function javaCommand(logFolder: string): Promise<JavaCommand> {
       "-Dzookeeper.fastleader.maxNotificationInterval=2000",
       "-Dzookeeper.cnxTimeout=2000",
       "-Dzookeeper.preAllocSize=4096",
-      `-Dzookeeper.log.dir=${logFolder}`,
+      `-Dzookeeper.log.dir=${logDirectory}`,
       "-cp",
       classPath(Deno.env.get("ZOOKEEPER_HOME")),
       "org.apache.zookeeper.server.quorum.QuorumPeerMain",

@@ -21,7 +21,7 @@ export interface Command {
   readonly arity?: readonly [least: number, most: number];
   readonly flags: readonly Flag[];
   /** The command makes only a few calls, so its client uses `CliTransport`, which loads faster. */
-  readonly isBrief?: boolean;
+  readonly isShortLived?: boolean;
   /** The allowed values of the first argument. Default: any. */
   readonly choices?: readonly string[];
   /** Resolves with the exit code. If it throws, the message is printed, and `exitCodeOf` gives the exit code. */

@@ -43,7 +43,7 @@ export function systemIo(): Io {
 }
 
 /** Ignores errors of standard output: a server keeps running when its reader is gone. */
-export function unheeded(io: Io): Io {
+export function ignoringOutputErrors(io: Io): Io {
   return { ...io, out: (text) => quietly(() => io.out(text)) };
 }
 

@@ -23,7 +23,7 @@ export interface Plan {
   readonly present: readonly NodePlan[];
   readonly fresh: readonly NodePlan[];
   /** The cluster's directory. */
-  readonly folder: string;
+  readonly directory: string;
   readonly config: Config;
   /** Whether the certificates in `config.tls` are created if they are missing. */
   readonly makesCertificates: boolean;
@@ -36,7 +36,7 @@ interface NodePlan {
   /** Such as `data1`. It names the node's directory and prefixes its log lines. */
   readonly name: string;
   readonly role: NodeRole;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** These flags need --zookeeper. In cfg.yaml they are always allowed, because other commands read that file too. */
@@ -63,7 +63,7 @@ export function checkFlags({ flags, config, typed }: Context): void {
   );
 }
 
-export function folderOf(flags: FlagValues): string {
+export function directoryOf(flags: FlagValues): string {
   return flags.required("dir").replace(/(?<=.)\/+$/, "");
 }
 
@@ -72,11 +72,11 @@ export function planOf(
   { io, flags, config: given, typed }: Pick<Context, "io" | "flags" | "config" | "typed">,
   hasShell: boolean = io.stdinIsTerminal,
 ): Plan {
-  const folder = folderOf(flags);
-  const config = flags.boolean("tls") ? { ...given, tls: `${folder}/certs/node` } : given;
+  const directory = directoryOf(flags);
+  const config = flags.boolean("tls") ? { ...given, tls: `${directory}/certs/node` } : given;
   const nodes = [
-    ...nodesOf("data", "data", Number(flags.required("data")), folder, io),
-    ...nodesOf("standby", "sb", Number(flags.required("standbys")), folder, io),
+    ...nodesOf("data", "data", Number(flags.required("data")), directory, io),
+    ...nodesOf("standby", "sb", Number(flags.required("standbys")), directory, io),
   ];
   const masters = masterAddresses(
     serverAddress(flags.required("addr"), flags, config),
@@ -88,7 +88,7 @@ export function planOf(
     masters,
     present: nodes.filter(({ isNew }) => !isNew),
     fresh: nodes.filter(({ isNew }) => isNew),
-    folder,
+    directory,
     makesCertificates: flags.boolean("tls"),
     ...(hasShell ? quiet(io, config, typed) : { io, config }),
     typed,
@@ -109,27 +109,27 @@ function nodesOf(
   role: NodeRole,
   prefix: string,
   wanted: number,
-  folder: string,
+  directory: string,
   io: Io,
 ): (NodePlan & { readonly isNew: boolean })[] {
-  const there = numbersIn(folder, prefix);
+  const there = numbersIn(directory, prefix);
   if (there.length > wanted) {
     const what = role === "data" ? "data nodes" : "standbys";
-    io.err(`${folder} has ${there.length} ${what}: starting all of them`);
+    io.err(`${directory} has ${there.length} ${what}: starting all of them`);
   }
   const highest = Math.max(0, ...there);
   const added = Array.from({ length: Math.max(0, wanted - there.length) }, (_, i) => highest + 1 + i);
   return [...there, ...added].map((number) => {
     const name = `${prefix}${number}`;
-    return { name, role, folder: `${folder}/${name}`, isNew: number > highest };
+    return { name, role, directory: `${directory}/${name}`, isNew: number > highest };
   });
 }
 
 /** The numbers of the subdirectories named `prefix` and a number, ascending. */
-function numbersIn(folder: string, prefix: string): number[] {
+function numbersIn(directory: string, prefix: string): number[] {
   const pattern = new RegExp(`^${prefix}([1-9]\\d*)$`);
   try {
-    const names = Array.from(Deno.readDirSync(folder), ({ name }) => pattern.exec(name)?.[1]);
+    const names = Array.from(Deno.readDirSync(directory), ({ name }) => pattern.exec(name)?.[1]);
     return names.filter((number) => number !== undefined).map(Number).sort((a, b) => a - b);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return [];
@@ -188,15 +188,15 @@ export function isFree(address: Address): boolean {
  *
  * @throws KvError `refused`
  */
-export function holdFolder(folder: string): Cancel {
-  systemDisk.makeFolder(folder);
+export function holdDirectory(directory: string): Cancel {
+  systemDisk.makeDirectory(directory);
   try {
-    return systemDisk.lock(folder, () => {});
+    return systemDisk.lock(directory, () => {});
   } catch (error) {
     if (!(error instanceof DiskError && error.fault === "locked")) throw error;
     throw new KvError(
       "refused",
-      `kv up is already running on ${folder}. Use it with kv shell, stop it, or give another directory with --dir`,
+      `kv up is already running on ${directory}. Use it with kv shell, stop it, or give another directory with --dir`,
     );
   }
 }
@@ -210,10 +210,10 @@ export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directo
   const world = await realWorld({ ...plan.config, tls: "off" }, "up");
   using onError = new DisposableStack();
   const directories = onError.use(
-    await Directories.check(world, plan.config, plan.present.map(({ folder }) => folder)),
+    await Directories.check(world, plan.config, plan.present.map(({ directory }) => directory)),
   );
   if (ring !== undefined) directories.checkRing(ring);
-  if (plan.makesCertificates) ensureCertificates(`${plan.folder}/certs`);
+  if (plan.makesCertificates) ensureCertificates(`${plan.directory}/certs`);
   onError.move();
   return directories;
 }

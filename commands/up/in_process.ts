@@ -19,13 +19,13 @@ const PING_TIMEOUT_MS = 1000;
 
 /** Resolves with the masters' addresses when one is active and all nodes are ready; rejects if a server cannot start. */
 export async function startInProcess(plan: Plan, started: Started): Promise<Address[]> {
-  const folder = `${plan.folder}/coordinator`;
-  const saved = readSavedNode(systemDisk, folder, pathsBelow(plan.config.root).ring);
+  const directory = `${plan.directory}/coordinator`;
+  const saved = readSavedNode(systemDisk, directory, pathsBelow(plan.config.root).ring);
   const ring = saved && parseRing(saved.data);
   using directories = await checkDirectories(plan, ring);
   if (ring !== undefined) await refuseRunningCopy(plan, ring);
   const { disk, log } = await realWorld(plan.config, "coordinator");
-  const coordinator = new EmbeddedCoordinator({ disk, log, folder, failed: started.fail });
+  const coordinator = new EmbeddedCoordinator({ disk, log, directory, failed: started.fail });
   started.add(() => coordinator.close());
   await directories.join(coordinator);
   const masters = await startMasters(plan, withMigratedRing(coordinator, plan.config.root, log), started);

@@ -28,8 +28,8 @@ export async function startProcesses(plan: Plan, started: Started): Promise<Addr
     if (index === 0) await master.line("ready master ");
   }
   const masterChildren = [...children];
-  await startNodes(plan, async ({ name, role, folder }) => {
-    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", folder], started);
+  await startNodes(plan, async ({ name, role, directory }) => {
+    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", directory], started);
     children.push(node);
     await node.line("ready ");
   });
@@ -165,7 +165,7 @@ async function forEachLine(stream: ReadableStream<Uint8Array>, visit: (line: str
  * Ensures that ZooKeeper is reachable. If it is not, and `zk` has its default, starts it with `scripts/zk`. Resolves with
  * a function that stops it again, unless it was already running.
  */
-export async function openEnsemble({ config, folder, io }: Plan): Promise<() => Promise<void>> {
+export async function openEnsemble({ config, directory, io }: Plan): Promise<() => Promise<void>> {
   const why = await unreachable(config);
   if (why === undefined) return () => Promise.resolve();
   const script = zkScript();
@@ -176,7 +176,7 @@ export async function openEnsemble({ config, folder, io }: Plan): Promise<() => 
         (script === undefined ? ". This kv has no scripts/zk beside it, which could start one" : ""),
     );
   }
-  const place = ["--dir", `${folder}/zookeeper`];
+  const place = ["--dir", `${directory}/zookeeper`];
   const encrypted = config.tls === "off" ? [] : ["--tls", config.tls];
   await run(script, ["start", ...place, ...encrypted], io);
   const still = await unreachable(config);

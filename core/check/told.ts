@@ -23,7 +23,7 @@ interface Acknowledged {
  * @param through the watch must have reported all changes through this version
  * @returns the reason if the events are wrong
  */
-export function checkTold(
+export function checkWatchEvents(
   history: readonly KeyOperation[],
   told: readonly Told[],
   readyAt: number,

@@ -11,7 +11,7 @@ import {
   type ViolationKind,
 } from "./history.ts";
 import type { Records } from "./records.ts";
-import { checkTold, type Told } from "./told.ts";
+import { checkWatchEvents, type Told } from "./told.ts";
 
 /** Conditional writes are counted separately. */
 export type OperationKind = Request["kind"] | "put-if" | "delete-if";
@@ -142,7 +142,7 @@ class RunChecker {
     if (this.watched === undefined) return;
     const told = this.watched.byKey.get(key) ?? [];
     this.#watchEvents += told.length;
-    const reason = checkTold(operations, told, this.watched.readyAt, Infinity);
+    const reason = checkWatchEvents(operations, told, this.watched.readyAt, Infinity);
     if (reason !== undefined) this.#watchFaults.push({ key, reason });
   }
 

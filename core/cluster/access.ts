@@ -78,6 +78,6 @@ export class RingAccess implements Access {
     }));
     const isSame = before.size === users.length &&
       users.every(({ name }) => before.get(name) === after.get(name));
-    if (!isSame) this.#changed.tell();
+    if (!isSame) this.#changed.emit();
   }
 }

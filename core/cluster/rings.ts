@@ -34,7 +34,7 @@ export class RingKeeper {
     const contradicted = before !== undefined && contradiction(ring, before) !== undefined;
     if (contradicted && !(isBlank(before) && before.clusterId !== ring.clusterId)) return;
     this.#ring = ring;
-    this.#listeners.tell(ring);
+    this.#listeners.emit(ring);
   }
 
   /** Calls the listener with each newer ring from now on. */

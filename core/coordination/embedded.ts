@@ -21,7 +21,7 @@ interface EmbeddedOptions {
   readonly disk: Disk;
   readonly log: Log;
   /** The directory for the file of the persistent nodes. It is created if it is missing, and locked against a second process. */
-  readonly folder: string;
+  readonly directory: string;
   /** Called when a change could not be saved and every call fails from then on. */
   readonly failed?: (error: Error) => void;
 }
@@ -45,11 +45,11 @@ export class EmbeddedCoordinator implements Coordinator {
    * @throws KvError `damaged`
    */
   constructor(private readonly options: EmbeddedOptions) {
-    const { disk, log, folder } = options;
-    disk.makeFolder(folder);
-    this.#unlock = disk.lock(folder, (message) => log("warn", message));
+    const { disk, log, directory } = options;
+    disk.makeDirectory(directory);
+    this.#unlock = disk.lock(directory, (message) => log("warn", message));
     try {
-      this.#file = new TreeFile(disk, folder);
+      this.#file = new TreeFile(disk, directory);
       const saved: SavedTree = this.#file.load() ?? { run: 0, nodes: [] };
       this.#run = saved.run + 1;
       this.#tree = new Tree(saved.nodes);
@@ -200,7 +200,7 @@ const FORMAT = "kv-coordinator 1";
 
 /** The file of a {@link SavedTree}: a line `kv-coordinator 1 CRC32 BYTES`, then that many bytes of JSON. */
 class TreeFile {
-  constructor(private readonly disk: Disk, private readonly folder: string) {}
+  constructor(private readonly disk: Disk, private readonly directory: string) {}
 
   /**
    * Undefined if nothing was ever saved.
@@ -208,7 +208,7 @@ class TreeFile {
    * @throws KvError `damaged`
    */
   load(): SavedTree | undefined {
-    const bytes = readWhole(this.disk, `${this.folder}/${FILE}`);
+    const bytes = readWhole(this.disk, `${this.directory}/${FILE}`);
     return bytes && this.#parse(bytes);
   }
 
@@ -217,7 +217,7 @@ class TreeFile {
     const json = JSON.stringify(tree);
     const body = new TextEncoder().encode(json);
     const file = new TextEncoder().encode(`${FORMAT} ${hex(crc32(body))} ${body.length}\n${json}`);
-    replaceFileNow(this.disk, this.folder, FILE, file);
+    replaceFileNow(this.disk, this.directory, FILE, file);
   }
 
   #parse(bytes: Uint8Array): SavedTree {
@@ -236,7 +236,7 @@ class TreeFile {
 
   #corrupt(why: string): KvError {
     const wayOut = "restore the file from a backup, or start with another directory";
-    return new KvError("damaged", `the file ${this.folder}/${FILE} is corrupt: ${why}; ${wayOut}`);
+    return new KvError("damaged", `the file ${this.directory}/${FILE} is corrupt: ${why}; ${wayOut}`);
   }
 }
 

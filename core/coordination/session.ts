@@ -92,7 +92,7 @@ export abstract class SessionBase implements Session {
   protected become(state: SessionState): void {
     if (this.#state === state || this.#state === "expired" || this.#state === "closed") return;
     this.#state = state;
-    this.#listeners.tell(state);
+    this.#listeners.emit(state);
   }
 
   /** Defers a callback to a microtask, so that it never runs inside a call of the session. */

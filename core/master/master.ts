@@ -145,7 +145,7 @@ export class Master implements SessionUser {
       if (stored instanceof UnreadableRing) return await leader.halt(stored, registered);
       const wasActive = leader.inCharge;
       await leader.pass(stored, registered);
-      if (leader.inCharge && !wasActive) this.#activeListeners.tell();
+      if (leader.inCharge && !wasActive) this.#activeListeners.emit();
       if (leader.cutOff) await this.#resign(session);
     } catch (error) {
       leader?.passFailed(error);

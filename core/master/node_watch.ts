@@ -3,7 +3,7 @@
 import type { Registered } from "../cluster/registry.ts";
 import { type Inspection, type Inspections, type Loss, newestById } from "./view.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
-import { type OwnTime, Patience } from "../platform/own_time.ts";
+import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
 import type { RingMark } from "../ring/document.ts";
 import { keyOf, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
@@ -269,7 +269,7 @@ export class Watched {
   failingSinceMs: number | undefined;
   /** The last call found no listener at its address, or another process. */
   gone = false;
-  readonly patience = new Patience();
+  readonly patience = new AdaptiveTimeout();
   /** When a node last reported it as silent. */
   suspectedMs: number | undefined;
   /** When it took over slots from a lost owner. */

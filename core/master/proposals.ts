@@ -2,7 +2,14 @@
 
 import type { Registered } from "../cluster/registry.ts";
 import { answerOf, canHave, type Inspections } from "./view.ts";
-import { addressOf, type NodeRef, type Ring, sameRef, type SlotEntry, withLoneStart } from "../ring/ring.ts";
+import {
+  addressOf,
+  type NodeRef,
+  type Ring,
+  sameRef,
+  type SlotEntry,
+  withUncleanElection,
+} from "../ring/ring.ts";
 import {
   type Proposal,
   ProposalKind,
@@ -63,7 +70,11 @@ function decide(
   const former = entry.isr.find(({ id }) => id === node.id);
   const others = entry.isr.filter((ref) => ref !== former);
   if (alone !== undefined && !(alone.epoch === epoch && alone.lastEpoch < epoch)) return RefusalReason.STALE;
-  const next = { ...entry, isrSeq: isrSeq + 1, ...(alone && { alone: withLoneStart(entry.alone, alone) }) };
+  const next = {
+    ...entry,
+    isrSeq: isrSeq + 1,
+    ...(alone && { alone: withUncleanElection(entry.alone, alone) }),
+  };
   switch (kind) {
     case ProposalKind.ADD:
       if (former !== undefined && former.incarnation >= node.incarnation) return RefusalReason.STALE;

@@ -5,7 +5,7 @@ import { type Disk, DiskError, type World } from "../platform/ports.ts";
 import { readWhole, replaceFile } from "../platform/replace_file.ts";
 import { MANIFEST_NAME } from "../storage/checkpoint.ts";
 import { dataRecordBytes } from "../storage/entries/data_record.ts";
-import { decodeIdentity, type Identity, IDENTITY_NAME, lockFolder } from "../storage/identity.ts";
+import { decodeIdentity, type Identity, IDENTITY_NAME, lockDirectory } from "../storage/identity.ts";
 import { CorruptionError, decodeOldManifest, type OldManifest } from "./manifest.ts";
 import { RELEASE, translateRing } from "./ring.ts";
 import { OldState } from "./shards.ts";
@@ -38,9 +38,9 @@ export class Migration implements Disposable {
     const { disk, clock } = ports;
     if (manifestIn(disk, directory) === undefined) return undefined;
     using locks = new DisposableStack();
-    // Where the file system cannot lock a directory, `lockFolder` warns and takes the old release's lock itself.
+    // Where the file system cannot lock a directory, `lockDirectory` warns and takes the old release's lock itself.
     let hasLockFile = false;
-    locks.defer(lockFolder(disk, directory, () => hasLockFile = true));
+    locks.defer(lockDirectory(disk, directory, () => hasLockFile = true));
     if (!hasLockFile) lockAsOldRelease(disk, directory, locks);
     // Another process may have changed it before the locks were taken.
     const manifest = manifestIn(disk, directory);
@@ -81,7 +81,7 @@ export class Migration implements Disposable {
     const { ports: { disk, log }, directory, old } = this;
     if (old === undefined) {
       disk.remove(`${directory}/${MANIFEST_NAME}`);
-      return await disk.syncFolder(directory);
+      return await disk.syncDirectory(directory);
     }
     log("info", `migrating the data directory of release ${RELEASE}`, { directory });
     const files = new NewFiles(disk, old);

@@ -151,6 +151,6 @@ function readRecord(
     clientId: readBinary(bytes, clientAt, valueAt),
     value: bytes.subarray(valueAt, end),
     requestHash: UNKNOWN_REQUEST_HASH,
-    dueMs: 0,
+    expiresAtMs: 0,
   };
 }

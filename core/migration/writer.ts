@@ -52,7 +52,7 @@ export class NewFiles {
       if (size > 0) files.push({ index, generation: this.#generation, size });
     }
     const logBytes = await this.#writeFile(this.#segmentPath, this.#tails());
-    for (const directory of new Set(this.#existing().map(parentOf))) await this.disk.syncFolder(directory);
+    for (const directory of new Set(this.#existing().map(parentOf))) await this.disk.syncDirectory(directory);
     return [...encodeManifest({
       incarnation: old.identity.incarnation,
       segment: old.log.nextSegment,
@@ -111,7 +111,7 @@ export class NewFiles {
       slot: old.slot,
       committedLsn: old.committedLsn,
       committedEpoch: old.committedEpoch,
-      blurredThroughLsn: old.fuzzyThroughLsn,
+      fuzzyThroughLsn: old.fuzzyThroughLsn,
       durableLsn: old.lastLsn,
       damage: old.unusable,
       sessions: { forgotten: old.sessions.forgotten, clients: [...old.sessions.saved()] },
@@ -123,8 +123,8 @@ export class NewFiles {
   #makeDirectory(path: string): void {
     if (this.disk.exists(path)) return;
     this.#makeDirectory(parentOf(path));
-    this.disk.makeFolder(path);
-    this.disk.syncFolderNow(parentOf(path));
+    this.disk.makeDirectory(path);
+    this.disk.syncDirectoryNow(parentOf(path));
   }
 
   /** Resolves with the size of the file. Without parts, it creates none. */

@@ -51,7 +51,7 @@ import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
 interface DataNodeOptions extends ServerOptions {
   /** The data directory. */
-  readonly folder: string;
+  readonly directory: string;
   /** The node's role as long as the ring does not say otherwise. */
   readonly role: NodeRole;
 }
@@ -61,7 +61,7 @@ const SHARE_WAIT_MS = 5000;
 /** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
 const UNSYNCED_MS_MAX = 3000;
 /** How long a node that has left tries to delete its replicas. */
-const LEFTOVERS_WAIT_MS = 3000;
+const ORPHANS_WAIT_MS = 3000;
 /** A node that stops waits no longer than this for others to take over. */
 const RETIRE_MS_MAX = 2000;
 
@@ -98,7 +98,7 @@ export class DataNode {
   constructor(private readonly options: DataNodeOptions) {
     const { clock, disk, log } = options.world;
     this.#startedMs = clock.monotonicMs();
-    this.#saved = new SavedRing(clock, disk, options.folder, log);
+    this.#saved = new SavedRing(clock, disk, options.directory, log);
     this.#ready.promise.catch(() => {});
   }
 
@@ -179,13 +179,13 @@ export class DataNode {
 
   /** Opens the storage, loads the saved ring, listens, and registers. */
   async #open(): Promise<void> {
-    const { world, config, folder, address, coordinator, role } = this.options;
+    const { world, config, directory, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
-    const engine = await Engine.open({ ...world, folder, clusterId: undefined, settings, limits: config });
+    const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits: config });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
     const master = this.#master = new MasterCalls(world.transport, this.#rings, self, knowsMaster);
-    this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#lookWhetherReady());
+    this.#opened = new NodeSlots(engine, self, master, config, world, () => this.#checkReady());
     this.#checkGoesOn();
     engine.onFailure((error) => this.#fail(error));
 
@@ -227,7 +227,7 @@ export class DataNode {
     const { clock } = world;
     const { senders, transactions, uncommitted } = this.#slots;
     const executor = new Executor(engine, ownership, transactions, uncommitted, config, clock);
-    ownership.onAnswered(senders.sendReplies);
+    ownership.onReplied(senders.sendReplies);
     services.stream(kv.operate, (replies, caller) => {
       replies.send({ replies: [], nodeId: this.self.id });
       return new OperateStream(executor, clock, replies, senders, caller);
@@ -280,11 +280,11 @@ export class DataNode {
     }
     this.#saved.save(ring);
     ownership.adopt(ring);
-    this.#lookWhetherReady();
+    this.#checkReady();
   }
 
   /** A listed standby is ready. A data node is ready when it serves its share, or has waited long enough. */
-  #lookWhetherReady(): void {
+  #checkReady(): void {
     const { ring } = this.#rings;
     if (ring === undefined || this.#stopping !== undefined) return;
     this.#noteRole(ring);
@@ -296,7 +296,7 @@ export class DataNode {
     if (role === "data" && waitedMs < SHARE_WAIT_MS && !this.#servesShare(ring)) return;
     this.#readyAs = role;
     this.#health.set(true);
-    this.#readyListeners.tell(role);
+    this.#readyListeners.emit(role);
     this.#ready.resolve();
   }
 
@@ -307,7 +307,7 @@ export class DataNode {
     const { clock } = this.options.world;
     this.#listed = role && { role, sinceMs: clock.monotonicMs() };
     this.#cancelShareWait();
-    this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => this.#lookWhetherReady());
+    this.#cancelShareWait = clock.after(SHARE_WAIT_MS, () => this.#checkReady());
   }
 
   /** Whether it owns and serves all slots that it should own by the rule. */
@@ -403,7 +403,7 @@ export class DataNode {
     const membership = this.#membership;
     if (membership === undefined || this.#stopping !== undefined) return undefined;
     const left = membership.leave().then(async (reason) => {
-      if (reason === undefined) await this.#slots.leftovers.settle(LEFTOVERS_WAIT_MS);
+      if (reason === undefined) await this.#slots.orphans.settle(ORPHANS_WAIT_MS);
       return reason;
     });
     return await Promise.race([left, this.stopped.then(() => undefined)]);
@@ -462,8 +462,8 @@ function isNeeded({ slots }: Ring, self: NodeRef): boolean {
 /** Only a process on another directory can replace a running one in the ring. */
 function replacedBy(address: Address): KvError {
   const message =
-    `the process at ${address} has taken the place of this one: one of the two folders is a copy of ` +
-    "the other. Start one of them with an empty folder";
+    `the process at ${address} has taken the place of this one: one of the two directories is a copy of ` +
+    "the other. Start one of them with an empty directory";
   return new KvError("refused", message);
 }
 

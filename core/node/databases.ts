@@ -23,7 +23,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that these calls need. */
 type ScannedSlots = Pick<Ownership, "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm">>;
+  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm">>;
   readonly clocks: Pick<SlotClocks, "now">;
 };
 
@@ -64,8 +64,10 @@ export class Databases {
         Math.min(STEP_KEYS, count - page.visited),
       );
       const nowMs = this.slots.clocks.now(slot);
-      for (const { key, type, dueMs } of rows) page.visit(key, TYPE_NAMES[type], dueMs > 0 && dueMs <= nowMs);
-      this.#ownerOf(slot).checkAnswer();
+      for (const { key, type, expiresAtMs } of rows) {
+        page.visit(key, TYPE_NAMES[type], expiresAtMs > 0 && expiresAtMs <= nowMs);
+      }
+      this.#ownerOf(slot).checkLease();
       page.position = next;
       if (next === 0) page.slotsDone++;
       if (page.isFull(clock.monotonicMs())) break;
@@ -84,7 +86,7 @@ export class Databases {
       Array.from({ length: DATABASES }, (_, db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
     const keys = total((slot, db) => engine.rowCount(slot, db));
     const expiring = total((slot, db) => engine.slot(slot).expiring[db]!);
-    for (const slot of ready) this.#ownerOf(slot).checkAnswer();
+    for (const slot of ready) this.#ownerOf(slot).checkLease();
     return { keys, expiring, slotsDone: ready.length };
   }
 
@@ -107,7 +109,7 @@ export class Databases {
     const results = await Promise.allSettled(slots.map(async (slot) => {
       await settle(slot);
       await new Promise<void>((resolve, failed) => this.#ownerOf(slot).confirm({ failed }, resolve));
-      this.#ownerOf(slot).checkAnswer();
+      this.#ownerOf(slot).checkLease();
     }));
     if (results[0]?.status === "rejected") throw results[0].reason;
     const failed = results.findIndex(({ status }) => status === "rejected");

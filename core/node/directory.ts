@@ -3,7 +3,7 @@
 import { KvError } from "../platform/errors.ts";
 import type { Disk, World } from "../platform/ports.ts";
 import { type ClusterSettings, isBlank, type Ring } from "../ring/ring.ts";
-import { checkIdentity, type Identity, lockFolder } from "../storage/identity.ts";
+import { checkIdentity, type Identity, lockDirectory } from "../storage/identity.ts";
 import { openIdentity } from "../storage/recovery.ts";
 
 export type { Identity };
@@ -21,9 +21,9 @@ export function readIdentity(
   if (!disk.exists(directory)) return undefined;
   // The engine logs what it repairs when it opens the directory.
   const log = (): void => {};
-  const unlock = lockFolder(disk, directory, log);
+  const unlock = lockDirectory(disk, directory, log);
   try {
-    const options = { clock, disk, random, log, folder: directory, clusterId: undefined, settings };
+    const options = { clock, disk, random, log, directory: directory, clusterId: undefined, settings };
     const { identity } = openIdentity(options);
     if (identity.incarnation > 0) return identity;
     refuseForeignFiles(disk, directory);

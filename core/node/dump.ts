@@ -21,7 +21,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that a dump needs. */
 type DumpedSlots = Pick<Ownership, "owned" | "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm">>;
+  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm">>;
 };
 
 /** Serves `Dump` for the slots that this node owns. */
@@ -92,7 +92,7 @@ export class DumpStream implements Incoming<DumpRequest> {
     if (this.#isClosed) return [];
     const { entries, slots } = this.engine.recovered;
     const frozen = frozenEntries(entries, slots[slot]!);
-    owner().checkAnswer();
+    owner().checkLease();
     return frozen;
   }
 

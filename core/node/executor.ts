@@ -160,7 +160,7 @@ export class Executor {
         });
       }
       if (owner.mustConfirm && !isConfirmed) {
-        owner.checkAnswer();
+        owner.checkLease();
         return owner.confirm(reader, this.#readAgain(read, true));
       }
       const view = this.#view.of(owner.read(key, hash));
@@ -172,7 +172,7 @@ export class Executor {
       }
       const value = command.run(view);
       if (value === undefined) reader.notFound();
-      else reader.found(value, view.version, owner.ttlToTell(view.expiresAtMs));
+      else reader.found(value, view.version, owner.wireTtlMs(view.expiresAtMs));
     } catch (cause) {
       const error = asKvError(cause);
       const waits = mayWait && error.code === "unavailable" && owner?.defer(this.#readAgain(read));
@@ -259,7 +259,7 @@ class CommittedView implements KeyView {
   of(entry: Entry | undefined): this {
     this.version = entry?.version ?? 0;
     this.type = entry?.type ?? RowType.String;
-    this.expiresAtMs = entry?.dueMs ?? 0;
+    this.expiresAtMs = entry?.expiresAtMs ?? 0;
     this.#value = entry?.value;
     return this;
   }

@@ -28,7 +28,7 @@ export class Expiry {
   }
 
   #sweep(): void {
-    if (!this.engine.hasDue) return;
+    if (!this.engine.hasExpiry) return;
     const { owners, clocks } = this.ownership;
     const startMs = this.clock.monotonicMs();
     // Slot clocks may differ, so each owner checks again by its own.
@@ -36,7 +36,7 @@ export class Expiry {
     // Once the clocks have been read, a step is known, and TTLs depend on its offset. Followers save it here too.
     clocks.save();
     do {
-      const { keys, next } = this.engine.dueKeys(this.#row, STEP_ROWS, latestMs);
+      const { keys, next } = this.engine.expiredKeys(this.#row, STEP_ROWS, latestMs);
       this.#row = next;
       for (const { slot, space, key } of keys) {
         if (owners.has(slot)) this.executor.expire(slot, space, key, NOBODY);

@@ -10,7 +10,7 @@ const EMPTY = new Uint8Array(0);
 /** A collection shows its type instead of its value, which is an internal encoding. */
 export function listedEntry(
   key: string,
-  { type, value, version }: Omit<Entry, "dueMs">,
+  { type, value, version }: Omit<Entry, "expiresAtMs">,
   ttlMs: number,
 ): ListedEntry {
   if (type === RowType.String) return { key: bytesFromBinary(key), value, version, ttlMs };

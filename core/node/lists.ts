@@ -37,7 +37,7 @@ const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that lists need. */
 type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkAnswer" | "confirm" | "ttlToTell">>;
+  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs">>;
 };
 
 /**
@@ -138,7 +138,7 @@ export class Lists {
 
   /** Returns all refused slots. As for a get, the leases are checked after the read. */
   #checkLeases(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
-    for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot).checkAnswer());
+    for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot).checkLease());
     return asked.refused;
   }
 
@@ -184,7 +184,7 @@ export class Lists {
     if (!isString && !types) return undefined;
     const row = isString && !keysOnly ? engine.read(slot, key) : engine.rowInfo(slot, 0, key);
     const found = known(row, "the row of a listed key");
-    return listedEntry(key, { value: EMPTY, ...found }, this.#ownerOf(slot).ttlToTell(found.dueMs));
+    return listedEntry(key, { value: EMPTY, ...found }, this.#ownerOf(slot).wireTtlMs(found.expiresAtMs));
   }
 }
 

@@ -158,7 +158,7 @@ export class Membership implements SessionUser {
     const asData = labelled || role === "data";
     if (asData && !labelled && !this.#mayRegister(session)) return;
     const { dataNodes, standbys } = this.#paths;
-    const [folder, other] = asData ? [dataNodes, standbys] : [standbys, dataNodes];
+    const [directory, other] = asData ? [dataNodes, standbys] : [standbys, dataNodes];
     const zone = config.zone === SETTINGS.zone.default ? undefined : config.zone;
     const wish = {
       ref: self,
@@ -167,7 +167,7 @@ export class Membership implements SessionUser {
       zone,
       level: LEVEL,
     };
-    const own = await ensurePresence(session, folder, address, wish, this.#loop.wake);
+    const own = await ensurePresence(session, directory, address, wish, this.#loop.wake);
     await removePresence(session, other, address, self.id);
     if (own.refused !== undefined) {
       failed(new KvError("refused", `the master does not add this node: ${own.refused}`));
@@ -183,8 +183,8 @@ export class Membership implements SessionUser {
 
   async #removeAll(session: Session): Promise<void> {
     const { address, self } = this.options;
-    for (const folder of [this.#paths.dataNodes, this.#paths.standbys]) {
-      await removePresence(session, folder, address, self.id);
+    for (const directory of [this.#paths.dataNodes, this.#paths.standbys]) {
+      await removePresence(session, directory, address, self.id);
     }
     this.#releaseLock();
     this.#withdrawn.resolve();

@@ -9,7 +9,7 @@ import { Watches } from "./watches.ts";
 import type { Config } from "../platform/config.ts";
 import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
 import type { Services, World } from "../platform/ports.ts";
-import { Leftovers } from "../replication/leftovers.ts";
+import { Orphans } from "../replication/orphans.ts";
 import { Ownership, whyUnusable } from "../replication/ownership.ts";
 import { Uncommitted } from "../replication/pending.ts";
 import { Replica } from "../replication/replica.ts";
@@ -29,7 +29,7 @@ export class NodeSlots {
   readonly ownership: Ownership;
   readonly replicator: Replicator;
   readonly replica: Replica;
-  readonly leftovers: Leftovers;
+  readonly orphans: Orphans;
   readonly watches: Watches;
   readonly transactions: Transactions;
   readonly settle: Settle = (slot, range, isWanted) => this.transactions.settle(slot, range, isWanted);
@@ -49,7 +49,7 @@ export class NodeSlots {
     const common = { ...config, ...world, self, engine };
     const memory = {
       recent: new RecentRecords(engine.limits.recentBytesMax),
-      recentOfCopied: new RecentRecords(engine.limits.recentOfCopiedBytesMax),
+      recentOfSnapshots: new RecentRecords(engine.limits.recentOfSnapshotsBytesMax),
     };
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
@@ -68,7 +68,7 @@ export class NodeSlots {
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, ...memory, ownership, suspect });
-    this.leftovers = new Leftovers({ ...common, ownership, replica });
+    this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
       ...world,
       self,
@@ -93,7 +93,7 @@ export class NodeSlots {
       histogram(
         "kv_replication_wait_seconds",
         "Round-trip time of heartbeats to followers.",
-        replicator.answerTimes,
+        replicator.roundTrips,
       ),
       perFollower("kv_follower_lag_records", "Replication lag, in records.", ({ lag }) => lag),
       perFollower(
@@ -128,7 +128,7 @@ export class NodeSlots {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
     this.redis.bind(services);
-    services.unary(cluster.mayDelete, (request) => this.leftovers.answer(request));
+    services.unary(cluster.mayDelete, (request) => this.orphans.answer(request));
   }
 
   /** Asks other nodes to take over its slots, and to stop waiting for its replicas. */
@@ -139,7 +139,7 @@ export class NodeSlots {
 
   stop(): void {
     this.transactions.stop();
-    this.leftovers.stop();
+    this.orphans.stop();
     this.ownership.salvages.stop();
     this.replica.stop();
     this.replicator.stop();
@@ -183,7 +183,7 @@ export class NodeSlots {
       owner: owner && {
         epoch: owner.epoch,
         startLsn: owner.startLsn,
-        canAnswer: owner.canAnswer,
+        canServe: owner.canServe,
         isrSeq: owner.inSync.isrSeq,
         effectiveIsr: owner.inSync.members,
       },

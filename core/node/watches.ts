@@ -349,7 +349,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const entry = listedEntry(
       key,
       { type: row.type, value: row.value, version },
-      owner.ttlToTell(row.expiresAtMs),
+      owner.wireTtlMs(row.expiresAtMs),
     );
     return Object.assign(entry, { deleted: false, expired: false, space: where });
   }
@@ -388,11 +388,11 @@ class WatchStream implements Incoming<WatchRequest> {
         next = key;
         break;
       }
-      const entry = known(engine.readAside(watch.slot, key), "the entry of a listed key");
-      if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.ttlToTell(entry.dueMs)));
+      const entry = known(engine.readUncached(watch.slot, key), "the entry of a listed key");
+      if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs)));
       budget.spend(key.length + entry.value.length);
     }
-    owner.checkAnswer();
+    owner.checkLease();
     watch.below = next;
     return { from: bytesFromBinary(from), until: bytesFromBinary(next ?? ""), entries };
   }
@@ -408,13 +408,13 @@ class WatchStream implements Incoming<WatchRequest> {
     while (!budget.isSpent) {
       const { done, value } = unlisted.next();
       if (done) {
-        owner.checkAnswer();
+        owner.checkLease();
         watch.below = undefined;
         return { from, until: EMPTY, entries };
       }
       const [space, key] = value;
-      const entry = this.#isInRange(key) ? engine.readAside(watch.slot, key, space) : undefined;
-      const listed = entry && listedEntry(key, entry, owner.ttlToTell(entry.dueMs));
+      const entry = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
+      const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs));
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
     }

@@ -192,8 +192,8 @@ export class Certificates {
       throw invalid(`${what}, but ZooKeeper grants access only to "${this.subject}". Keep the subject`);
     }
     this.#current = next;
-    this.world.log("info", "new certificates are used", { folder: this.directory });
-    this.#changed.tell();
+    this.world.log("info", "new certificates are used", { directory: this.directory });
+    this.#changed.emit();
   }
 
   #warnOfExpiry(): void {

@@ -1,7 +1,7 @@
 /** The `Disk` port on the real file system. */
 
 import { statfsSync, type StatsFs } from "node:fs";
-import { restBehind } from "./own_time.ts";
+import { throttleAfter } from "./own_time.ts";
 import { PageCache } from "./page_cache.ts";
 import { type Cancel, type Disk, DiskError, type DiskFault, type DiskFile } from "./ports.ts";
 import { systemClock } from "./system.ts";
@@ -35,17 +35,17 @@ export const systemDisk: Disk = {
   isShared: (path) => attempt(path, "cannot stat the file", () => Deno.lstatSync(path).nlink !== 1),
   prefetch: (path, offset, bytes) => pageCache.prefetch(() => readAndDrop(path, offset, bytes)),
   isCold: () => pageCache.isCold,
-  makeFolder: (path) =>
+  makeDirectory: (path) =>
     attempt(path, "cannot create the directory", () => Deno.mkdirSync(path, { recursive: true })),
   rename: (from, to) => attemptAsync(to, `cannot rename ${from}`, () => Deno.rename(from, to)),
   renameNow: (from, to) => attempt(to, `cannot rename ${from}`, () => Deno.renameSync(from, to)),
   remove: (path) => attempt(path, "cannot remove", () => removeFile(path)),
-  syncFolder: (path) =>
+  syncDirectory: (path) =>
     attemptAsync(path, "cannot sync the directory", async () => {
       using directory = await Deno.open(path);
       await directory.sync();
     }),
-  syncFolderNow: (path) =>
+  syncDirectoryNow: (path) =>
     attempt(path, "cannot sync the directory", () => {
       using directory = Deno.openSync(path);
       directory.syncSync();
@@ -135,7 +135,7 @@ async function freeSteps(file: Deno.FsFile, sizeBytes: number): Promise<void> {
       const startMs = systemClock.monotonicMs();
       left = Math.max(0, left - FREED_AT_ONCE_BYTES);
       await file.truncate(left);
-      if (left > 0) await restBehind(systemClock, startMs, FREEING_THROTTLE);
+      if (left > 0) await throttleAfter(systemClock, startMs, FREEING_THROTTLE);
     }
   } catch {
     // Closing it frees what is left.

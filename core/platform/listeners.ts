@@ -12,7 +12,7 @@ export class Listeners<T extends readonly unknown[]> {
     return () => this.#all.delete(listener);
   };
 
-  tell(...what: T): void {
+  emit(...what: T): void {
     for (const listener of [...this.#all]) listener(...what);
   }
 }

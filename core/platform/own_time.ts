@@ -51,7 +51,7 @@ export class OwnTime {
 const [SLEEP_MS_MIN, SLEEP_MS_MAX] = [1, 100];
 
 /** Throttles background work: sleeps `times` as long as the step since `startMs` took, so longer on a busy machine. */
-export function restBehind(clock: Clock, startMs: number, times: number): Promise<void> {
+export function throttleAfter(clock: Clock, startMs: number, times: number): Promise<void> {
   const sleepMs = times * (clock.monotonicMs() - startMs);
   return clock.sleep(Math.max(SLEEP_MS_MIN, Math.min(SLEEP_MS_MAX, sleepMs)));
 }
@@ -63,7 +63,7 @@ const PATIENCE_MS_MAX = 2000;
 const HALF_LIFE_MS = 15_000;
 
 /** An adaptive timeout for one peer. A peer that replies slowly is busy, not dead. */
-export class Patience {
+export class AdaptiveTimeout {
   #slowestMs = 0;
   #atMs = 0;
 

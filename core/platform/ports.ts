@@ -87,8 +87,8 @@ export interface Disk {
   prefetch(path: string, offset: number, bytes: number): Promise<void>;
   /** Whether that is worth it for a single value: reads have lately missed the page cache. */
   isCold(): boolean;
-  /** Creates the directory and its parents, unless they exist. Durable only after {@link syncFolder} of the parent. */
-  makeFolder(path: string): void;
+  /** Creates the directory and its parents, unless they exist. Durable only after {@link syncDirectory} of the parent. */
+  makeDirectory(path: string): void;
   /** Off the event loop. */
   rename(from: string, to: string): Promise<void>;
   /** The same, blocking. */
@@ -96,14 +96,14 @@ export interface Disk {
   /** Removes a file that is no longer read. The space of a large one may be freed a little later. */
   remove(path: string): void;
   /** Makes creations, renames and removals in this directory durable, off the event loop. */
-  syncFolder(path: string): Promise<void>;
+  syncDirectory(path: string): Promise<void>;
   /** The same, blocking. */
-  syncFolderNow(path: string): void;
+  syncDirectoryNow(path: string): void;
   /**
    * Takes the exclusive lock on the directory (flock), or fails with `locked` at once. Some file systems cannot lock directories:
    * there it locks a file in the directory, and warns.
    */
-  lock(folder: string, warn: (message: string) => void): Cancel;
+  lock(directory: string, warn: (message: string) => void): Cancel;
   /** Free bytes of the file system that holds `path`; Infinity if it does not say. */
   freeBytes(path: string): number;
 }

@@ -8,12 +8,12 @@ import { type Disk, DiskError } from "./ports.ts";
  */
 export async function replaceFile(
   disk: Disk,
-  folder: string,
+  directory: string,
   name: string,
   parts: Iterable<Uint8Array>,
   rest: () => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {
-  const path = `${folder}/${name}`;
+  const path = `${directory}/${name}`;
   const file = disk.open(`${path}.new`, "if-missing");
   let isWhole = false;
   try {
@@ -32,12 +32,12 @@ export async function replaceFile(
     if (!isWhole) disk.remove(`${path}.new`);
   }
   await disk.rename(`${path}.new`, path);
-  await disk.syncFolder(folder);
+  await disk.syncDirectory(directory);
 }
 
 /** As {@link replaceFile}, but blocking: for small files that are hardly ever written. */
-export function replaceFileNow(disk: Disk, folder: string, name: string, content: Uint8Array): void {
-  const path = `${folder}/${name}`;
+export function replaceFileNow(disk: Disk, directory: string, name: string, content: Uint8Array): void {
+  const path = `${directory}/${name}`;
   const file = disk.open(`${path}.new`, "if-missing");
   try {
     file.truncate(0);
@@ -47,7 +47,7 @@ export function replaceFileNow(disk: Disk, folder: string, name: string, content
     file.close();
   }
   disk.renameNow(`${path}.new`, path);
-  disk.syncFolderNow(folder);
+  disk.syncDirectoryNow(directory);
 }
 
 /** The content of a file; undefined if there is none. */

@@ -17,7 +17,7 @@ export const systemClock: Clock = clockWith((delayMs, fire) => {
  * The clock of short-lived commands. Before the first `setTimeout` Deno loads parts of Node, which takes longer than such
  * a command runs.
  */
-export const briefClock: Clock = clockWith((delayMs, fire) => {
+export const shortLivedClock: Clock = clockWith((delayMs, fire) => {
   const signal = AbortSignal.timeout(Math.ceil(delayMs));
   signal.addEventListener("abort", fire);
   return () => signal.removeEventListener("abort", fire);
@@ -33,25 +33,27 @@ function clockWith(setTimer: Clock["after"]): Clock {
     let cancel: Cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
     return () => cancel();
   };
-  const repeated = new Set<{ readonly periodMs: number; readonly fire: () => void; dueMs: number }>();
+  const repeated = new Set<{ readonly periodMs: number; readonly fire: () => void; expiresAtMs: number }>();
   /** No later than any of them is due. */
-  let timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+  let timer: { readonly expiresAtMs: number; readonly cancel: Cancel } | undefined;
   const nextDueMs = (periodMs: number, nowMs: number) => (Math.round(nowMs / periodMs) + 1) * periodMs;
-  const wakeAt = (dueMs: number) => {
+  const wakeAt = (expiresAtMs: number) => {
     timer?.cancel();
-    const delayMs = Math.max(0, Math.ceil(dueMs - performance.now()));
-    timer = dueMs === Infinity ? undefined : { dueMs, cancel: after(delayMs, () => tick(dueMs)) };
+    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
+    timer = expiresAtMs === Infinity
+      ? undefined
+      : { expiresAtMs, cancel: after(delayMs, () => tick(expiresAtMs)) };
   };
-  const tick = (dueMs: number) => {
-    const nowMs = Math.max(dueMs, performance.now());
+  const tick = (expiresAtMs: number) => {
+    const nowMs = Math.max(expiresAtMs, performance.now());
     const due = [];
     let firstMs = Infinity;
     for (const each of repeated) {
-      if (each.dueMs <= nowMs) {
+      if (each.expiresAtMs <= nowMs) {
         due.push(each);
-        each.dueMs = nextDueMs(each.periodMs, nowMs);
+        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
       }
-      firstMs = Math.min(firstMs, each.dueMs);
+      firstMs = Math.min(firstMs, each.expiresAtMs);
     }
     wakeAt(firstMs);
     for (const each of due) if (repeated.has(each)) each.fire();
@@ -62,9 +64,9 @@ function clockWith(setTimer: Clock["after"]): Clock {
     after,
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
     every(periodMs, fire) {
-      const added = { periodMs, fire, dueMs: nextDueMs(periodMs, performance.now()) };
+      const added = { periodMs, fire, expiresAtMs: nextDueMs(periodMs, performance.now()) };
       repeated.add(added);
-      if (added.dueMs < (timer?.dueMs ?? Infinity)) wakeAt(added.dueMs);
+      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
       return () => {
         if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
       };

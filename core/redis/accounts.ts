@@ -148,7 +148,7 @@ export class UserAccounts implements Accounts {
 
   #revoke(hash: string, account: OpenAccount): void {
     this.#accounts.delete(hash);
-    this.#revoked.tell(account);
+    this.#revoked.emit(account);
     account.close();
   }
 

@@ -39,8 +39,8 @@ export class AppendedView implements WriteView {
   }
 
   get expiresAtMs(): number {
-    return this.#row?.expiresAtMs ?? this.#pending?.dueMs ??
-      this.engine.dueMsOf(this.slot, this.#key, this.#hash);
+    return this.#row?.expiresAtMs ?? this.#pending?.expiresAtMs ??
+      this.engine.expiresAtMsOf(this.slot, this.#key, this.#hash);
   }
 
   value(): Uint8Array | undefined {
@@ -51,6 +51,6 @@ export class AppendedView implements WriteView {
   }
 
   expiryAfter(ttlMs: number): number {
-    return ttlMs === 0 ? 0 : this.clocks.dueMs(this.slot, ttlMs);
+    return ttlMs === 0 ? 0 : this.clocks.expiryAfter(this.slot, ttlMs);
   }
 }

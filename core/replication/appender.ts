@@ -96,7 +96,7 @@ export class Appender {
   }
 
   /** Returns the logged result of an earlier attempt to the waiter, or an error. False: the write is new. */
-  answerRetry(identity: WriteIdentity, hash: number, waiter: Waiter): boolean {
+  replyToRetry(identity: WriteIdentity, hash: number, waiter: Waiter): boolean {
     return this.#retries.answer(identity, hash, waiter);
   }
 
@@ -139,7 +139,7 @@ export class Appender {
       return { row: effect.row, changedLsn: lsn, pendingLsn: lsn };
     }
     const entry = this.#engine.readRow(slot, space, key, hash);
-    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.dueMs };
+    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
     return {
       row,
       changedLsn: entry?.version ?? this.#engine.changedLsn(slot, space, key, hash),
@@ -252,7 +252,7 @@ export class Appender {
       lowestUnfinished: this.#retries.lowestKept(request),
       outcome,
       requestHash: hash,
-      dueMs: expiresAtMs,
+      expiresAtMs: expiresAtMs,
     };
   }
 

@@ -2,7 +2,7 @@
 
 import { assert, known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
-import { Patience } from "../platform/own_time.ts";
+import { AdaptiveTimeout } from "../platform/own_time.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
@@ -65,7 +65,7 @@ export interface LinkParts extends Pick<World, "clock" | "random" | "transport" 
   readonly budget: TransferBudget;
   readonly ownership: Ownership;
   /** The round-trip times of heartbeats. */
-  readonly answerTimes: Histogram;
+  readonly roundTrips: Histogram;
   /** Called with the follower's digest at the commit position that the heartbeat named. */
   readonly compared: (progress: Progress, digest: SlotDigest) => void;
   /** Something changed that may call for a proposal to the master. */
@@ -115,7 +115,7 @@ export class Link implements Incoming<ReplicateReply> {
   /** Heartbeats in flight, by number. */
   readonly #heartbeats = new Map<number, SentHeartbeat>();
   #heartbeatNumber = 0;
-  readonly #patience = new Patience();
+  readonly #patience = new AdaptiveTimeout();
   #blocked = false;
   #flushing = false;
   #closed = false;
@@ -288,7 +288,7 @@ export class Link implements Incoming<ReplicateReply> {
     for (const earlier of this.#heartbeats.keys()) if (earlier <= number) this.#heartbeats.delete(earlier);
     const nowMs = this.parts.clock.monotonicMs();
     this.#patience.answered(nowMs - heartbeat.sentMs, nowMs);
-    this.parts.answerTimes.observe(nowMs - heartbeat.sentMs);
+    this.parts.roundTrips.observe(nowMs - heartbeat.sentMs);
     const refused = new Map(refusedSlots.map((slot, i) => [slot, refusedEpochs[i]!]));
     const released = new Set(releasedSlots);
     for (const progress of heartbeat.copies) {

@@ -54,7 +54,7 @@ export class Ownership implements GrantedLeases {
   readonly onEnd = this.#ends.add;
   readonly #answered = new Listeners<[]>();
   /** Fires when replies to writes may be sent. Listeners must not start an operation. */
-  readonly onAnswered = this.#answered.add;
+  readonly onReplied = this.#answered.add;
   #ring: Ring | undefined;
   /** How often this process has become the owner of a slot. */
   begun = 0;
@@ -110,7 +110,7 @@ export class Ownership implements GrantedLeases {
   /** Commits what is in sync. The replies are sent first, so clients go on while the records are applied. */
   advance(owners: readonly Pick<SlotOwner, "answer" | "advance">[]): void {
     for (const owner of owners) owner.answer();
-    this.#answered.tell();
+    this.#answered.emit();
     for (const owner of owners) owner.advance();
   }
 
@@ -147,7 +147,7 @@ export class Ownership implements GrantedLeases {
       if (!this.#isOurs(slot)) this.#end(slot, "the slot has another owner now");
       else if (this.#owners.get(slot)?.epoch !== entry.epoch) this.#begin(slot, entry);
     }
-    this.#rings.tell(ring);
+    this.#rings.emit(ring);
   }
 
   /** A message comes from an owner of this epoch. Returns false if a later one is known. */
@@ -237,7 +237,7 @@ export class Ownership implements GrantedLeases {
     if (owner === undefined) return;
     this.#owners.delete(slot);
     owner.close(why);
-    this.#ends.tell(slot);
+    this.#ends.emit(slot);
   }
 
   /** The salvages have ended, or are due to be retried. */
@@ -246,7 +246,7 @@ export class Ownership implements GrantedLeases {
     for (const slot of slots) {
       if (this.#isOurs(slot) && !this.#owners.has(slot)) this.#begin(slot, ring.slots[slot]!);
     }
-    this.#rings.tell(ring);
+    this.#rings.emit(ring);
   }
 }
 

@@ -24,7 +24,7 @@ export interface PendingRecord {
   /** Whether it is a plain put. */
   readonly exists: boolean;
   /** The put's expiry time, by the slot's clock; 0: never. */
-  readonly dueMs: number;
+  readonly expiresAtMs: number;
   /** Those of a record with several; then `key` is "". */
   readonly effects: ReadonlyMap<RowName, Effect> | undefined;
   readonly outcome: number;
@@ -105,14 +105,14 @@ export class PendingRecords {
     waiter: Waiter | undefined,
     effects?: readonly Effect[],
   ): void {
-    const { lsn, key, outcome, clientId, sequence, requestHash, dueMs } = appended;
+    const { lsn, key, outcome, clientId, sequence, requestHash, expiresAtMs } = appended;
     const record: PendingRecord = {
       lsn,
       key,
       hash: appended.hash | 0,
       otherKey: undefined,
       exists: appended.kind === RecordKind.Put,
-      dueMs,
+      expiresAtMs,
       effects: effects && new Map(effects.map((effect) => [rowName(effect.space, effect.key), effect])),
       outcome,
       version,

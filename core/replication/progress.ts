@@ -1,8 +1,8 @@
 /** The owner's view of its followers: how far each is, how it catches up, and which are in sync. */
 
 import { assert } from "../platform/assert.ts";
-import { Patience } from "../platform/own_time.ts";
-import { isAheadOf, type LoneStart, type NodeRef, sameRef, type SlotEntry } from "../ring/ring.ts";
+import { AdaptiveTimeout } from "../platform/own_time.ts";
+import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
 import type { SlotPosition } from "../../proto/gen/kv/v1/cluster.ts";
@@ -28,7 +28,7 @@ export interface Owner extends KnownLog {
   /** See `SlotEntry.lineage`; 0: none. */
   readonly lineage: number;
   /** See `SlotEntry.alone`; that of this epoch too, which the ring may not have yet. */
-  readonly alone?: readonly LoneStart[];
+  readonly alone?: readonly UncleanElection[];
   readonly state: OwnerState;
   /** The owner may lack writes: it has restarted, and no follower has confirmed its log yet. */
   readonly isUnconfirmed: boolean;
@@ -111,7 +111,7 @@ export class Progress {
   /** When the oldest unanswered heartbeat was sent; undefined: there is none. */
   askedMs: number | undefined;
   /** Shared by all slots that its node follows. */
-  patience = new Patience();
+  patience = new AdaptiveTimeout();
   /** The node is about to stop. */
   isStopping = false;
   /** Since when there has been no stream to its node. */

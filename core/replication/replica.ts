@@ -57,8 +57,8 @@ export class Replica {
   readonly #sessions = new Map<number, OwnerSession>();
   /** Slots whose replicas were offered for deletion, and which no owner has asked for since. */
   readonly #offered = new Set<number>();
-  readonly #toSetAside = new Set<number>();
-  #settingAside = Promise.resolve();
+  readonly #toQuarantine = new Set<number>();
+  #quarantining = Promise.resolve();
   /** If set, owners are told to remove this node from their in-sync sets. */
   isStopping = false;
 
@@ -262,7 +262,7 @@ export class Replica {
     if (ring === undefined || ring.version < ringVersion) return `it does not know ring ${ringVersion} yet`;
     const { isr, lineage = 0 } = ring.slots[slot]!;
     if (isr.some((ref) => sameRef(ref, self))) return "the ring lists its replica as in sync";
-    if (!this.setAsideIfAhead(slot, { lineage, alone })) return undefined;
+    if (!this.quarantineIfAhead(slot, { lineage, alone })) return undefined;
     return "its replica may have writes that the owner lacks, and is quarantined first";
   }
 
@@ -270,31 +270,31 @@ export class Replica {
    * Quarantines the replica, once, if it may have acknowledged writes that the owner lacks. Replicas go one at a
    * time, because together they could fill the disk.
    */
-  setAsideIfAhead(slot: number, { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">): boolean {
+  quarantineIfAhead(slot: number, { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">): boolean {
     const { engine } = this.parts;
     const { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn } = engine.slot(slot);
     // Even without keys: its last writes may be deletes.
     const isAhead = isAheadOf(alone, lastEpoch, lastLsn);
     const isOlder = committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
-    if (!isAhead && !isOlder || engine.rescue.isAside(slot)) return false;
-    if (!this.#toSetAside.has(slot)) {
-      this.#toSetAside.add(slot);
-      this.#settingAside = this.#settingAside.then(() => this.#setAside(slot));
+    if (!isAhead && !isOlder || engine.rescue.isQuarantined(slot)) return false;
+    if (!this.#toQuarantine.has(slot)) {
+      this.#toQuarantine.add(slot);
+      this.#quarantining = this.#quarantining.then(() => this.#quarantine(slot));
     }
     return true;
   }
 
-  async #setAside(slot: number): Promise<void> {
+  async #quarantine(slot: number): Promise<void> {
     const { engine, log } = this.parts;
     const { lastEpoch, lastLsn, keys } = engine.slot(slot);
     try {
-      await engine.rescue.setAside(slot, (slotMs) => this.parts.ownership.clocks.toWallMs(slot, slotMs));
+      await engine.rescue.quarantine(slot, (slotMs) => this.parts.ownership.clocks.toWallMs(slot, slotMs));
       const why = "it may have acknowledged writes that the owner of the slot lacks";
       log("error", "a replica was quarantined in aside/", { slot, lastEpoch, lastLsn, keys, why });
     } catch (error) {
       log("debug", "a replica is not quarantined yet", { slot, error: messageOf(error) });
     }
-    this.#toSetAside.delete(slot);
+    this.#toQuarantine.delete(slot);
   }
 
   #tryAppend(record: LogRecord): string | undefined {

@@ -35,7 +35,7 @@ const FETCHING_MS_MAX = 60_000;
 /** Events within this time are handled together. */
 const WAKE_MS = 5;
 
-interface ReplicatorParts extends Omit<LinkParts, "budget" | "answerTimes" | "compared" | "wake"> {
+interface ReplicatorParts extends Omit<LinkParts, "budget" | "roundTrips" | "compared" | "wake"> {
   readonly transferBytesPerSecond: number;
   readonly compareEveryMs: number;
   readonly minInSync: number;
@@ -47,7 +47,7 @@ interface ReplicatorParts extends Omit<LinkParts, "budget" | "answerTimes" | "co
 
 /** Keeps a link to each process that follows any slot of this node. */
 export class Replicator {
-  readonly answerTimes = new Histogram();
+  readonly roundTrips = new Histogram();
   readonly #links = new Map<string, Link>();
   readonly #comparison: Comparison;
   readonly #rounds: Rounds;
@@ -183,7 +183,7 @@ export class Replicator {
       {
         ...this.parts,
         budget: this.#budget,
-        answerTimes: this.answerTimes,
+        roundTrips: this.roundTrips,
         compared,
         wake: () => this.#wake(),
       },
@@ -301,7 +301,7 @@ export class Replicator {
       if (reason !== undefined) log("debug", "a change is proposed at once", fields);
       // It counts as in sync before the proposal is sent.
       if (kind === ProposalKind.ADD) inSync.propose(follower);
-      const alone = kind === ProposalKind.REMOVE ? owner.loneStart : undefined;
+      const alone = kind === ProposalKind.REMOVE ? owner.uncleanElection : undefined;
       return { slot, epoch, isrSeq: inSync.isrSeq, kind, node, alone };
     });
     try {

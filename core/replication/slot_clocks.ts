@@ -14,7 +14,7 @@ const OFFSETS_FILE = "clocks.json";
 
 interface SlotClocksParts extends Pick<World, "clock" | "disk" | "log"> {
   /** The data directory. */
-  readonly folder: string;
+  readonly directory: string;
   readonly msn: number;
 }
 
@@ -56,7 +56,7 @@ export class SlotClocks {
    * The expiry time of a value that is written now. A restart resumes at the reference, so that counts if it is ahead: a
    * value may expire a little late, never early.
    */
-  dueMs(slot: number, ttlMs: number): number {
+  expiryAfter(slot: number, ttlMs: number): number {
     const wallMs = this.parts.clock.wallMs();
     const nowMs = this.now(slot, undefined, wallMs);
     this.save();
@@ -82,13 +82,13 @@ export class SlotClocks {
 
   /** Makes changed offsets durable. It blocks, but only once after each step of a clock. */
   save(): void {
-    const { clock, disk, folder, log } = this.parts;
+    const { clock, disk, directory, log } = this.parts;
     if (this.#saveAtMs === undefined || clock.monotonicMs() < this.#saveAtMs) return;
     // A step affects every slot, also those that nobody has read since: one write covers them all.
     for (const [slot, reading] of this.#readingMs.entries()) if (reading !== 0) this.now(slot);
     const text = JSON.stringify({ offsetsMs: [...this.#offsetMs] });
     try {
-      replaceFileNow(disk, folder, OFFSETS_FILE, new TextEncoder().encode(`${text}\n`));
+      replaceFileNow(disk, directory, OFFSETS_FILE, new TextEncoder().encode(`${text}\n`));
       this.#saveAtMs = undefined;
     } catch (error) {
       this.#saveAtMs = clock.monotonicMs() + SAVE_RETRY_MS;
@@ -109,8 +109,8 @@ export class SlotClocks {
 }
 
 /** The saved offsets. A directory that has never seen a clock step has no such file. */
-function loadOffsets({ disk, folder, log, msn }: SlotClocksParts): Float64Array {
-  const path = `${folder}/${OFFSETS_FILE}`;
+function loadOffsets({ disk, directory, log, msn }: SlotClocksParts): Float64Array {
+  const path = `${directory}/${OFFSETS_FILE}`;
   try {
     const content = readWhole(disk, path);
     if (content === undefined) return new Float64Array(msn);

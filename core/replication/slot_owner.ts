@@ -8,12 +8,12 @@ import { WaitQueue } from "./wait_queue.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 import { DueMarks, InSyncSet, type Owner, type OwnerState, type Progress } from "./progress.ts";
 import {
-  type LoneStart,
   lsnOfWrite,
   type NodeRef,
   type Ring,
   type SlotEntry,
-  withLoneStart,
+  type UncleanElection,
+  withUncleanElection,
 } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
@@ -54,7 +54,7 @@ export interface OwnerParts extends AppenderParts {
    * For slots with a snapshot in progress. Otherwise writes to other slots would soon evict the records that must
    * follow it.
    */
-  readonly recentOfCopied: RecentRecords;
+  readonly recentOfSnapshots: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number;
   /** Called when an owner has begun to serve. */
@@ -78,9 +78,9 @@ export class SlotOwner implements Owner {
   /** To be used only while {@link writeRefusal} has none. */
   readonly appender: Appender;
   /** See `SlotEntry.alone`. */
-  #alone: readonly LoneStart[] = [];
+  #alone: readonly UncleanElection[] = [];
   /** Set if this epoch began with an unclean election. */
-  #loneStart: LoneStart | undefined;
+  #uncleanElection: UncleanElection | undefined;
   /** See `Ring.versionsAbove`. */
   #versionsAbove = 0;
   #level = 0;
@@ -148,8 +148,8 @@ export class SlotOwner implements Owner {
   }
 
   /** Where the log ended, if the owner may lack writes and no usable follower has reported its own end. */
-  get loneStart(): LoneStart | undefined {
-    if (this.#startLsn > 0) return this.#loneStart;
+  get uncleanElection(): UncleanElection | undefined {
+    if (this.#startLsn > 0) return this.#uncleanElection;
     const isOfUse = ({ isKnown, phase }: Progress) => isKnown && phase !== "unusable";
     if (!this.isUnconfirmed || this.inSync.effective.some(isOfUse)) return undefined;
     const { lastEpoch, lastLsn } = this.#log;
@@ -160,17 +160,19 @@ export class SlotOwner implements Owner {
   /** An unclean election is about to happen, and the ring does not record it yet: a restart would forget it. */
   get isUnrecorded(): boolean {
     const { effective, followers } = this.inSync;
-    return this.#startLsn === 0 && this.loneStart !== undefined && effective.length === 0 &&
+    return this.#startLsn === 0 && this.uncleanElection !== undefined && effective.length === 0 &&
       followers.length > 0 &&
       !this.#alone.some(({ epoch }) => epoch === this.epoch);
   }
 
-  get alone(): readonly LoneStart[] {
-    return this.#loneStart === undefined ? this.#alone : withLoneStart(this.#alone, this.#loneStart);
+  get alone(): readonly UncleanElection[] {
+    return this.#uncleanElection === undefined
+      ? this.#alone
+      : withUncleanElection(this.#alone, this.#uncleanElection);
   }
 
   /** Whether a read would be served now. */
-  get canAnswer(): boolean {
+  get canServe(): boolean {
     return this.#state === "serving" && this.#leaseHolds();
   }
 
@@ -235,13 +237,13 @@ export class SlotOwner implements Owner {
   read(key: string, hash: number): Entry | undefined {
     const found = this.#state === "serving" ? this.#engine.read(this.slot, key, hash) : undefined;
     // Checked after the read: a lease that holds now held then.
-    if (!this.canAnswer) throw this.#unavailable();
+    if (!this.canServe) throw this.#unavailable();
     return found;
   }
 
   /** Throws `unavailable` unless committed state that was read in this turn may be returned. */
-  checkAnswer(): void {
-    if (!this.canAnswer) throw this.#unavailable();
+  checkLease(): void {
+    if (!this.canServe) throw this.#unavailable();
   }
 
   /** Whether a read must go through {@link confirm}. */
@@ -290,7 +292,7 @@ export class SlotOwner implements Owner {
 
   /** Why nothing may be read now; undefined: it may. */
   readRefusal(): KvError | undefined {
-    return this.canAnswer ? undefined : this.#unavailable();
+    return this.canServe ? undefined : this.#unavailable();
   }
 
   /**
@@ -303,13 +305,13 @@ export class SlotOwner implements Owner {
   }
 
   /** The remaining TTL; Infinity: none; 0: the value has expired, and must be deleted by {@link expire}. */
-  ttlMs(dueMs: number): number {
-    return dueMs === 0 ? Infinity : Math.max(0, dueMs - this.#parts.clocks.now(this.slot));
+  ttlMs(expiresAtMs: number): number {
+    return expiresAtMs === 0 ? Infinity : Math.max(0, expiresAtMs - this.#parts.clocks.now(this.slot));
   }
 
   /** The remaining TTL for a message, where 0 means none. An expired value exists until it is deleted. */
-  ttlToTell(dueMs: number): number {
-    return dueMs === 0 ? 0 : Math.max(1, Math.round(this.ttlMs(dueMs)));
+  wireTtlMs(expiresAtMs: number): number {
+    return expiresAtMs === 0 ? 0 : Math.max(1, Math.round(this.ttlMs(expiresAtMs)));
   }
 
   /** See {@link Appender.expire}. To be called under the write lock of the key's file. */
@@ -382,8 +384,8 @@ export class SlotOwner implements Owner {
   recordAt(lsn: number): EncodedRecord | undefined {
     const log = this.#log;
     if (lsn > log.committedLsn) return log.recordFrom(lsn);
-    const { recent, recentOfCopied } = this.#parts;
-    return recent.at(this.slot, lsn) ?? recentOfCopied.at(this.slot, lsn);
+    const { recent, recentOfSnapshots } = this.#parts;
+    return recent.at(this.slot, lsn) ?? recentOfSnapshots.at(this.slot, lsn);
   }
 
   epochAt(lsn: number): number | undefined {
@@ -430,11 +432,11 @@ export class SlotOwner implements Owner {
   /** Appends the first record of the epoch. The logs of two owners always fork at such a record. */
   #startEpoch(): boolean {
     const lsn = this.lastLsn + 1;
-    const { loneStart } = this;
+    const { uncleanElection } = this;
     try {
       this.#engine.append(bareRecord(RecordKind.EpochStart, this.slot, this.epoch, lsn));
       this.#startLsn = lsn;
-      this.#loneStart = loneStart;
+      this.#uncleanElection = uncleanElection;
       return true;
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
@@ -455,8 +457,8 @@ export class SlotOwner implements Owner {
   #commit(throughLsn: number): void {
     const records = this.#engine.commit(this.slot, throughLsn);
     const { followers } = this.inSync;
-    const { recent, recentOfCopied } = this.#parts;
-    const kept = followers.some(({ isSnapshotting }) => isSnapshotting) ? recentOfCopied : recent;
+    const { recent, recentOfSnapshots } = this.#parts;
+    const kept = followers.some(({ isSnapshotting }) => isSnapshotting) ? recentOfSnapshots : recent;
     const isWatched = this.#parts.committed(this.slot, records);
     if (isWatched || followers.length > 0) kept.add(this.slot, records);
   }
@@ -533,7 +535,7 @@ export class SlotOwner implements Owner {
   }
 
   #tryDeferred(): void {
-    if (this.#waiting.length === 0 || !this.canAnswer) return;
+    if (this.#waiting.length === 0 || !this.canServe) return;
     const { held, inSync: { leaseUntilMs } } = this;
     this.#waiting.release(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
   }

@@ -8,13 +8,13 @@ import {
   type ClusterSettings,
   type ForcedOwner,
   LEVEL,
-  LONE_STARTS_MAX,
   type NodeRef,
   type Ring,
   type RingMember,
   type RingNode,
   sameRef,
   type SlotEntry,
+  UNCLEAN_ELECTIONS_MAX,
 } from "./ring.ts";
 import {
   type AssignedRun,
@@ -321,7 +321,7 @@ export function documentBytesAtWorst(ring: Ring): number {
   const { nodes, standbys, copies, settings: { msn } } = ring;
   const all = [...nodes, ...standbys].map(({ ref }): NodeRef => ({ id: ref.id, incarnation: INCARNATION }));
   const isr = all.slice(0, copies + EXTRA_REPLICAS);
-  const alone = Array(LONE_STARTS_MAX).fill({ epoch: COUNT, lastEpoch: COUNT, lastLsn: COUNT });
+  const alone = Array(UNCLEAN_ELECTIONS_MAX).fill({ epoch: COUNT, lastEpoch: COUNT, lastLsn: COUNT });
   const slots = Array.from(
     { length: msn },
     (_, slot) => ({ owner: isr[0], epoch: COUNT + slot, isr, isrSeq: COUNT, alone }),

@@ -110,14 +110,14 @@ export interface SlotEntry {
    */
   readonly lineage?: number;
   /** The slot's unclean elections, sorted by epoch. */
-  readonly alone?: readonly LoneStart[];
+  readonly alone?: readonly UncleanElection[];
 }
 
 /**
  * An unclean election: a restarted owner timed out waiting for the other replicas, and started an epoch without
  * them. They may hold acknowledged writes that it lacks.
  */
-export interface LoneStart {
+export interface UncleanElection {
   /** lastEpoch < epoch <= the slot's epoch */
   readonly epoch: number;
   /** With `lastLsn`, the last record in the owner's log before that epoch. */
@@ -174,7 +174,11 @@ export function lastSharedVersion({ alone = [], lineage = 0 }: SlotEntry, lastEp
 }
 
 /** Whether a replica whose log ends at this record has records that the owner lacked in an unclean election. */
-export function isAheadOf(alone: readonly LoneStart[] = [], lastEpoch: number, lastLsn: number): boolean {
+export function isAheadOf(
+  alone: readonly UncleanElection[] = [],
+  lastEpoch: number,
+  lastLsn: number,
+): boolean {
   return alone.some((start) =>
     lastEpoch < start.epoch &&
     (lastEpoch > start.lastEpoch || lastEpoch === start.lastEpoch && lastLsn > start.lastLsn)
@@ -185,11 +189,14 @@ export function isAheadOf(alone: readonly LoneStart[] = [], lastEpoch: number, l
  * Bounds the ring's size. Beyond it the two oldest entries are merged, which errs towards treating replicas as
  * ahead.
  */
-export const LONE_STARTS_MAX = 2;
+export const UNCLEAN_ELECTIONS_MAX = 2;
 
-export function withLoneStart(alone: readonly LoneStart[] = [], next: LoneStart): readonly LoneStart[] {
+export function withUncleanElection(
+  alone: readonly UncleanElection[] = [],
+  next: UncleanElection,
+): readonly UncleanElection[] {
   const all = [...alone.filter(({ epoch }) => epoch !== next.epoch), next];
-  if (all.length <= LONE_STARTS_MAX) return all;
+  if (all.length <= UNCLEAN_ELECTIONS_MAX) return all;
   const [first, second, ...others] = all;
   const shorter = isAheadOf([second!], first!.lastEpoch, first!.lastLsn) ? second! : first!;
   return [{ ...shorter, epoch: second!.epoch }, ...others];

@@ -21,7 +21,7 @@ export class Health {
   set(serving: boolean): void {
     if (serving === this.#serving) return;
     this.#serving = serving;
-    this.#changed.tell();
+    this.#changed.emit();
   }
 
   /** Reports on the whole server, whose name is "". For other names, Check and Watch reply as the standard says. */

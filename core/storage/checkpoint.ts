@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
-import { restBehind } from "../platform/own_time.ts";
+import { throttleAfter } from "../platform/own_time.ts";
 import { type Cancel, DiskError, isRefusal, type World } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
 import type { DataFile } from "./entries/data_file.ts";
@@ -40,7 +40,7 @@ const THROTTLE_FACTOR = 3;
 const RECLAIM_EVERY_MS = 5000;
 
 interface CheckpointParts extends Pick<World, "clock" | "disk" | "log"> {
-  readonly folder: string;
+  readonly directory: string;
   /** Distinguishes this process from earlier ones: see `NodeRef`. */
   readonly incarnation: number;
   readonly checkpointBytes: number;
@@ -92,7 +92,7 @@ export class Checkpoints {
   #retry: Cancel | undefined;
   #isStopped = false;
   /** Set if the log was corrupt. Its old segments are then moved to this directory for inspection, not removed. */
-  evidenceFolder: string | undefined;
+  evidenceDirectory: string | undefined;
 
   constructor(readonly parts: CheckpointParts) {}
 
@@ -228,13 +228,13 @@ export class Checkpoints {
 
   /** Writes the manifest in steps: every slot may hold the results of thousands of clients. */
   async #write(manifest: Manifest): Promise<void> {
-    const { disk, folder, clock } = this.parts;
+    const { disk, directory, clock } = this.parts;
     const parts: Uint8Array[] = [];
     let isLarge = false;
     let startMs = clock.monotonicMs();
     const throttle = async () => {
       // Slots may be waiting, and one yield takes longer than all the work on a small manifest.
-      if (isLarge) await restBehind(clock, startMs, this.#mayThrottle ? THROTTLE_FACTOR : 0);
+      if (isLarge) await throttleAfter(clock, startMs, this.#mayThrottle ? THROTTLE_FACTOR : 0);
       startMs = clock.monotonicMs();
     };
     for (const part of encodeManifest(manifest)) {
@@ -242,7 +242,7 @@ export class Checkpoints {
       else isLarge = true;
       await throttle();
     }
-    for (const name of twins(MANIFEST_NAME)) await replaceFile(disk, folder, name, parts, throttle);
+    for (const name of twins(MANIFEST_NAME)) await replaceFile(disk, directory, name, parts, throttle);
   }
 
   /**
@@ -264,8 +264,8 @@ export class Checkpoints {
     else for (const sync of syncs) await this.#step(sync);
     // A power loss can remove a new file until its directory is synced. So the flag survives a failed checkpoint.
     const created = used.filter((file) => file.created);
-    const folders = new Set(created.map(({ path }) => path.slice(0, path.lastIndexOf("/"))));
-    for (const path of folders) await this.parts.disk.syncFolder(path);
+    const directories = new Set(created.map(({ path }) => path.slice(0, path.lastIndexOf("/"))));
+    for (const path of directories) await this.parts.disk.syncDirectory(path);
     for (const file of created) file.created = false;
   }
 
@@ -273,7 +273,7 @@ export class Checkpoints {
     const { clock } = this.parts;
     const startMs = clock.monotonicMs();
     await work();
-    if (this.#mayThrottle) await restBehind(clock, startMs, THROTTLE_FACTOR);
+    if (this.#mayThrottle) await throttleAfter(clock, startMs, THROTTLE_FACTOR);
   };
 
   /** True unless another checkpoint, a replacement, a shutdown or a lack of disk space makes the work urgent. */
@@ -290,16 +290,16 @@ export class Checkpoints {
    */
   async #releaseLog(first: number): Promise<void> {
     const { disk, groups, writer, isShort } = this.parts;
-    const { evidenceFolder } = this;
+    const { evidenceDirectory } = this;
     try {
-      const old = listSegments(disk, writer.folder).filter((segment) => segment < first);
+      const old = listSegments(disk, writer.directory).filter((segment) => segment < first);
       const freeAll = isShort() || this.#isStopped;
-      if (evidenceFolder === undefined) return await writer.release(old, freeAll, this.#step);
-      disk.makeFolder(evidenceFolder);
+      if (evidenceDirectory === undefined) return await writer.release(old, freeAll, this.#step);
+      disk.makeDirectory(evidenceDirectory);
       for (const segment of old) {
-        disk.renameNow(segmentPath(writer.folder, segment), segmentPath(evidenceFolder, segment));
+        disk.renameNow(segmentPath(writer.directory, segment), segmentPath(evidenceDirectory, segment));
       }
-      this.evidenceFolder = undefined;
+      this.evidenceDirectory = undefined;
     } catch (error) {
       if (!isRefusal(error)) groups.fail(error);
     } finally {
@@ -332,7 +332,7 @@ export interface ManifestSlot {
   readonly slot: number;
   readonly committedLsn: number;
   readonly committedEpoch: number;
-  readonly blurredThroughLsn: number;
+  readonly fuzzyThroughLsn: number;
   /** The log holds durable records through this LSN. */
   readonly durableLsn: number;
   /** The number of rows in all spaces. */
@@ -368,14 +368,14 @@ export const EMPTY_MANIFEST: Manifest = {
 
 /** Captures the slot's current state. The client sessions are copied on write, and serialized later. */
 function manifestSlot(state: SlotState): ManifestSlot {
-  const { sessions, slot, committedLsn, committedEpoch, blurredThroughLsn, rows, digest, damage } = state;
+  const { sessions, slot, committedLsn, committedEpoch, fuzzyThroughLsn, rows, digest, damage } = state;
   const { durableLsn } = state.logged();
   sessions.hold();
   return {
     slot,
     committedLsn,
     committedEpoch,
-    blurredThroughLsn,
+    fuzzyThroughLsn,
     durableLsn,
     keys: rows,
     digest,
@@ -421,7 +421,7 @@ function encodeSlot(slot: ManifestSlot, out: ByteWriter): void {
   out.u32(slot.slot);
   out.f64(slot.committedLsn);
   out.f64(slot.committedEpoch);
-  out.f64(slot.blurredThroughLsn);
+  out.f64(slot.fuzzyThroughLsn);
   out.f64(slot.durableLsn);
   out.u32(slot.keys);
   out.u32(slot.digest);
@@ -465,7 +465,7 @@ function decodeSlot(from: ByteReader): ManifestSlot {
     slot: from.u32(),
     committedLsn: from.f64(),
     committedEpoch: from.f64(),
-    blurredThroughLsn: from.f64(),
+    fuzzyThroughLsn: from.f64(),
     durableLsn: from.f64(),
     keys: from.u32(),
     digest: from.u32(),

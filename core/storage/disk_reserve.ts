@@ -23,7 +23,7 @@ export class DiskReserve {
   constructor(
     readonly clock: Clock,
     readonly disk: Disk,
-    readonly folder: string,
+    readonly directory: string,
     readonly reserveBytes: number,
     /** Called for each refusal. */
     readonly refused: () => void,
@@ -78,7 +78,7 @@ export class DiskReserve {
     const mib = (bytes: number) => `${(bytes / (1 << 20)).toFixed(1)} MiB`;
     const reserve = mib(this.reserveBytes);
     const owed = this.#reservedBytes > 0 ? `, ${mib(this.#reservedBytes)} for incoming snapshots` : "";
-    return `the disk of ${this.folder} is full: ${mib(free)} free, ${reserve} are kept in reserve${owed}`;
+    return `the disk of ${this.directory} is full: ${mib(free)} free, ${reserve} are kept in reserve${owed}`;
   }
 
   #recheck(refusedAtMs: number): void {
@@ -94,6 +94,6 @@ export class DiskReserve {
 
   /** The free space, less what is reserved for incoming snapshots. */
   get freeBytes(): number {
-    return Math.max(0, this.disk.freeBytes(this.folder) - this.#reservedBytes);
+    return Math.max(0, this.disk.freeBytes(this.directory) - this.#reservedBytes);
   }
 }

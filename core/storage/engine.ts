@@ -19,7 +19,7 @@ import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
 import type { SlotDigest, SlotState, SlotView } from "./entries/slot_state.ts";
 import { Sorter } from "./entries/sorter.ts";
-import { checkIdentity, type Identity, lockFolder, nextIncarnation, writeIdentity } from "./identity.ts";
+import { checkIdentity, type Identity, lockDirectory, nextIncarnation, writeIdentity } from "./identity.ts";
 import { IncomingSnapshot, OutgoingSnapshot, type ReplacingParts } from "./snapshot.ts";
 import { mayUseReserve, spaceIn, typeIn } from "./log/effects.ts";
 import { GroupCommit } from "./log/group_commit.ts";
@@ -85,24 +85,24 @@ export class Engine {
     private identity: Identity,
     readonly release: Cancel,
   ) {
-    const { clock, disk, log, folder } = options;
+    const { clock, disk, log, directory } = options;
     const { slots, files, entries, writer } = recovered;
     this.#slots = slots;
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
     this.#reserve = new DiskReserve(
       clock,
       disk,
-      folder,
+      directory,
       limits.reserveBytes,
       () => this.#checkpoints.maybe(),
     );
     this.#groups = new GroupCommit(writer, clock, limits, slots, {
-      written: (touched) => this.#writes.tell(touched),
+      written: (touched) => this.#writes.emit(touched),
       durable: (touched) => this.#onGroup(touched),
       rejected: (slot, fromLsn, error) => this.#onRejection(slot, fromLsn, error),
       failed: (error) => this.#onFailed(error),
     });
-    const shared = { ...limits, clock, disk, log, folder, slots, files, entries };
+    const shared = { ...limits, clock, disk, log, directory, slots, files, entries };
     this.#checkpoints = new Checkpoints({
       ...shared,
       incarnation: identity.incarnation,
@@ -125,7 +125,7 @@ export class Engine {
       owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };
-    this.rescue = new Rescue(this.#replacing, `${folder}/aside`, (slot) => this.#slot(slot));
+    this.rescue = new Rescue(this.#replacing, `${directory}/aside`, (slot) => this.#slot(slot));
   }
 
   /**
@@ -138,21 +138,21 @@ export class Engine {
    * @throws KvError `disk-full` if the first checkpoint does not fit; the data is left intact
    */
   static async open(options: EngineOptions): Promise<Engine> {
-    const { disk, folder } = options;
+    const { disk, directory } = options;
     const limits = { ...DEFAULT_LIMITS, ...options.limits };
-    if (!disk.exists(folder)) {
-      disk.makeFolder(folder);
-      disk.syncFolderNow(parentOf(folder));
+    if (!disk.exists(directory)) {
+      disk.makeDirectory(directory);
+      disk.syncDirectoryNow(parentOf(directory));
     }
-    const release = lockFolder(disk, folder, options.log);
+    const release = lockDirectory(disk, directory, options.log);
     try {
       const { identity: saved, manifest } = openIdentity(options);
-      checkIdentity(saved, folder, options.clusterId, options.settings);
-      makeEmpty(disk, `${folder}/${INCOMING}`);
+      checkIdentity(saved, directory, options.clusterId, options.settings);
+      makeEmpty(disk, `${directory}/${INCOMING}`);
       const clusterId = saved.clusterId ?? options.clusterId;
       const incarnation = nextIncarnation(saved.incarnation, options.clock, options.random);
       const identity = { ...saved, clusterId, incarnation };
-      if (saved.incarnation > 0) writeIdentity(disk, folder, identity);
+      if (saved.incarnation > 0) writeIdentity(disk, directory, identity);
       const recovered = recover({ ...options, ...limits }, saved, manifest);
       const engine = new Engine(options, limits, recovered, identity, release);
       await engine.#start(saved.incarnation === 0);
@@ -161,7 +161,7 @@ export class Engine {
       release();
       const { fault, code } = error as { fault?: unknown; code?: unknown };
       if (fault !== "full" && code !== "disk-full") throw error;
-      const why = `the disk of ${folder} is full, and a node needs some free space to start`;
+      const why = `the disk of ${directory} is full, and a node needs some free space to start`;
       throw new KvError("disk-full", `${why}; free some space and start it again`, {}, { cause: error });
     }
   }
@@ -201,11 +201,11 @@ export class Engine {
 
   /** Durably binds the data directory to a cluster. Throws KvError `refused` if it belongs to another one. */
   adoptCluster(clusterId: string, settings: ClusterSettings): void {
-    const { disk, folder } = this.options;
-    checkIdentity(this.identity, folder, clusterId, settings);
+    const { disk, directory } = this.options;
+    checkIdentity(this.identity, directory, clusterId, settings);
     if (this.identity.clusterId === clusterId) return;
     const identity = { ...this.identity, clusterId };
-    writeIdentity(disk, folder, identity);
+    writeIdentity(disk, directory, identity);
     this.identity = identity;
   }
 
@@ -240,7 +240,7 @@ export class Engine {
 
   /** Starts to receive a snapshot of the slot. See {@link IncomingSnapshot} for `since`. */
   incomingSnapshot(slot: number, since: number): IncomingSnapshot {
-    const path = `${this.options.folder}/${INCOMING}/${slot}.${++this.#incoming}`;
+    const path = `${this.options.directory}/${INCOMING}/${slot}.${++this.#incoming}`;
     return new IncomingSnapshot(this.#replacing, this.#slot(slot), since, path);
   }
 
@@ -250,8 +250,8 @@ export class Engine {
     return this.#replace(state, "its replica is being deleted", async () => {
       this.recovered.entries.clear(state);
       state.sessions.replace({ forgotten: "", clients: [] });
-      state.blurredThroughLsn = 0;
-      state.goOnBehind(0, 0);
+      state.fuzzyThroughLsn = 0;
+      state.resetTo(0, 0);
       await this.options.clock.sleep(0);
     });
   }
@@ -328,7 +328,11 @@ export class Engine {
 
   #infoOf(row: number): RowInfo {
     const { places } = this.recovered.entries;
-    return { version: places.version(row), type: typeIn(places.tag(row)), dueMs: places.dueMs(row) };
+    return {
+      version: places.version(row),
+      type: typeIn(places.tag(row)),
+      expiresAtMs: places.expiresAtMs(row),
+    };
   }
 
   /**
@@ -374,21 +378,25 @@ export class Engine {
   }
 
   /** When the key expires, by the slot clock; 0 if it has no TTL or does not exist. */
-  dueMsOf(slot: number, key: string, hash?: number): number {
+  expiresAtMsOf(slot: number, key: string, hash?: number): number {
     const { entries } = this.recovered;
-    const row = entries.places.hasDue ? entries.rowOf(this.#intact(slot), 0, key, hash) : -1;
-    return row < 0 ? 0 : entries.places.dueMs(row);
+    const row = entries.places.hasExpiry ? entries.rowOf(this.#intact(slot), 0, key, hash) : -1;
+    return row < 0 ? 0 : entries.places.expiresAtMs(row);
   }
 
   /** Whether any committed key has a TTL. */
-  get hasDue(): boolean {
-    return this.recovered.entries.places.hasDue;
+  get hasExpiry(): boolean {
+    return this.recovered.entries.places.hasExpiry;
   }
 
   /**
    * Scans at most `max` rows from `from` on for rows of any space that have expired by `nowMs`. Also returns the row to continue at.
    */
-  dueKeys(from: number, max: number, nowMs: number): { readonly keys: RowAddress[]; readonly next: number } {
+  expiredKeys(
+    from: number,
+    max: number,
+    nowMs: number,
+  ): { readonly keys: RowAddress[]; readonly next: number } {
     const { places } = this.recovered.entries;
     const { rows, next } = places.due(from, max, nowMs);
     const keys = rows.map((row) => ({
@@ -412,7 +420,7 @@ export class Engine {
   }
 
   /** Like {@link read}, but bypasses the cache, so that a scan does not evict hot keys. */
-  readAside(slot: number, key: string, space = 0): Entry | undefined {
+  readUncached(slot: number, key: string, space = 0): Entry | undefined {
     if (this.#closed) throw this.#unavailable();
     return this.recovered.entries.read(this.#intact(slot), space, key, 0, aside);
   }
@@ -435,16 +443,16 @@ export class Engine {
    * a fuzzy snapshot.
    */
   digestAt(slot: number): SlotDigest | undefined {
-    const { committedLsn: lsn, blurredThroughLsn, digest: entries, rows: keys, sessions } = this.#intact(
+    const { committedLsn: lsn, fuzzyThroughLsn, digest: entries, rows: keys, sessions } = this.#intact(
       slot,
     );
-    if (lsn < blurredThroughLsn) return undefined;
+    if (lsn < fuzzyThroughLsn) return undefined;
     return { lsn, keys, entries, results: sessions.digest() };
   }
 
   /** Marks the replica as corrupt because it differs from the others, although its checksums are valid. */
   distrust(slot: number, reason: string): void {
-    this.recovered.entries.damaged(this.#slot(slot), { file: this.options.folder, offset: 0, reason });
+    this.recovered.entries.damaged(this.#slot(slot), { file: this.options.directory, offset: 0, reason });
   }
 
   /** Whether the slot has its sorted index, which {@link keysFrom} needs. It loses it when its replica is replaced. */
@@ -528,10 +536,10 @@ export class Engine {
   }
 
   async #start(isNew: boolean): Promise<void> {
-    const { disk, folder } = this.options;
-    if (this.recovered.logDamaged) this.#checkpoints.evidenceFolder = `${folder}/damaged`;
+    const { disk, directory } = this.options;
+    if (this.recovered.logDamaged) this.#checkpoints.evidenceDirectory = `${directory}/damaged`;
     await this.#checkpoints.make();
-    if (isNew) writeIdentity(disk, folder, this.identity);
+    if (isNew) writeIdentity(disk, directory, this.identity);
     this.#scrub.start();
   }
 
@@ -565,31 +573,31 @@ export class Engine {
   }
 
   #onGroup(touched: ReadonlySet<number>): void {
-    this.#durable.tell(touched);
+    this.#durable.emit(touched);
     this.#checkpoints.maybe();
   }
 
   #onRejection(slot: number, fromLsn: number, error: KvError): void {
     this.#reserve.full();
-    this.#rejected.tell(slot, fromLsn, error);
+    this.#rejected.emit(slot, fromLsn, error);
   }
 
   #onFailed(error: Error): void {
     this.#failure = error;
     this.options.log("error", "the storage has failed and accepts no more writes", { error });
-    this.#failures.tell(error);
+    this.#failures.emit(error);
   }
 
   #unavailable(): KvError {
     const why = this.#failure === undefined ? "is closed" : `has failed: ${this.#failure.message}`;
-    return new KvError("unavailable", `the storage in ${this.options.folder} ${why}`);
+    return new KvError("unavailable", `the storage in ${this.options.directory} ${why}`);
   }
 }
 
 /** Creates or empties the directory. Files are truncated first, because startup may need their disk space at once. */
-function makeEmpty(disk: Disk, folder: string): void {
-  disk.makeFolder(folder);
-  for (const path of disk.list(folder).map((name) => `${folder}/${name}`)) {
+function makeEmpty(disk: Disk, directory: string): void {
+  disk.makeDirectory(directory);
+  for (const path of disk.list(directory).map((name) => `${directory}/${name}`)) {
     const file = disk.open(path, "never");
     file.truncate(0);
     file.close();

@@ -23,14 +23,14 @@ export interface Identity {
 }
 
 /** Locks the directory. Throws KvError `refused` if another process holds the lock. */
-export function lockFolder(disk: Disk, folder: string, log: Log): Cancel {
+export function lockDirectory(disk: Disk, directory: string, log: Log): Cancel {
   try {
-    return disk.lock(folder, (message) => log("warn", message));
+    return disk.lock(directory, (message) => log("warn", message));
   } catch (error) {
     if (!(error instanceof DiskError && error.fault === "locked")) throw error;
     throw new KvError(
       "refused",
-      `the directory ${folder} is in use by another process; stop that process, or use another directory`,
+      `the directory ${directory} is in use by another process; stop that process, or use another directory`,
       {},
       { cause: error },
     );
@@ -63,26 +63,26 @@ export function decodeIdentity(content: Uint8Array): Identity {
 }
 
 /** Replaces the directory's identity, durably. Throws DiskError. */
-export function writeIdentity(disk: Disk, folder: string, identity: Identity): void {
+export function writeIdentity(disk: Disk, directory: string, identity: Identity): void {
   const { nodeId, clusterId, settings, incarnation, salt } = identity;
   const rest = { format: FORMAT, nodeId, clusterId: clusterId ?? null, settings, incarnation, salt };
   const text = JSON.stringify({ ...rest, checksum: checksumOf(rest) }, undefined, 2) + "\n";
   for (const name of twins(IDENTITY_NAME)) {
-    replaceFileNow(disk, folder, name, new TextEncoder().encode(text));
+    replaceFileNow(disk, directory, name, new TextEncoder().encode(text));
   }
 }
 
 /** Throws KvError `refused` if the directory belongs to another cluster or was created with other settings. */
 export function checkIdentity(
   identity: Identity,
-  folder: string,
+  directory: string,
   clusterId: string | undefined,
   settings: ClusterSettings,
 ): void {
   if (clusterId !== undefined && identity.clusterId !== undefined && clusterId !== identity.clusterId) {
     throw new KvError(
       "refused",
-      `the directory ${folder} belongs to cluster ${identity.clusterId}, this is cluster ${clusterId}; ` +
+      `the directory ${directory} belongs to cluster ${identity.clusterId}, this is cluster ${clusterId}; ` +
         "check zk and root, or use a directory of this cluster or an empty one",
     );
   }
@@ -91,7 +91,7 @@ export function checkIdentity(
     if (before === now) continue;
     throw new KvError(
       "refused",
-      `the directory ${folder} was created with ${name} ${before}, now ${name} is ${now}. It cannot change: ` +
+      `the directory ${directory} was created with ${name} ${before}, now ${name} is ${now}. It cannot change: ` +
         `set ${name} to ${before}, or use an empty directory`,
     );
   }

@@ -23,7 +23,7 @@ export interface EngineLimits extends GroupLimits {
   /** Size of the node's buffer of recent records, from which followers and watches catch up. */
   readonly recentBytesMax: number;
   /** Size of a second such buffer, for the slots that have a snapshot transfer in progress. */
-  readonly recentOfCopiedBytesMax: number;
+  readonly recentOfSnapshotsBytesMax: number;
 }
 
 export const DEFAULT_LIMITS: EngineLimits = {
@@ -37,12 +37,12 @@ export const DEFAULT_LIMITS: EngineLimits = {
   scrubBytesPerSecond: 1 << 20,
   listedMax: 256,
   recentBytesMax: 16 << 20,
-  recentOfCopiedBytesMax: 64 << 20,
+  recentOfSnapshotsBytesMax: 64 << 20,
 };
 
 export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {
   /** The node's data directory. It is created if it is missing. */
-  readonly folder: string;
+  readonly directory: string;
   /** Undefined if it is not known yet: see `adoptCluster`. */
   readonly clusterId: string | undefined;
   readonly settings: ClusterSettings;

@@ -25,7 +25,7 @@ import { COMMIT_MARK, type EncodedRecord, RecordKind } from "./log/record.ts";
 import { type Broken, listSegments, type ReadLog, readLog, type ScannedRecord } from "./log/scan.ts";
 import { type Damage, follows } from "./log/slot_log.ts";
 import type { EngineLimits, EngineOptions } from "./options.ts";
-import { OR_START_EMPTY, readTwins } from "./twins.ts";
+import { OR_START_EMPTY, readWithBackup } from "./twins.ts";
 
 /** The recovered state of a data directory. */
 export interface Recovered {
@@ -44,24 +44,24 @@ export function recover(
   identity: Identity,
   manifest: Manifest,
 ): Recovered {
-  const { disk, folder, log, segmentBytes } = options;
+  const { disk, directory, log, segmentBytes } = options;
   const { salt, settings } = identity;
   const places = new Places();
   const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places));
-  const files = new DataFiles(disk, `${folder}/files`, salt, settings.levels, options.cacheBytesMax);
+  const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels, options.cacheBytesMax);
   const entries = new Entries(files, places, log);
   loadCheckpoint(manifest, entries, slots, log);
   files.removeAllBut(new Set());
-  const logFolder = makeLogFolder(disk, folder, identity);
-  const read = readLog(disk, logFolder, salt, manifest.segment, manifest.position, manifest.synced);
+  const logDirectory = makeLogDirectory(disk, directory, identity);
+  const read = readLog(disk, logDirectory, salt, manifest.segment, manifest.position, manifest.synced);
   const tornAt = replay(read, manifest, entries, slots, log);
   for (const { slot, damage } of slots) {
     if (damage !== undefined) log("error", `slot ${slot} is corrupt: ${damage.reason}`, { ...damage });
   }
   // Starting the new segment at the torn tail's position cuts that tail off: see `readLog`.
-  const segment = Math.max(manifest.segment, ...listSegments(disk, logFolder)) + 1;
+  const segment = Math.max(manifest.segment, ...listSegments(disk, logDirectory)) + 1;
   const begin = tornAt ?? read.end;
-  const writer = new LogWriter(disk, logFolder, salt, segment, begin, read.synced, segmentBytes);
+  const writer = new LogWriter(disk, logDirectory, salt, segment, begin, read.synced, segmentBytes);
   return {
     slots,
     files,
@@ -76,15 +76,15 @@ export function recover(
  * written. Throws KvError `damaged` if only one of the two files exists.
  */
 export function openIdentity(options: EngineOptions): { identity: Identity; manifest: Manifest } {
-  const { folder, random, clusterId, settings } = options;
-  const identity = readTwins(options, IDENTITY_NAME, decodeIdentity);
-  const manifest = readTwins(options, MANIFEST_NAME, decodeManifest);
+  const { directory, random, clusterId, settings } = options;
+  const identity = readWithBackup(options, IDENTITY_NAME, decodeIdentity);
+  const manifest = readWithBackup(options, MANIFEST_NAME, decodeManifest);
   // The identity is written last, so a crash during creation leaves at most an empty manifest.
   if (identity === undefined && (manifest ?? EMPTY_MANIFEST).slots.length === 0) {
     return { identity: newIdentity(random, clusterId, settings), manifest: EMPTY_MANIFEST };
   }
   if (identity === undefined || manifest === undefined) {
-    const path = `${folder}/${identity === undefined ? IDENTITY_NAME : MANIFEST_NAME}`;
+    const path = `${directory}/${identity === undefined ? IDENTITY_NAME : MANIFEST_NAME}`;
     const message =
       `${path} is missing, and the data directory cannot be read without it; restore it, ${OR_START_EMPTY}`;
     throw new KvError("damaged", message);
@@ -93,15 +93,15 @@ export function openIdentity(options: EngineOptions): { identity: Identity; mani
   // Two processes with the same incarnation would be mistaken for each other.
   const { incarnation } = manifest;
   const message = "identity.json is older than the manifest; continuing from the manifest's incarnation";
-  options.log("warn", message, { folder, found: identity.incarnation, incarnation });
+  options.log("warn", message, { directory, found: identity.incarnation, incarnation });
   return { identity: { ...identity, incarnation }, manifest };
 }
 
-function makeLogFolder(disk: Disk, folder: string, identity: Identity): string {
-  const path = `${folder}/log`;
+function makeLogDirectory(disk: Disk, directory: string, identity: Identity): string {
+  const path = `${directory}/log`;
   if (!disk.exists(path)) {
-    disk.makeFolder(path);
-    disk.syncFolderNow(folder);
+    disk.makeDirectory(path);
+    disk.syncDirectoryNow(directory);
   }
   for (const name of disk.list(path).filter(isSpare)) disk.remove(`${path}/${name}`);
   if (identity.incarnation > 0) return path;
@@ -171,7 +171,7 @@ function loadFile(
 function restoreSlot(slot: SlotState, saved: ManifestSlot, broken: readonly Damage[]): void {
   slot.committedLsn = slot.durableLsn = saved.committedLsn;
   slot.committedEpoch = saved.committedEpoch;
-  slot.blurredThroughLsn = saved.blurredThroughLsn;
+  slot.fuzzyThroughLsn = saved.fuzzyThroughLsn;
   slot.damage = saved.damage;
   slot.sessions.replace(saved.sessions);
   slot.forgetDeletes();

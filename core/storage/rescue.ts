@@ -26,10 +26,10 @@ interface Salvaged {
 
 /** Saves what can be read of a replica that has no better replacement, or that an operator has given up. */
 export class Rescue {
-  /** @param folder the quarantine directory */
+  /** @param directory the quarantine directory */
   constructor(
     private readonly parts: ReplacingParts,
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly slot: (slot: number) => SlotState,
   ) {}
 
@@ -54,7 +54,7 @@ export class Rescue {
       const { committedLsn, committedEpoch } = slot;
       slot.damage = undefined;
       const lsn = Math.max(committedLsn + SKIPPED_LSNS, epoch * SKIPPED_LSNS);
-      slot.goOnBehind(lsn, Math.max(epoch, committedEpoch));
+      slot.resetTo(lsn, Math.max(epoch, committedEpoch));
     });
     return { kept: slot.keys, lost };
   }
@@ -81,16 +81,16 @@ export class Rescue {
     return found;
   }
 
-  /** Whether {@link setAside} has quarantined the replica in its current state. */
-  isAside(slot: number): boolean {
-    return this.parts.disk.exists(`${this.folder}/${quarantineName(this.slot(slot))}`);
+  /** Whether {@link quarantine} has quarantined the replica in its current state. */
+  isQuarantined(slot: number): boolean {
+    return this.parts.disk.exists(`${this.directory}/${quarantineName(this.slot(slot))}`);
   }
 
   /** The slots that have files in the quarantine directory, in ascending order. */
   aside(): number[] {
     const { disk } = this.parts;
-    if (!disk.exists(this.folder)) return [];
-    const slots = disk.list(this.folder).flatMap((name) => /^slot-(\d+)-.*\.jsonl$/.exec(name)?.[1] ?? []);
+    if (!disk.exists(this.directory)) return [];
+    const slots = disk.list(this.directory).flatMap((name) => /^slot-(\d+)-.*\.jsonl$/.exec(name)?.[1] ?? []);
     return [...new Set(slots.map(Number))].sort((a, b) => a - b);
   }
 
@@ -98,7 +98,7 @@ export class Rescue {
    * Atomically writes the readable part of the replica to a quarantine file for the operator. Throws KvError
    * `disk-full` or a DiskError. `toWallMs` converts a time of the slot's clock, because the file outlives that clock.
    */
-  async setAside(number: number, toWallMs: ToWallMs = (slotMs) => slotMs): Promise<void> {
+  async quarantine(number: number, toWallMs: ToWallMs = (slotMs) => slotMs): Promise<void> {
     const slot = this.slot(number);
     const { disk, clock, entries, admit } = this.parts;
     slot.checkIdle();
@@ -106,9 +106,9 @@ export class Rescue {
     admit(2 * slot.bytes);
     slot.busy = "it is being quarantined";
     try {
-      disk.makeFolder(this.folder);
+      disk.makeDirectory(this.directory);
       const text = joined(lines(slot, entries, toWallMs));
-      await replaceFile(disk, this.folder, quarantineName(slot), text, () => clock.sleep(PAUSE_MS));
+      await replaceFile(disk, this.directory, quarantineName(slot), text, () => clock.sleep(PAUSE_MS));
     } finally {
       slot.busy = undefined;
     }
@@ -149,7 +149,7 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
     const found = entries.isIntact(row) ? entries.read(slot, space, key) : undefined;
     const fields = found === undefined
       ? { unreadable: true }
-      : content({ ...found, expiresAtMs: found.dueMs });
+      : content({ ...found, expiresAtMs: found.expiresAtMs });
     yield line(space, key, { ...fields, version: places.version(row) });
   }
   for (const record of slot.tail) {

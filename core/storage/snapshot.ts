@@ -56,7 +56,7 @@ export class OutgoingSnapshot {
 
   /** No entry sent so far is newer than this. */
   get newestLsn(): number {
-    return Math.max(this.slot.committedLsn, this.slot.blurredThroughLsn);
+    return Math.max(this.slot.committedLsn, this.slot.fuzzyThroughLsn);
   }
 
   /** An estimate that assumes entries of equal size. */
@@ -223,8 +223,8 @@ export class IncomingSnapshot {
     }
     for (const row of oldRows) if (stays[row] === 0) entries.drop(slot, row);
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
-    slot.blurredThroughLsn = newestLsn;
-    slot.goOnBehind(lsn, epoch);
+    slot.fuzzyThroughLsn = newestLsn;
+    slot.resetTo(lsn, epoch);
     // The checkpoint may need the spool file's disk space.
     this.#isInstalling = false;
     this.discard();

@@ -16,14 +16,14 @@ export const twins = (name: string): readonly string[] => [name, `${name}.copy`]
  * Reads the file, or its backup copy if the file is missing or corrupt. Returns undefined if both are missing, and
  * throws KvError `damaged` if neither can be read.
  */
-export function readTwins<T>(
-  { disk, folder, log }: { readonly disk: Disk; readonly folder: string; readonly log: Log },
+export function readWithBackup<T>(
+  { disk, directory, log }: { readonly disk: Disk; readonly directory: string; readonly log: Log },
   name: string,
   decode: (content: Uint8Array) => T,
 ): T | undefined {
   const faults: string[] = [];
   for (const each of twins(name)) {
-    const path = `${folder}/${each}`;
+    const path = `${directory}/${each}`;
     try {
       const content = readWhole(disk, path);
       if (content === undefined) continue;

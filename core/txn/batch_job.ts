@@ -86,7 +86,7 @@ export class BatchJob implements Waiting {
       : owner.writeRefusal();
     if (refusal !== undefined) return this.#waitUnless(waitedMs >= UNSERVED_WAIT_MS, refusal);
     // Before each run: an inquiry, or another attempt, may have settled the ID meanwhile.
-    if (hasId && owner.appender.answerRetry(batch.identity, this.#hash, this.#replayer())) return true;
+    if (hasId && owner.appender.replyToRetry(batch.identity, this.#hash, this.#replayer())) return true;
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
     const run = new Run(this.parts, this.parts.access, batch, this.#ages, this.priority).execute();
     const isStuck = run.missedClaims.some((claim) => this.parts.access.isStuck(claim, nowMs));
@@ -175,7 +175,7 @@ export class BatchJob implements Waiting {
   }
 
   #replyRow(results: readonly CommandResult[]): Effect {
-    const expiresAtMs = this.parts.ownership.clocks.dueMs(this.batch.slot, REPLY_TTL_MS);
+    const expiresAtMs = this.parts.ownership.clocks.expiryAfter(this.batch.slot, REPLY_TTL_MS);
     const row = {
       type: RowType.String,
       value: BatchResults.encode({ results: [...results] }).finish(),

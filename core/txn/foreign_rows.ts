@@ -94,8 +94,8 @@ export class ForeignRows {
 
   /** Whether this node has the grantor's slot, whole and recent enough. */
   get #hasReplica(): boolean {
-    const { committedLsn, blurredThroughLsn, damage, busy } = this.parts.engine.slot(this.grantor);
-    return committedLsn >= this.grantorLsn && committedLsn >= blurredThroughLsn && damage === undefined &&
+    const { committedLsn, fuzzyThroughLsn, damage, busy } = this.parts.engine.slot(this.grantor);
+    return committedLsn >= this.grantorLsn && committedLsn >= fuzzyThroughLsn && damage === undefined &&
       busy === undefined;
   }
 
@@ -103,7 +103,7 @@ export class ForeignRows {
     const { engine } = this.parts;
     if (!this.#hasReplica || !isFileFree(engine, key, "read")) return undefined;
     const entry = engine.readRow(this.grantor, space, key);
-    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.dueMs };
+    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
     return { row, changedLsn: entry?.version ?? engine.changedLsn(this.grantor, space, key), pendingLsn: 0 };
   }
 

@@ -151,7 +151,7 @@ export class Grantor {
       const { slot } = owner;
       const times = {
         nowMs: clocks.now(slot),
-        dueMs: clocks.dueMs(slot, 0),
+        dueMs: clocks.expiryAfter(slot, 0),
         offsetMs: clocks.offsetMs(slot),
       };
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
@@ -172,7 +172,7 @@ export class Grantor {
       const [space, key] = [name[0]!, readBinary(name, 1)];
       if (bytes >= FETCHED_BYTES || !isFileFree(engine, key, "read")) break;
       const entry = engine.readRow(slot, space, key);
-      const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.dueMs };
+      const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
       const effect = { space, key, row, expired: false };
       rows.push(toForeignRow(effect, slot, engine.changedLsn(slot, space, key)));
       bytes += bytesOf(effect);

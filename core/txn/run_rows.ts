@@ -137,7 +137,7 @@ export class RunRows implements Rows {
     const { clock, owner, ownership: { clocks } } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
       const offsetMs = clocks.offsetMs(owner.slot);
-      const latestMs = Math.ceil(clocks.dueMs(owner.slot, 0) - offsetMs);
+      const latestMs = Math.ceil(clocks.expiryAfter(owner.slot, 0) - offsetMs);
       const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs };
       if (slot === owner.slot) this.#clocks.set(slot, reading);
       return reading;

@@ -4,7 +4,7 @@ export interface BenchCluster extends AsyncDisposable {
   /** Address of the master. */
   readonly master: string;
   readonly pid: number;
-  readonly folder: string;
+  readonly directory: string;
   /** From the start of the process until it was ready. */
   readonly startMs: number;
   /** The current and peak resident memory of the process. */
@@ -18,10 +18,10 @@ export interface BenchCluster extends AsyncDisposable {
  * ready.
  */
 export async function startCluster(args: readonly string[], left?: string): Promise<BenchCluster> {
-  const folder = left ?? await Deno.makeTempDir({ prefix: "kv-bench-" });
+  const directory = left ?? await Deno.makeTempDir({ prefix: "kv-bench-" });
   const startedMs = performance.now();
   const child = new Deno.Command("scripts/kv", {
-    args: [...args, "--dir", folder, "--auto-port"],
+    args: [...args, "--dir", directory, "--auto-port"],
     stdin: "null",
     stdout: "piped",
     stderr: "inherit",
@@ -45,13 +45,13 @@ export async function startCluster(args: readonly string[], left?: string): Prom
   return {
     master,
     pid: child.pid,
-    folder,
+    directory,
     startMs: performance.now() - startedMs,
     memory: () => memoryOf(child.pid),
     end,
     async [Symbol.asyncDispose]() {
       await end();
-      await Deno.remove(folder, { recursive: true });
+      await Deno.remove(directory, { recursive: true });
     },
   };
 }

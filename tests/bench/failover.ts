@@ -5,7 +5,7 @@
  *     deno task bench:failover [--runs 50] [--only kill-data,kill-master] [--standbys 2]
  */
 
-import { TempFolder } from "../e2e/harness/process.ts";
+import { TempDirectory } from "../e2e/harness/process.ts";
 import { parseArgs } from "@std/cli";
 import { type Figures, figuresLine } from "./failover/figures.ts";
 import { Probes } from "./failover/probes.ts";
@@ -44,8 +44,8 @@ function show({ title, goals }: Scenario, results: readonly Figures[]): void {
 }
 
 const network = await enterNetwork();
-await using folder = await TempFolder.make();
-await using world = await World.start(network, folder.path, { data: DATA_NODES, standbys });
+await using directory = await TempDirectory.make();
+await using world = await World.start(network, directory.path, { data: DATA_NODES, standbys });
 const { client } = world.observer;
 const { msn } = (await client.ring()).settings;
 const slots = Array.from({ length: msn }, (_, slot) => slot).filter((slot) => slot % SLOTS_PER_PROBE === 0);

@@ -9,7 +9,7 @@ import { ringToJson } from "../../core/ring/document.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { slotToMove } from "../e2e/harness/health.ts";
 import { openClient } from "../e2e/harness/load.ts";
-import { eventually, TempFolder } from "../e2e/harness/process.ts";
+import { eventually, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 
 const AT_ONCE = 1000;
@@ -51,11 +51,11 @@ async function timed(what: string, client: Client, act: () => Promise<unknown>):
   await assertAllThere(client);
 }
 
-await using folder = await TempFolder.make();
-await using ensemble = await Ensemble.start(folder.path);
+await using directory = await TempDirectory.make();
+await using ensemble = await Ensemble.start(directory.path);
 await using cluster = await Cluster.start({
   zk: ensemble.addresses,
-  folder: folder.path,
+  directory: directory.path,
   data: 1,
   standbys: 1,
 });

@@ -12,7 +12,7 @@
 
 import { parseArgs } from "@std/cli";
 import { messageOf } from "../../core/platform/errors.ts";
-import { pause, runKv, TempFolder } from "../e2e/harness/process.ts";
+import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { type Figures, percentile } from "./failover/figures.ts";
 import { etcd } from "./peers/etcd.ts";
 import { kv } from "./peers/kv.ts";
@@ -116,8 +116,8 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 
 async function turn({ start }: PreparedPeer, seconds: number): Promise<Figures> {
   // In the working directory, because the temporary directory may be in memory.
-  await using folder = await TempFolder.make(".");
-  await using peer = await start(folder.path);
+  await using directory = await TempDirectory.make(".");
+  await using peer = await start(directory.path);
   const alarm = setTimeout(() => end(new Error(`not done within ${TURN_MS_MAX / 1000} s`)), TURN_MS_MAX);
   try {
     return await Promise.race([measure(peer, seconds), ended]);
@@ -127,8 +127,8 @@ async function turn({ start }: PreparedPeer, seconds: number): Promise<Figures> 
 }
 
 /** Prepares all stores first, to report every missing prerequisite at once. */
-async function prepare(peers: readonly Peer[], folder: string, tls?: string): Promise<PreparedPeer[]> {
-  const prepared = await Promise.allSettled(peers.map((peer) => peer.prepare(folder, tls)));
+async function prepare(peers: readonly Peer[], directory: string, tls?: string): Promise<PreparedPeer[]> {
+  const prepared = await Promise.allSettled(peers.map((peer) => peer.prepare(directory, tls)));
   const missing = prepared.filter((each) => each.status === "rejected").map(({ reason }) =>
     messageOf(reason)
   );
@@ -137,9 +137,9 @@ async function prepare(peers: readonly Peer[], folder: string, tls?: string): Pr
 }
 
 /** Returns the directory of the servers' certificate. */
-async function certificates(folder: string): Promise<string> {
-  for (const kind of ["ca", "node"]) await runKv(["cert", kind, "--dir", folder]);
-  return `${folder}/node`;
+async function certificates(directory: string): Promise<string> {
+  for (const kind of ["ca", "node"]) await runKv(["cert", kind, "--dir", directory]);
+  return `${directory}/node`;
 }
 
 async function main(): Promise<void> {
@@ -148,9 +148,9 @@ async function main(): Promise<void> {
   const only = flags.only === undefined ? names : String(flags.only).split(",");
   const unknown = only.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`--only ${unknown}: there are ${names.join(", ")}`);
-  await using folder = await TempFolder.make();
-  const tls = flags.tls ? await certificates(`${folder.path}/certs`) : undefined;
-  const peers = await prepare(PEERS.filter(({ name }) => only.includes(name)), folder.path, tls);
+  await using directory = await TempDirectory.make();
+  const tls = flags.tls ? await certificates(`${directory.path}/certs`) : undefined;
+  const peers = await prepare(PEERS.filter(({ name }) => only.includes(name)), directory.path, tls);
   const results = new Map(peers.map(({ title }) => [title, [] as Figures[]]));
   for (let round = 1; round <= Number(flags.rounds ?? 5); round++) {
     for (const peer of peers) {

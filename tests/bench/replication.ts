@@ -6,7 +6,7 @@
  *     deno task bench:replication [--seconds 4] [--standbys 1]    --standbys 0 shows the cost of replication
  */
 
-import { TempFolder } from "../e2e/harness/process.ts";
+import { TempDirectory } from "../e2e/harness/process.ts";
 import { parseArgs } from "@std/cli";
 import { Workload } from "./workload.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
@@ -19,14 +19,14 @@ const args = parseArgs(Deno.args, { string: ["seconds", "standbys"] });
 const seconds = Number(args.seconds ?? 4);
 const standbys = Number(args.standbys ?? 1);
 
-await using folder = await TempFolder.make();
-await using ensemble = await Ensemble.start(folder.path, 1);
+await using directory = await TempDirectory.make();
+await using ensemble = await Ensemble.start(directory.path, 1);
 
 /** Starts a cluster, with its replicas in sync and a value for every key. */
 async function start(name: string, nodeFlags: readonly string[]) {
-  const path = `${folder.path}/${name}`;
+  const path = `${directory.path}/${name}`;
   await Deno.mkdir(path);
-  const options = { zk: ensemble.addresses, folder: path, masters: 1, data: 1, standbys, nodeFlags };
+  const options = { zk: ensemble.addresses, directory: path, masters: 1, data: 1, standbys, nodeFlags };
   const cluster = await Cluster.start(options);
   const watched = [
     ...cluster.dataNodes.map(({ process: { pid } }) => ({ name: "data node", pid })),

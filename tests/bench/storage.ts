@@ -25,7 +25,7 @@ const seconds = Number(flags.seconds ?? 5);
 const keyCount = Number(flags.keys ?? 1_000_000);
 const keyBytes = Number(flags["key-bytes"] ?? 16);
 /** In the working directory, because the temporary directory may be in memory. */
-const folder = String(flags.dir ?? Deno.makeTempDirSync({ dir: ".", prefix: "bench-storage-" }));
+const directory = String(flags.dir ?? Deno.makeTempDirSync({ dir: ".", prefix: "bench-storage-" }));
 
 const keyOf = (i: number) => String(i).padStart(keyBytes, "k");
 const value = new Uint8Array(100).fill(120);
@@ -36,7 +36,7 @@ function openEngine(): Promise<Engine> {
     random: systemRandom,
     disk: systemDisk,
     log: stderrLog("warn", "bench"),
-    folder,
+    directory,
     clusterId: "bench",
     settings: { msn: MSN, hash: "fnv1a32", levels: 2 },
   });
@@ -72,7 +72,7 @@ class Writer {
       lowestUnfinished,
       outcome: 1,
       requestHash: 1,
-      dueMs: 0,
+      expiresAtMs: 0,
     });
     this.#waiting[slot]!.push([lsn, done]);
   }
@@ -201,7 +201,7 @@ async function firstList(): Promise<void> {
 
 /** Runs a part in a fresh process, so that earlier parts do not affect it. */
 async function inProcess(part: string): Promise<void> {
-  const own = ["--part", part, "--dir", folder, "--keys", String(keyCount), "--seconds", String(seconds)];
+  const own = ["--part", part, "--dir", directory, "--keys", String(keyCount), "--seconds", String(seconds)];
   own.push("--key-bytes", String(keyBytes));
   const json = flags.json ? ["--json"] : [];
   const args = ["run", "-A", "--config", "deno.json", import.meta.filename!, ...own, ...json];
@@ -219,7 +219,7 @@ else {
     await inProcess("list");
     await inProcess("measure");
   } finally {
-    if (flags.dir === undefined) Deno.removeSync(folder, { recursive: true });
+    if (flags.dir === undefined) Deno.removeSync(directory, { recursive: true });
   }
 }
 if (flags.json && flags.part !== undefined) console.log(JSON.stringify(results));

@@ -12,7 +12,7 @@ import { usedUs } from "./cpu_time.ts";
 import { Workload } from "./workload.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { statusOf } from "../e2e/harness/health.ts";
-import { type Server, TempFolder } from "../e2e/harness/process.ts";
+import { type Server, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 
 const MIB = 2 ** 20;
@@ -23,10 +23,10 @@ const keys = Number(args.keys ?? 1_000_000);
 const valueBytes = Number(args["value-bytes"] ?? 100);
 const rounds = Number(args.rounds ?? 1);
 
-await using folder = await TempFolder.make();
-await using ensemble = await Ensemble.start(folder.path, 1);
+await using directory = await TempDirectory.make();
+await using ensemble = await Ensemble.start(directory.path, 1);
 const nodeFlags = ["--transfer-bytes-per-second", String(2 ** 40)];
-const options = { zk: ensemble.addresses, folder: folder.path, masters: 1, data: 1, nodeFlags };
+const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, nodeFlags };
 await using cluster = await Cluster.start(options);
 using workload = new Workload(cluster.masterAddresses, 1);
 const owner = cluster.dataNodes[0]!;

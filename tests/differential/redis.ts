@@ -1,7 +1,7 @@
 /** The installed `redis-server`, as the reference of the differential test. */
 
 import { freePort } from "../e2e/harness/ports.ts";
-import { eventually, KvProcess, TempFolder } from "../e2e/harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts";
 import { Connection } from "./resp.ts";
 import type { Target } from "./run.ts";
 
@@ -16,7 +16,7 @@ export const EVENT_KINDS = "g$lshzt";
 
 /** Starts a server on loopback. `stack` ends it. */
 export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<Target> {
-  const { path: cwd } = stack.use(await TempFolder.make());
+  const { path: cwd } = stack.use(await TempDirectory.make());
   const port = freePort();
   const flags = [
     "--bind",

@@ -50,10 +50,10 @@ function integerSetting(name: string, otherwise: number): number {
 }
 
 async function loadFamilies(): Promise<Family[]> {
-  const folder = new URL("families/", import.meta.url);
+  const directory = new URL("families/", import.meta.url);
   const files = Deno.env.get("KV_DIFF_FAMILIES")?.split(",").map((name) => `${name}.ts`) ??
-    [...Deno.readDirSync(folder)].map(({ name }) => name).sort();
-  return await Promise.all(files.map(async (file) => (await import(new URL(file, folder).href)).default));
+    [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
+  return await Promise.all(files.map(async (file) => (await import(new URL(file, directory).href)).default));
 }
 
 function caseOf(made: Words | Case): Case {

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { SKIP_STEP, SKIPPED_LSNS } from "../../core/ring/ring.ts";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 const KEYS = 3000;
 
@@ -17,11 +17,11 @@ async function start(dir: string, ...flags: string[]) {
 }
 
 Deno.test("backup: all keys come back in a new cluster, and no version does", async () => {
-  await using folder = await TempFolder.make();
-  const file = `${folder.path}/all.kv`;
+  await using directory = await TempDirectory.make();
+  const file = `${directory.path}/all.kv`;
   let lockVersion: number;
   {
-    const { up, addr, run } = await start(`${folder.path}/old`);
+    const { up, addr, run } = await start(`${directory.path}/old`);
     await using _ = up;
     const lines = Array.from({ length: KEYS }, (_, i) => `put key-${i} ${i}\n`).join("");
     assertEquals((await run(["shell"], lines)).code, 0);
@@ -36,12 +36,12 @@ Deno.test("backup: all keys come back in a new cluster, and no version does", as
   }
   assertMatch((await runKv(["backup", file, "--verify"])).out, /^complete: \d+ keys of /);
   const bytes = await Deno.readFile(file);
-  await Deno.writeFile(`${folder.path}/half.kv`, bytes.subarray(0, bytes.length / 2));
-  const half = await runKv(["backup", `${folder.path}/half.kv`, "--verify"]);
+  await Deno.writeFile(`${directory.path}/half.kv`, bytes.subarray(0, bytes.length / 2));
+  const half = await runKv(["backup", `${directory.path}/half.kv`, "--verify"]);
   assertEquals(half.code, 2);
   assertMatch(half.err, /is no complete backup/);
 
-  const { up, run } = await start(`${folder.path}/new`);
+  const { up, run } = await start(`${directory.path}/new`);
   await using _ = up;
   const restored = await run(["restore", file]);
   assertEquals(restored.code, 0, restored.err);
@@ -66,9 +66,9 @@ Deno.test("backup: all keys come back in a new cluster, and no version does", as
 });
 
 Deno.test("restore: a cluster that has keys stays healthy, and each slot gets higher versions", async () => {
-  await using folder = await TempFolder.make();
-  const file = `${folder.path}/all.kv`;
-  const { up, addr, run } = await start(`${folder.path}/kv`);
+  await using directory = await TempDirectory.make();
+  const file = `${directory.path}/all.kv`;
+  const { up, addr, run } = await start(`${directory.path}/kv`);
   await using _ = up;
   const lines = (prefix: string) =>
     Array.from({ length: KEYS }, (_, i) => `{"key":"${prefix}${i}","value":"${i}"}\n`).join("");
@@ -92,12 +92,12 @@ Deno.test("restore: a cluster that has keys stays healthy, and each slot gets hi
 });
 
 Deno.test("restore: versions keep rising through restores of newer and older backups, and tokens work again", async () => {
-  await using folder = await TempFolder.make();
-  const [older, newer, certs] = ["older.kv", "newer.kv", "certs"].map((name) => `${folder.path}/${name}`);
+  await using directory = await TempDirectory.make();
+  const [older, newer, certs] = ["older.kv", "newer.kv", "certs"].map((name) => `${directory.path}/${name}`);
   const versions: number[] = [];
   let token = "";
   for (const [generation, restored] of [undefined, older, newer, older].entries()) {
-    const dir = `${folder.path}/${generation}`;
+    const dir = `${directory.path}/${generation}`;
     if (generation > 0) cpSync(certs!, `${dir}/certs`, { recursive: true });
     const { up, addr, run } = await start(dir, "--tls");
     await using _ = up;
@@ -108,7 +108,7 @@ Deno.test("restore: versions keep rising through restores of newer and older bac
     };
     if (restored === undefined) {
       cpSync(`${dir}/certs`, certs!, { recursive: true });
-      cpSync(`${certs}/ca.crt`, `${folder.path}/ca-only/ca.crt`);
+      cpSync(`${certs}/ca.crt`, `${directory.path}/ca-only/ca.crt`);
       token = (await admin("user", "add", "app", "--token")).trim();
       await admin("user", "allow", "app", "write", "lock");
     } else {
@@ -124,7 +124,7 @@ Deno.test("restore: versions keep rising through restores of newer and older bac
       "--addr",
       addr,
       "--tls",
-      `${folder.path}/ca-only`,
+      `${directory.path}/ca-only`,
     ];
     const { code, out, err } = await runKv(put, { via: ["env", token] });
     assertEquals(code, 0, err);

@@ -8,7 +8,7 @@ import type { Client } from "../../core/client/api.ts";
 import { Cluster } from "./harness/cluster.ts";
 import { lackOfSync, type Observer, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { eventually, runKv, type Server, TempFolder } from "./harness/process.ts";
+import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = 400_000;
@@ -43,10 +43,10 @@ async function bytesFetched(server: Server): Promise<number> {
 }
 
 Deno.test("a standby reports its catch-up, resumes it, and fetches only what it lacks", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
   const nodeFlags = ["--transfer-bytes-per-second", String(TRANSFER_BYTES_PER_SECOND)];
-  const options = { zk: ensemble.addresses, folder: folder.path, masters: 1, data: 1, nodeFlags };
+  const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, nodeFlags };
   await using cluster = await Cluster.start(options);
   using observer = openObserver(cluster.masterAddresses);
   await putKeys(observer.client, KEYS);

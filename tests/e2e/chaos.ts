@@ -13,7 +13,7 @@ import { Chaos } from "./chaos/run.ts";
 import { GROUPS, World } from "./harness/cluster.ts";
 import { NumberedKeys } from "./harness/load.ts";
 import { enterNetwork, type Network } from "./harness/network.ts";
-import { KvProcess, TempFolder } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 
 const CLIENTS = 16;
 const KEYS = 200;
@@ -50,8 +50,8 @@ export async function chaos(network: Network, options: ChaosOptions): Promise<nu
   const { seed, every, minutes } = options;
   const seconds = Math.ceil(minutes * 60);
   console.log(`seed ${seed}`);
-  await using folder = await TempFolder.make();
-  await using world = await World.start(network, folder.path, options);
+  await using directory = await TempDirectory.make();
+  await using world = await World.start(network, directory.path, options);
   const kept = new NumberedKeys(world.observer.client);
   await kept.fill(KEPT_KEYS);
   await using stack = new AsyncDisposableStack();

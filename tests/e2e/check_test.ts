@@ -1,18 +1,18 @@
 /** `kv bench check` against a running cluster. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 Deno.test("kv bench check", async (t) => {
-  await using folder = await TempFolder.make();
-  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`]);
+  await using directory = await TempDirectory.make();
+  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`]);
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
   const check = (...args: string[]) =>
     runKv(["bench", "check", "--addr", addr, "--seconds", "2", "--rate", "300", ...args]);
 
   await t.step("two runs at once both pass, on keys of their own, and leave nothing", async () => {
-    const history = `${folder.path}/run.jsonl`;
+    const history = `${directory.path}/run.jsonl`;
     const [first, second] = await Promise.all([
       check("--keys", "200", "--output", "json", "--history", history),
       check("--keys", "20", "--clients", "3"),
@@ -30,7 +30,7 @@ Deno.test("kv bench check", async (t) => {
   });
 
   await t.step("transactions pass, through transact and a Redis front end, and leave nothing", async () => {
-    const history = `${folder.path}/transactions.jsonl`;
+    const history = `${directory.path}/transactions.jsonl`;
     const redis = await up.ready("redis");
     const run = await check("--transactions", "--redis", redis, "--output", "json", "--history", history);
     assertEquals(run.code, 0, run.out + run.err);
@@ -58,7 +58,7 @@ Deno.test("kv bench check", async (t) => {
   });
 
   await t.step("a history with a lost write: exit code 1, and the operations that show it", async () => {
-    const history = `${folder.path}/lost.jsonl`;
+    const history = `${directory.path}/lost.jsonl`;
     await Deno.writeTextFile(
       history,
       `{"client":"c1","key":"a","request":"put","value":"1","answer":"written","version":1,"existed":false,"callUs":0,"returnUs":9}

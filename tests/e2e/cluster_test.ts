@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { fnv1a32 } from "../../core/ring/keys.ts";
 import { Cluster } from "./harness/cluster.ts";
 import { NumberedKeys, openClient } from "./harness/load.ts";
-import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = 100_000;
@@ -19,9 +19,9 @@ function ownerLabel(slot: number): number {
 }
 
 Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path });
   using client = openClient(cluster.masterAddresses);
   const keys = new NumberedKeys(client);
   const addr = cluster.masterAddresses.join(",");
@@ -69,7 +69,14 @@ Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
   });
 
   await t.step("others reach a node at the address that it advertises", async () => {
-    const place = ["--zk", ensemble.addresses, "--root", cluster.root, "--data", `${folder.path}/advertised`];
+    const place = [
+      "--zk",
+      ensemble.addresses,
+      "--root",
+      cluster.root,
+      "--data",
+      `${directory.path}/advertised`,
+    ];
     await using node = new KvProcess(["data", "--addr", "127.0.0.1:", "--advertise", "localhost:", ...place]);
     const address = await node.ready("data");
     assertMatch(address, /^localhost:\d+$/);

@@ -1,7 +1,7 @@
 /** Scripts that call kv rely on this: output, exit codes, values from standard input. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 Deno.test("commands without a cluster", async (t) => {
   await t.step("--version", async () => {
@@ -66,8 +66,8 @@ Deno.test("commands without a cluster", async (t) => {
 });
 
 Deno.test("a cluster that cannot print keeps running; a command whose output is closed exits", async () => {
-  await using folder = await TempFolder.make();
-  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`], {
+  await using directory = await TempDirectory.make();
+  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`], {
     via: ["sh", "-c", 'exec "$0" "$@" > /dev/full'],
   });
   const [, addr] = await up.errorLine(/^kv is ready.*KV_ADDR=([^;]+);/);
@@ -77,8 +77,8 @@ Deno.test("a cluster that cannot print keeps running; a command whose output is 
 });
 
 Deno.test("commands on a cluster", async (t) => {
-  await using folder = await TempFolder.make();
-  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`]);
+  await using directory = await TempDirectory.make();
+  await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`]);
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
   const kv = (args: string[], stdin?: string | Uint8Array) =>

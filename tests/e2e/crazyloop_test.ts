@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { eventually, KvProcess, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const STANDBYS = 2;
@@ -47,11 +47,11 @@ function wrongGets(operations: readonly Operation[]): string[] {
 }
 
 Deno.test("crazyloop over two masters, three data nodes and two standbys", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
-    folder: folder.path,
+    directory: directory.path,
     standbys: STANDBYS,
   });
   using observer = openObserver(cluster.masterAddresses);

@@ -1,7 +1,7 @@
 /** Redis' databases with real processes: the commands on whole databases, and backup and restore. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 const KEYS = 200;
 const LIBRARY = String.raw`"#!lua name=lib\nredis.register_function('hello', function() return 'hi' end)"`;
@@ -39,9 +39,9 @@ async function start(dir: string) {
 }
 
 Deno.test("databases: scanned, counted, saved, restored and flushed", async () => {
-  await using folder = await TempFolder.make();
-  const file = `${folder.path}/all.kv`;
-  await using cluster = await start(`${folder.path}/data`);
+  await using directory = await TempDirectory.make();
+  const file = `${directory.path}/all.kv`;
+  await using cluster = await start(`${directory.path}/data`);
   const { redis, kv } = cluster;
   const pairs = Array.from({ length: KEYS }, (_, i) => `key${i} ${i}`).join(" ");
   const written = await redis(

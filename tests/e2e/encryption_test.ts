@@ -1,23 +1,23 @@
 /** A cluster with certificates, as an operator sets it up: each server a process, and ZooKeeper encrypted as well. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
 import { Certificates } from "../../core/platform/certificates.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { temporaryEnsemble } from "../zookeeper/ensemble.ts";
 
 Deno.test("a cluster with TLS admits only its users, and only to their keys", async (t) => {
-  await using folder = await TempFolder.make();
-  const certs = `${folder.path}/certs`;
+  await using directory = await TempDirectory.make();
+  const certs = `${directory.path}/certs`;
   for (const words of [["ca"], ["node"], ["user", "alice"]]) {
     const { code, err } = await runKv(["cert", ...words, "--dir", certs]);
     assertEquals(code, 0, err);
   }
   await using ensemble = await temporaryEnsemble(1, `${certs}/node`);
-  await Deno.writeTextFile(`${folder.path}/cfg.yaml`, `tls: certs/node\nzk:\n  - ${ensemble.addresses}\n`);
+  await Deno.writeTextFile(`${directory.path}/cfg.yaml`, `tls: certs/node\nzk:\n  - ${ensemble.addresses}\n`);
   const words = ["up", "--zookeeper", "--addr", "127.0.0.1:", "--masters", "1", "--standbys", "1"];
-  await using up = new KvProcess(words, { cwd: folder.path });
+  await using up = new KvProcess(words, { cwd: directory.path });
   const addr = await up.ready("master");
   const [, shown] = await up.errorLine(/^kv is ready.* KV_TLS=([^;]+);/);
   assertEquals(shown, `${certs}/node`);

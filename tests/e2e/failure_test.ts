@@ -3,16 +3,16 @@
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { Load, openClient } from "./harness/load.ts";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const OUTAGE_MS = 20_000;
 const SOME = 500;
 
 Deno.test("under load", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path });
   const [first, second] = [cluster.masters[0]!, cluster.masters[1]!];
 
   await t.step("kill -9 of the active master: no operation fails, the other becomes active", async () => {
@@ -93,7 +93,7 @@ Deno.test("under load", async (t) => {
   );
 
   await t.step("an address that is taken is refused with a clear error", async () => {
-    for (const args of [["master"], ["data", "--data", `${folder.path}/taken`]]) {
+    for (const args of [["master"], ["data", "--data", `${directory.path}/taken`]]) {
       await using late = new KvProcess([
         ...args,
         "--addr",
@@ -112,7 +112,7 @@ Deno.test("under load", async (t) => {
     const { args } = cluster.dataNodes[0]!;
     await using twin = new KvProcess([...args, "--zk", ensemble.addresses, "--root", cluster.root]);
     assertEquals(await twin.ended(), 6, twin.err);
-    assert(twin.err.includes(`${folder.path}/data0`), twin.err);
+    assert(twin.err.includes(`${directory.path}/data0`), twin.err);
   });
 
   await t.step(

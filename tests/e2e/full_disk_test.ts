@@ -1,26 +1,26 @@
 /** A disk that is really full: a small file system of its own for the data, which only root can make. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 const isRoot = Deno.uid() === 0;
 const VALUE = new Uint8Array(512 * 1024).fill(0x76);
 
 /** A file system in memory, mounted below a temporary directory. */
 class SmallDisk implements AsyncDisposable {
-  private constructor(readonly folder: TempFolder, readonly path: string) {}
+  private constructor(readonly directory: TempDirectory, readonly path: string) {}
 
   static async mount(size: string): Promise<SmallDisk> {
-    const folder = await TempFolder.make();
-    const path = `${folder.path}/disk`;
+    const directory = await TempDirectory.make();
+    const path = `${directory.path}/disk`;
     await Deno.mkdir(path);
     await command("mount", ["-t", "tmpfs", "-o", `size=${size}`, "tmpfs", path]);
-    return new SmallDisk(folder, path);
+    return new SmallDisk(directory, path);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await command("umount", [this.path]);
-    await this.folder[Symbol.asyncDispose]();
+    await this.directory[Symbol.asyncDispose]();
   }
 }
 

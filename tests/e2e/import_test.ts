@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { eventually, pause, TempFolder } from "./harness/process.ts";
+import { eventually, pause, TempDirectory } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
 import { TestAuthority } from "../unit/rpc/certificates.ts";
 
@@ -31,7 +31,7 @@ async function serve(
   program: string,
   args: string[],
 ): Promise<Deno.ChildProcess> {
-  const { path: cwd } = stack.use(await TempFolder.make());
+  const { path: cwd } = stack.use(await TempDirectory.make());
   const child = new Deno.Command(program, { args, cwd, stdout: "null", stderr: "null" }).spawn();
   stack.defer(async () => {
     child.kill("SIGKILL");
@@ -157,11 +157,11 @@ test(
   "Redis: TLS with a private CA, a client certificate, and a user who may only read",
   REDIS,
   async (stack) => {
-    const { folder } = stack.use(await TestAuthority.make());
+    const { directory } = stack.use(await TestAuthority.make());
     const [ca, cert, key, port] = [
-      `${folder}/ca.crt`,
-      `${folder}/node/tls.crt`,
-      `${folder}/node/tls.key`,
+      `${directory}/ca.crt`,
+      `${directory}/node/tls.crt`,
+      `${directory}/node/tls.key`,
       freePort(),
     ];
     const tls = [
@@ -178,13 +178,13 @@ test(
     await cli("SET", "a", "0");
     await cli("-n", 2, "SET", "b", "2");
     await cli("ACL", "SETUSER", "ada", "on", ">open-sesame", "~*", "+@read", "+select");
-    await Deno.writeTextFile(`${folder}/password`, "open-sesame\r\n");
+    await Deno.writeTextFile(`${directory}/password`, "open-sesame\r\n");
     const files = ["--source-ca", ca, "--source-cert", cert, "--source-key", key];
     const all = await imported([
       `rediss://ada@127.0.0.1:${port}`,
       ...files,
       "--source-password-file",
-      `${folder}/password`,
+      `${directory}/password`,
     ]);
     assertEquals([all.code, all.cluster.texts()], [0, { a: "0", b: "2" }], all.err);
     const untrusted = await imported([`rediss://ada:open-sesame@127.0.0.1:${port}`]);
@@ -216,15 +216,15 @@ test("Redis Cluster: every shard, and no success while slots move", REDIS, async
 });
 
 test("etcd: TLS and login, leases, a compaction during the import, and a freeze", ["etcd"], async (stack) => {
-  const { folder } = stack.use(await TestAuthority.make());
+  const { directory } = stack.use(await TestAuthority.make());
   const [address, gateway] = [`127.0.0.1:${freePort()}`, `http://127.0.0.1:${freePort()}`];
   const unnamed = `127.0.0.2:${freePort()}`; // not in the certificate
   const child = await serve(stack, "etcd", [
     `--listen-peer-urls=http://127.0.0.1:${freePort()}`,
     `--listen-client-urls=https://${address},https://${unnamed},${gateway}`,
     `--advertise-client-urls=https://${address}`,
-    `--cert-file=${folder}/node/tls.crt`,
-    `--key-file=${folder}/node/tls.key`,
+    `--cert-file=${directory}/node/tls.crt`,
+    `--key-file=${directory}/node/tls.key`,
     "--bcrypt-cost=4",
   ]);
   const headers = new Headers();
@@ -253,11 +253,11 @@ test("etcd: TLS and login, leases, a compaction during the import, and a freeze"
   await call("auth/enable", {});
   headers.set("Authorization", (await call("auth/authenticate", login)).token);
 
-  const source = (login: string) => [`etcds://${login}${address}`, "--source-ca", `${folder}/ca.crt`];
+  const source = (login: string) => [`etcds://${login}${address}`, "--source-ca", `${directory}/ca.crt`];
   assertMatch((await imported(source(""))).err, /requires a login/);
   assertMatch((await imported([`etcds://${address}`])).err, /--source-ca/);
   assertMatch(
-    (await imported([`etcds://${unnamed}`, "--source-ca", `${folder}/ca.crt`])).err,
+    (await imported([`etcds://${unnamed}`, "--source-ca", `${directory}/ca.crt`])).err,
     /127.0.0.2 is not in/,
   );
   const wrong = await imported(source("root:shut-sesame@"));

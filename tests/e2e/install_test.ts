@@ -7,7 +7,7 @@ import { VERSION } from "../../core/cluster/rings.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
-import { KvProcess, TempFolder } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
 const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
@@ -129,7 +129,7 @@ Deno.test("the package's README is the client reference", async () => {
 });
 
 Deno.test("installation", async (t) => {
-  await using temp = await TempFolder.make();
+  await using temp = await TempDirectory.make();
   const { path } = temp;
   Deno.chmodSync(path, 0o755);
   const [checkout, home] = [`${path}/checkout`, `${path}/a home`];

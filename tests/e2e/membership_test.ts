@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync, slotToMove } from "./harness/health.ts";
 import { NumberedKeys, openObserver, readsOf, SteadyLoad } from "./harness/load.ts";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 /** More of them, as in KV_TEST_KEYS=200000, are for measuring. */
@@ -17,9 +17,9 @@ const READ_PER_SECOND = 200;
 const LOOK_MS = 2;
 
 Deno.test("data nodes come and go under load", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  const options = { zk: ensemble.addresses, folder: folder.path, data: 2, standbys: 2 };
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  const options = { zk: ensemble.addresses, directory: directory.path, data: 2, standbys: 2 };
   await using cluster = await Cluster.start(options);
   using observer = openObserver(cluster.masterAddresses);
   const addr = cluster.masterAddresses.join(",");

@@ -1,7 +1,7 @@
 /** The HTTP port: metrics, health checks, and the page as a browser shows it. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
 
@@ -34,9 +34,9 @@ async function rendered(url: string): Promise<string> {
 
 async function withCluster(
   flags: string[],
-  test: (url: string, addr: string, folder: string) => Promise<void>,
+  test: (url: string, addr: string, directory: string) => Promise<void>,
 ) {
-  await using folder = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   const args = [
     "up",
     "--addr",
@@ -44,14 +44,14 @@ async function withCluster(
     "--http",
     "127.0.0.1:",
     "--dir",
-    `${folder.path}/cluster`,
+    `${directory.path}/cluster`,
     ...flags,
   ];
   await using up = new KvProcess(args);
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
   const [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
-  await test(url!, addr, folder.path);
+  await test(url!, addr, directory.path);
   up.signal("SIGTERM");
   assertEquals(await up.ended(), 0, up.err);
 }
@@ -131,8 +131,8 @@ async function checkBroken(url: string): Promise<void> {
 }
 
 Deno.test("HTTP: with TLS everything but the health checks needs a token", async () => {
-  await withCluster(["--tls"], async (url, addr, folder) => {
-    const tls = `${folder}/cluster/certs/node`;
+  await withCluster(["--tls"], async (url, addr, directory) => {
+    const tls = `${directory}/cluster/certs/node`;
     const caCerts = [await Deno.readTextFile(`${tls}/ca.crt`)];
     using client = Deno.createHttpClient({ caCerts });
     const status = async (path: string, authorization = "") => {

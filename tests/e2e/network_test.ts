@@ -5,13 +5,13 @@ import { Cluster } from "./harness/cluster.ts";
 import { activeMasters, inSync, lackOfSync, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { networkTest } from "./harness/network.ts";
-import { eventually, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, runKv, TempDirectory } from "./harness/process.ts";
 import { ZooKeepers } from "./harness/zookeepers.ts";
 
 networkTest("network partitions", import.meta.url, async (network, t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await ZooKeepers.start(network, folder.path);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, network });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await ZooKeepers.start(network, directory.path);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, network });
   using observer = openObserver(cluster.masterAddresses);
   const [first, second] = [cluster.masters[0]!, cluster.masters[1]!];
   const well = () => inSync(observer, cluster.nodes, 3);

@@ -1,6 +1,6 @@
 /** The first start of an executable that scripts/build has packed, and of one that was packed here with next to nothing. */
 
-import { TempFolder } from "./harness/process.ts";
+import { TempDirectory } from "./harness/process.ts";
 import { assertEquals, assertMatch } from "@std/assert";
 
 const binary = Deno.env.get("KV_BIN");
@@ -28,16 +28,16 @@ Deno.test({
   name: "packed: starts in an empty environment, also twice at once, and keeps one private directory",
   ignore: !packed,
   async fn() {
-    await using folder = await TempFolder.make();
-    const runs = await Promise.all([version(binary!, folder.path), version(binary!, folder.path)]);
+    await using directory = await TempDirectory.make();
+    const runs = await Promise.all([version(binary!, directory.path), version(binary!, directory.path)]);
     for (const { code, out, err } of runs) {
       assertEquals(code, 0, err);
       assertMatch(out, /^kv \d/);
     }
-    const unpacked = [...Deno.readDirSync(`${folder.path}/kv`)].map(({ name }) => name);
+    const unpacked = [...Deno.readDirSync(`${directory.path}/kv`)].map(({ name }) => name);
     assertEquals(unpacked.length, 1, unpacked.join());
     assertMatch(unpacked[0]!, /^[0-9a-f]{64}$/);
-    assertEquals(Deno.statSync(`${folder.path}/kv/${unpacked[0]}`).mode! & 0o777, 0o700);
+    assertEquals(Deno.statSync(`${directory.path}/kv/${unpacked[0]}`).mode! & 0o777, 0o700);
   },
 });
 
@@ -45,8 +45,8 @@ Deno.test({
   name: "packed: a corrupt file is refused and leaves nothing that would be run",
   ignore: !packed,
   async fn() {
-    await using folder = await TempFolder.make();
-    const copy = `${folder.path}/kv`;
+    await using directory = await TempDirectory.make();
+    const copy = `${directory.path}/kv`;
     await Deno.copyFile(binary!, copy);
     const file = await Deno.open(copy, { read: true, write: true });
     await file.seek(-1000, Deno.SeekMode.End);
@@ -56,16 +56,16 @@ Deno.test({
     await file.seek(-1000, Deno.SeekMode.End);
     await file.write(byte);
     file.close();
-    const { code, out, err } = await version(copy, `${folder.path}/cache`);
+    const { code, out, err } = await version(copy, `${directory.path}/cache`);
     assertEquals({ code, out }, { code: 6, out: "" }, err);
     assertMatch(err, /is damaged/);
-    assertEquals([...Deno.readDirSync(`${folder.path}/cache/kv`)], []);
+    assertEquals([...Deno.readDirSync(`${directory.path}/cache/kv`)], []);
   },
 });
 
 /** Packs a program as scripts/build does. The program only says that all of it is there. */
-async function packLittle(folder: string): Promise<string> {
-  const payload = `${folder}/payload`;
+async function packLittle(directory: string): Promise<string> {
+  const payload = `${directory}/payload`;
   await Deno.mkdir(payload);
   await Deno.writeTextFile(
     `${payload}/deno`,
@@ -79,7 +79,7 @@ async function packLittle(folder: string): Promise<string> {
   const archive = (await tar.output()).stdout;
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", archive)).toHex();
   const start = await Deno.readTextFile(`${import.meta.dirname}/../../scripts/packed.sh`);
-  const program = `${folder}/kv-little`;
+  const program = `${directory}/kv-little`;
   const head = new TextEncoder().encode(
     start.replace("@HASH@", hash).replace("@FLAGS@", "").replace("@FILES@", "2"),
   );
@@ -88,10 +88,10 @@ async function packLittle(folder: string): Promise<string> {
 }
 
 Deno.test("packed: of many first starts at once, none takes from another what it has unpacked", async () => {
-  await using folder = await TempFolder.make();
-  const program = await packLittle(folder.path);
+  await using directory = await TempDirectory.make();
+  const program = await packLittle(directory.path);
   for (let round = 0; round < 8; round++) {
-    const cache = `${folder.path}/cache-${round}`;
+    const cache = `${directory.path}/cache-${round}`;
     const runs = await Promise.all(Array.from({ length: 6 }, () => version(program, cache)));
     for (const run of runs) assertEquals(run, { code: 0, out: "kv 1\n", err: "" }, `round ${round}`);
     assertEquals([...Deno.readDirSync(`${cache}/kv`)].length, 1);
@@ -99,12 +99,12 @@ Deno.test("packed: of many first starts at once, none takes from another what it
 });
 
 Deno.test("packed: what is missing from the cache directory is put there again", async () => {
-  await using folder = await TempFolder.make();
-  const program = await packLittle(folder.path);
+  await using directory = await TempDirectory.make();
+  const program = await packLittle(directory.path);
   const whole = { code: 0, out: "kv 1\n", err: "" };
   for (const lost of ["", "main.js", "part.js", "deno"]) {
-    if (lost !== "") await Deno.remove(`${folder.path}/kv/${hashIn(folder.path)}/${lost}`);
-    assertEquals(await version(program, folder.path), whole, lost);
+    if (lost !== "") await Deno.remove(`${directory.path}/kv/${hashIn(directory.path)}/${lost}`);
+    assertEquals(await version(program, directory.path), whole, lost);
   }
 });
 
@@ -113,15 +113,15 @@ Deno.test({
     "packed: any user runs what root has unpacked for all, as in the container image; no user runs another user's",
   ignore: Deno.uid() !== 0,
   async fn() {
-    await using folder = await TempFolder.make();
-    const program = await packLittle(folder.path);
-    await version(program, folder.path);
-    await new Deno.Command("chmod", { args: ["-R", "a+rX", folder.path] }).output();
-    const env = { XDG_CACHE_HOME: folder.path };
+    await using directory = await TempDirectory.make();
+    const program = await packLittle(directory.path);
+    await version(program, directory.path);
+    await new Deno.Command("chmod", { args: ["-R", "a+rX", directory.path] }).output();
+    const env = { XDG_CACHE_HOME: directory.path };
     const asUser = async () =>
       (await new Deno.Command(program, { uid: 1000, gid: 1000, env, cwd: "/" }).output()).code;
     assertEquals(await asUser(), 0);
-    const unpacked = `${folder.path}/kv/${hashIn(folder.path)}`;
+    const unpacked = `${directory.path}/kv/${hashIn(directory.path)}`;
     await Deno.chmod(unpacked, 0o777);
     assertEquals(await asUser(), 6);
     await Deno.chmod(unpacked, 0o755);

@@ -6,7 +6,7 @@ import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output } from "./harness/package.ts";
-import { eventually, pause, TempFolder } from "./harness/process.ts";
+import { eventually, pause, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
@@ -27,11 +27,15 @@ async function install(directory: string): Promise<void> {
 }
 
 Deno.test("programs", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, standbys: 1 });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  await using cluster = await Cluster.start({
+    zk: ensemble.addresses,
+    directory: directory.path,
+    standbys: 1,
+  });
   using observer = openObserver(cluster.masterAddresses);
-  const app = `${folder.path}/app`;
+  const app = `${directory.path}/app`;
   await install(app);
   const env = { KV_ADDR: cluster.masterAddresses.join() };
   const run = (runtime: keyof typeof RUNTIMES, name: string) =>

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { Load, NumberedKeys, openObserver } from "./harness/load.ts";
-import { eventually, TempFolder } from "./harness/process.ts";
+import { eventually, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { addressOf, type Ring } from "../../core/ring/ring.ts";
 
@@ -22,9 +22,9 @@ function placesIn({ nodes, standbys, slots }: Ring) {
 }
 
 Deno.test("each node of three data nodes and two standbys is killed twice and comes back", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  const options = { zk: ensemble.addresses, folder: folder.path, masters: 1, data: 3, standbys: 2 };
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 3, standbys: 2 };
   await using cluster = await Cluster.start(options);
   using observer = openObserver(cluster.masterAddresses);
   const keys = new NumberedKeys(observer.client);
@@ -71,10 +71,10 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
 
 Deno.test("four data nodes without standbys: both nodes with replicas of a slot die for good, one after the other", async () => {
   const copies = 2;
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({
-    ...{ zk: ensemble.addresses, folder: folder.path, masters: 1, data: 4 },
+    ...{ zk: ensemble.addresses, directory: directory.path, masters: 1, data: 4 },
     masterFlags: ["--copies", `${copies}`, "--heal-after-ms", "5000"],
   });
   using observer = openObserver(cluster.masterAddresses);

@@ -4,13 +4,13 @@ import { assert } from "@std/assert";
 import { hasReferenceRedis, startReferenceRedis } from "../differential/redis.ts";
 import { Connection } from "../differential/resp.ts";
 import { compareWithRedis } from "../differential/run.ts";
-import { KvProcess, TempFolder } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 
 Deno.test(
   { name: "Redis: random commands get the same replies from a cluster", ignore: !hasReferenceRedis() },
   async () => {
     await using stack = new AsyncDisposableStack();
-    const { path } = stack.use(await TempFolder.make());
+    const { path } = stack.use(await TempDirectory.make());
     const up = stack.use(
       new KvProcess([
         "up",

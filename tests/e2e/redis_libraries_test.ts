@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { eventually, KvProcess, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { hasRedisCli, hasRedisPy, portOf, PYTHON, redisCli, startLibraries } from "./redis/programs.ts";
 
@@ -31,10 +31,10 @@ async function progress(program: KvProcess, name: string): Promise<void> {
 
 Deno.test("Redis libraries while data nodes are killed", async (t) => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.use(await TempFolder.make()).path;
-  const { addresses: zk } = stack.use(await Ensemble.start(folder, 1));
+  const directory = stack.use(await TempDirectory.make()).path;
+  const { addresses: zk } = stack.use(await Ensemble.start(directory, 1));
   const nodeFlags = ["--redis", "127.0.0.1:"];
-  const cluster = stack.use(await Cluster.start({ zk, folder, masters: 1, data: 3, nodeFlags }));
+  const cluster = stack.use(await Cluster.start({ zk, directory, masters: 1, data: 3, nodeFlags }));
   const observer = stack.use(openObserver(cluster.masterAddresses));
   await inSync(observer, cluster.nodes, 3);
   // On a busy machine a failover may take longer than the default timeout.

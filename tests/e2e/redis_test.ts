@@ -1,7 +1,7 @@
 /** The Redis port of `kv up` and `kv redis`: its address, TLS and users, and the recorded replies of Redis. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { hasRedisCli, portOf, PYTHON, redisCli } from "./redis/programs.ts";
 import { ALL_COMMANDS } from "../../core/redis/catalog.ts";
 
@@ -41,7 +41,7 @@ async function unlistedDifferences(port: string, portWithPassword: string): Prom
 }
 
 async function startUp(stack: AsyncDisposableStack, ...flags: string[]) {
-  const { path } = stack.use(await TempFolder.make());
+  const { path } = stack.use(await TempDirectory.make());
   const shape = [
     "--masters",
     "1",

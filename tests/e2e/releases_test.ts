@@ -10,7 +10,7 @@ import { kv } from "../../core/rpc/messages.ts";
 import { binary, bytesOf, filesIn, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
 import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const upOn = (directory: string, ...flags: readonly string[]): string[] => {
@@ -52,7 +52,7 @@ async function assertRefused(args: readonly string[], directory: string, message
 
 Deno.test("kv up of 0fc5017", async (t) => {
   const fixture = loadFixture("0fc5017-up");
-  await using temp = await TempFolder.make();
+  await using temp = await TempDirectory.make();
   const directory = `${temp.path}/cluster`;
   unpack(fixture, systemDisk, directory);
 
@@ -89,7 +89,7 @@ Deno.test("kv up of 0fc5017", async (t) => {
 
 Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", async (t) => {
   const fixture = loadFixture("0fc5017-servers");
-  await using temp = await TempFolder.make();
+  await using temp = await TempDirectory.make();
   const nodes = `${temp.path}/nodes`;
   unpack(fixture, systemDisk, nodes);
   await using ensemble = await Ensemble.start(temp.path, 1);
@@ -137,7 +137,7 @@ Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", async (t) => {
 
 Deno.test("kv up, backup and client program of 5211838", async (t) => {
   const fixture = loadFixture("5211838-up");
-  await using temp = await TempFolder.make();
+  await using temp = await TempDirectory.make();
   unpack(fixture, systemDisk, `${temp.path}/cluster`);
   await using up = new KvProcess(upOn(`${temp.path}/cluster`, ...fixture.flags));
   const address = await ready(up);

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { cpSync, rmSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
 import { openClient } from "./harness/load.ts";
-import { eventually, runKv, type Server, TempFolder } from "./harness/process.ts";
+import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = Array.from({ length: 4000 }, (_, i) => `key-${i}`);
@@ -14,11 +14,11 @@ const LOG_BYTES_LEFT = 100_000;
 /** A data node and its standby, with a client. */
 async function startPair(nodeFlags: readonly string[] = []) {
   await using started = new AsyncDisposableStack();
-  const folder = started.use(await TempFolder.make());
-  const ensemble = started.use(await Ensemble.start(folder.path, 1));
+  const directory = started.use(await TempDirectory.make());
+  const ensemble = started.use(await Ensemble.start(directory.path, 1));
   const options = {
     zk: ensemble.addresses,
-    folder: folder.path,
+    directory: directory.path,
     masters: 1,
     data: 1,
     standbys: 1,
@@ -35,27 +35,27 @@ async function startPair(nodeFlags: readonly string[] = []) {
     });
   const all = started.move();
   return {
-    ...{ folder, cluster, client, owner, standby, untilInSync },
+    ...{ directory, cluster, client, owner, standby, untilInSync },
     [Symbol.asyncDispose]: () => all.disposeAsync(),
   };
 }
 
 /** Power fails after all keys got the value "after". The directory of `node` is restored to an earlier state. */
 async function loseNewest(
-  { folder, cluster, client, owner, standby, untilInSync }: Awaited<ReturnType<typeof startPair>>,
+  { directory, cluster, client, owner, standby, untilInSync }: Awaited<ReturnType<typeof startPair>>,
   node: Server,
 ): Promise<void> {
   await untilInSync();
   await client.putMany(KEYS.map((key) => [key, "before"]));
   await node.stop();
-  const copy = `${folder.path}/copy`;
-  cpSync(node.folder!, copy, { recursive: true });
+  const copy = `${directory.path}/copy`;
+  cpSync(node.directory!, copy, { recursive: true });
   await cluster.restart(node);
   await untilInSync();
   await client.putMany(KEYS.map((key) => [key, "after"]));
   await Promise.all([owner, standby].map(({ process }) => process.kill()));
-  rmSync(node.folder!, { recursive: true });
-  cpSync(copy, node.folder!, { recursive: true });
+  rmSync(node.directory!, { recursive: true });
+  cpSync(copy, node.directory!, { recursive: true });
 }
 
 Deno.test("power fails, and the log of the data node has lost its end: its standby has the keys, and leads", async () => {
@@ -65,8 +65,8 @@ Deno.test("power fails, and the log of the data node has lost its end: its stand
   await client.putMany(KEYS.map((key) => [key, "value"]));
 
   await Promise.all([owner, standby].map(({ process }) => process.kill()));
-  const [log] = [...Deno.readDirSync(`${owner.folder}/log`)];
-  Deno.truncateSync(`${owner.folder}/log/${log!.name}`, LOG_BYTES_LEFT);
+  const [log] = [...Deno.readDirSync(`${owner.directory}/log`)];
+  Deno.truncateSync(`${owner.directory}/log/${log!.name}`, LOG_BYTES_LEFT);
   const addresses = async () => (await client.ring()).nodes.map(({ address }) => address).join();
   const before = await addresses();
   owner.startAgain();
@@ -107,7 +107,7 @@ Deno.test("the only replica that returns in time is stale: the other's writes ar
   await untilInSync();
 
   const flags = ["--yes", "--addr", cluster.masterAddresses.join()];
-  const { code, err } = await runKv(["admin", "bring-back", `${standby.folder}/aside`, ...flags]);
+  const { code, err } = await runKv(["admin", "bring-back", `${standby.directory}/aside`, ...flags]);
   assertEquals(code, 0, err);
   const found = await client.getMany(KEYS);
   const values = found.map((each) => text.decode(each?.value));

@@ -1,7 +1,7 @@
 /** Scripts and functions on a real cluster. With `KV_BIN` it shows that the executable carries the Lua engine. */
 
 import { assertEquals } from "@std/assert";
-import { KvProcess, TempFolder } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { Connection } from "../differential/resp.ts";
 
 const COUNT =
@@ -27,7 +27,7 @@ async function repliesOf(directory: string, ...commands: string[][]): Promise<un
 }
 
 Deno.test("scripts reach undeclared keys of all slots, and functions survive FLUSHALL and a restart", async () => {
-  await using folder = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   const load = [
     "function",
     "load",
@@ -35,8 +35,8 @@ Deno.test("scripts reach undeclared keys of all slots, and functions survive FLU
   ];
   const count = ["fcall", "count", "0"];
   assertEquals(
-    await repliesOf(folder.path, ["eval", COUNT, "0"], load, count, ["flushall"], count),
+    await repliesOf(directory.path, ["eval", COUNT, "0"], load, count, ["flushall"], count),
     ["20", "counters", "40", "OK", "20"],
   );
-  assertEquals(await repliesOf(folder.path, count), ["40"]);
+  assertEquals(await repliesOf(directory.path, count), ["40"]);
 });

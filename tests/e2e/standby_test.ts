@@ -1,6 +1,6 @@
 /** A standby that comes to a cluster with data, under a load of writes, and then has to stand in for a data node. */
 
-import { TempFolder } from "./harness/process.ts";
+import { TempDirectory } from "./harness/process.ts";
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
@@ -12,9 +12,9 @@ const PER_SECOND = 500;
 const SOME = 300;
 
 Deno.test("a standby added to a cluster with data", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, data: 2 });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 2 });
   using observer = openObserver(cluster.masterAddresses);
   const keys = new NumberedKeys(observer.client);
   await keys.fill(KEYS);

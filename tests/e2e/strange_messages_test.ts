@@ -1,7 +1,7 @@
 /** Third-party clients send unexpected messages. Each gets a decodable reply, and no server exits. */
 
 import { assertEquals } from "@std/assert";
-import { KvProcess, TempFolder } from "./harness/process.ts";
+import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address, Method, Transport } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
@@ -93,9 +93,17 @@ function stream(
 Deno.test("unexpected messages: each gets a decodable reply, and no server exits", async () => {
   const seed = systemRandom.uuid();
   const random = new SeededRandom(seed);
-  await using folder = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   const free = "127.0.0.1:";
-  await using up = new KvProcess(["up", "--addr", free, "--http", free, "--dir", `${folder.path}/cluster`]);
+  await using up = new KvProcess([
+    "up",
+    "--addr",
+    free,
+    "--http",
+    free,
+    "--dir",
+    `${directory.path}/cluster`,
+  ]);
   const addresses = [
     await up.ready("master"),
     ...(await up.lines(/^ready data (\S+)$/, 2)).map(([, at]) => at!),

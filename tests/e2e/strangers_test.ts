@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import http2 from "node:http2";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { splitAddress } from "../../core/platform/address.ts";
 import { Certificates } from "../../core/platform/certificates.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -96,8 +96,8 @@ async function flood(to: Address, { pems }: Certificates): Promise<void> {
 }
 
 Deno.test("unauthenticated clients and users without rights do no harm", async () => {
-  await using folder = await TempFolder.make();
-  const dir = `${folder.path}/cluster`;
+  await using directory = await TempDirectory.make();
+  const dir = `${directory.path}/cluster`;
   await using up = new KvProcess([
     "up",
     "--tls",

@@ -11,7 +11,7 @@ import { Cluster } from "./harness/cluster.ts";
 import { inSync, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { networkTest } from "./harness/network.ts";
-import { eventually, KvProcess, pause, runKv, type Server, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, pause, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { ZooKeepers } from "./harness/zookeepers.ts";
 
 /** How often each fault occurs. The long tier sets it. */
@@ -145,9 +145,9 @@ function ownerOf({ slots, settings }: Ring, key: string): string | undefined {
 
 networkTest("transfers keep the sum, and no client starves", import.meta.url, async (network, t) => {
   await using cleanup = new AsyncDisposableStack();
-  const folder = cleanup.use(await TempFolder.make()).path;
-  const zk = cleanup.use(await ZooKeepers.start(network, folder, 1)).addresses;
-  const cluster = cleanup.use(await Cluster.start({ zk, folder, network, masters: 1, data: 4 }));
+  const directory = cleanup.use(await TempDirectory.make()).path;
+  const zk = cleanup.use(await ZooKeepers.start(network, directory, 1)).addresses;
+  const cluster = cleanup.use(await Cluster.start({ zk, directory, network, masters: 1, data: 4 }));
   const observer = cleanup.use(openObserver(cluster.masterAddresses));
   const addr = ["--addr", cluster.masterAddresses.join()];
   const redis = await cleanup.use(new KvProcess(["redis", "--listen", "127.0.0.1:", ...addr])).ready("redis");

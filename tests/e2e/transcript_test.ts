@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
-import { runKv, shellAtTerminal, TempFolder } from "./harness/process.ts";
+import { runKv, shellAtTerminal, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const SHELL_IN = `get a
@@ -78,9 +78,9 @@ function withoutAddresses(text: string): string {
 }
 
 Deno.test("transcripts of shell and bench over two data nodes", async (t) => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, data: 2 });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 2 });
   const addr = cluster.masterAddresses.join(",");
   using observer = openObserver(cluster.masterAddresses);
   await inSync(observer, cluster.nodes, 2);
@@ -92,7 +92,7 @@ Deno.test("transcripts of shell and bench over two data nodes", async (t) => {
   });
   await t.step("shell at a terminal, with the history of the run before", async () => {
     const prompt = "kv@ds$ ";
-    const first = await shellAtTerminal(addr, folder.path, [
+    const first = await shellAtTerminal(addr, directory.path, [
       { after: prompt, type: "put a 1\n" },
       { after: prompt, type: "del a\n" },
       { after: prompt, type: "get a\n" },
@@ -100,7 +100,7 @@ Deno.test("transcripts of shell and bench over two data nodes", async (t) => {
       { after: prompt, type: "\x04" },
     ]);
     assertEquals(first, TERMINAL_OUT);
-    const second = await shellAtTerminal(addr, folder.path, [
+    const second = await shellAtTerminal(addr, directory.path, [
       { after: prompt, type: "\x1b[A\n" },
       { after: "4\r\n", type: "" },
       { after: prompt, type: "exit\n" },

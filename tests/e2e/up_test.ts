@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
-import { eventually, KvProcess, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 /** Waits until the cluster serves; returns the address of its active master. */
@@ -15,8 +15,8 @@ async function serving(up: KvProcess, dataNodes = 2): Promise<string> {
 }
 
 Deno.test("kv up: says that it is ready after everything else", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`, "--data", "3"];
+  await using directory = await TempDirectory.make();
+  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`, "--data", "3"];
   await using up = new KvProcess(args, { merged: true });
   await up.line(/^kv is ready/);
   const ready = up.out.split("\n").filter((line) => /^(ready data|ready master|kv is ready)/.test(line));
@@ -24,8 +24,8 @@ Deno.test("kv up: says that it is ready after everything else", async () => {
 });
 
 Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`];
+  await using directory = await TempDirectory.make();
+  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
   {
     await using up = new KvProcess(args);
     const addr = await serving(up);
@@ -41,8 +41,8 @@ Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
 });
 
 Deno.test("kv up: a kill -9 loses nothing that was acknowledged", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`, "--data", "3"];
+  await using directory = await TempDirectory.make();
+  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`, "--data", "3"];
   const lines = Array.from({ length: 200 }, (_, i) => `put key-${i} value-${i}\n`).join("");
   {
     await using up = new KvProcess(args);
@@ -57,9 +57,9 @@ Deno.test("kv up: a kill -9 loses nothing that was acknowledged", async () => {
 });
 
 Deno.test("kv up: it ends when it cannot save the ring any more, and says so; nothing is lost", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`];
-  const obstacle = `${folder.path}/cluster/coordinator/coordinator.new`;
+  await using directory = await TempDirectory.make();
+  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
+  const obstacle = `${directory.path}/cluster/coordinator/coordinator.new`;
   {
     await using up = new KvProcess(args);
     const addr = await serving(up);
@@ -78,14 +78,14 @@ Deno.test("kv up: it ends when it cannot save the ring any more, and says so; no
 });
 
 Deno.test("kv up: on a copy of a directory whose cluster runs it ends, and that cluster goes on", async () => {
-  await using folder = await TempFolder.make();
-  const argsFor = (dir: string) => ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/${dir}`];
+  await using directory = await TempDirectory.make();
+  const argsFor = (dir: string) => ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/${dir}`];
   await using original = new KvProcess(argsFor("original"));
   const addr = await serving(original);
   const before = await runKv(["put", "a", "before", "--addr", addr]);
   assertEquals(before.code, 0, before.err);
   await eventually("no file is deleted while the directory is copied", () => {
-    cpSync(`${folder.path}/original`, `${folder.path}/copy`, { recursive: true });
+    cpSync(`${directory.path}/original`, `${directory.path}/copy`, { recursive: true });
     return true;
   });
   const after = await runKv(["put", "a", "after", "--addr", addr]);
@@ -105,19 +105,19 @@ Deno.test("kv up: on a copy of a directory whose cluster runs it ends, and that 
 });
 
 Deno.test("kv up: ports taken are an error, or the next free with --auto-port", async () => {
-  await using folder = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const addr = `127.0.0.1:${(taken.addr as Deno.NetAddr).port}`;
-  const refused = await runKv(["up", "--addr", addr, "--dir", `${folder.path}/refused`]);
+  const refused = await runKv(["up", "--addr", addr, "--dir", `${directory.path}/refused`]);
   assertEquals({ code: refused.code, out: refused.out }, { code: 6, out: "" }, refused.err);
   assertMatch(refused.err, /is taken.*--auto-port/);
-  await using up = new KvProcess(["up", "--addr", addr, "--auto-port", "--dir", `${folder.path}/cluster`]);
+  await using up = new KvProcess(["up", "--addr", addr, "--auto-port", "--dir", `${directory.path}/cluster`]);
   assert(await serving(up) !== addr);
 });
 
 Deno.test("kv up --zookeeper: a process for each role, all ended with it", async () => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
   const args = [
     "up",
     "--zookeeper",
@@ -126,7 +126,7 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
     "--addr",
     "127.0.0.1:",
     "--dir",
-    `${folder.path}/cluster`,
+    `${directory.path}/cluster`,
   ];
   await using up = new KvProcess(args);
   const addr = await serving(up);
@@ -142,8 +142,8 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
 });
 
 Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, with all that it has", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`];
+  await using directory = await TempDirectory.make();
+  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
   {
     await using up = new KvProcess(args);
     const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
@@ -151,7 +151,7 @@ Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, wit
     up.signal("SIGTERM");
     assertEquals(await up.ended(), 0, up.err);
   }
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using up = new KvProcess([...args, "--zookeeper", "--zk", ensemble.addresses]);
   const addr = await up.ready("master");
   await up.errorLine(/writes nothing until kv admin accept-ring.* has ring \d+ of cluster/);
@@ -168,9 +168,9 @@ Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, wit
 });
 
 Deno.test("kv up --zookeeper: killed, its processes end by themselves and keep their slots", async () => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  const place = ["--zk", ensemble.addresses, "--addr", "127.0.0.1:", "--dir", `${folder.path}/cluster`];
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  const place = ["--zk", ensemble.addresses, "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
   const args = ["up", "--zookeeper", ...place, "--masters", "1", "--standbys", "0"];
   {
     await using up = new KvProcess(args);
@@ -203,8 +203,8 @@ async function running(text: string): Promise<string[]> {
 }
 
 Deno.test("kv up runs the commands on its input, prints only their results, and ends", async () => {
-  await using folder = await TempFolder.make();
-  const args = ["--dir", `${folder.path}/cluster`, "up", "--addr", "127.0.0.1:", "--replicas", "1"];
+  await using directory = await TempDirectory.make();
+  const args = ["--dir", `${directory.path}/cluster`, "up", "--addr", "127.0.0.1:", "--replicas", "1"];
   const stdin = "# a script\r\nput a 1\r\nget a\r\nput a 2 --if-absent\r\n";
   const { code, out, err } = await runKv(args, { stdin });
   assertEquals([code, out.replace(/version \d+/, "version N")], [

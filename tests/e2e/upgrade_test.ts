@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync, existsSync, symlinkSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
 import { Load, openClient } from "./harness/load.ts";
-import { eventually, runKv, TempFolder } from "./harness/process.ts";
+import { eventually, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { ExitCode } from "../../commands/framework/command.ts";
 import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
@@ -14,30 +14,30 @@ const SOURCES = ["main.ts", "deno.json", "deno.lock", "commands", "core", "proto
 const SOME = 300;
 
 /** A copy of kv that may write more into the ring than this one can read. Returns the program. */
-function makeNewerVersion(folder: string): string {
-  for (const name of SOURCES) cpSync(`${PROJECT}/${name}`, `${folder}/${name}`, { recursive: true });
-  if (existsSync(`${PROJECT}/.tools`)) symlinkSync(`${PROJECT}/.tools`, `${folder}/.tools`);
+function makeNewerVersion(directory: string): string {
+  for (const name of SOURCES) cpSync(`${PROJECT}/${name}`, `${directory}/${name}`, { recursive: true });
+  if (existsSync(`${PROJECT}/.tools`)) symlinkSync(`${PROJECT}/.tools`, `${directory}/.tools`);
   const changed = [
     ["core/ring/ring.ts", ` LEVEL = ${LEVEL};`, ` LEVEL = ${LEVEL + 1};`],
     ["core/ring/ring.ts", `AUTOMATIC_LEVEL = ${AUTOMATIC_LEVEL};`, `AUTOMATIC_LEVEL = ${LEVEL + 1};`],
     ["core/cluster/rings.ts", /VERSION = ".*";/, 'VERSION = "99.0.0";'],
   ] as const;
   for (const [file, before, after] of changed) {
-    const text = Deno.readTextFileSync(`${folder}/${file}`);
+    const text = Deno.readTextFileSync(`${directory}/${file}`);
     const newer = text.replace(before, after);
     if (newer === text) throw new Error(`${file} has no ${before}`);
-    Deno.writeTextFileSync(`${folder}/${file}`, newer);
+    Deno.writeTextFileSync(`${directory}/${file}`, newer);
   }
-  return `${folder}/scripts/kv`;
+  return `${directory}/scripts/kv`;
 }
 
 Deno.test("a rolling upgrade", async (t) => {
-  await using folder = await TempFolder.make();
-  const newer = makeNewerVersion(`${folder.path}/newer`);
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  const newer = makeNewerVersion(`${directory.path}/newer`);
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
-    folder: folder.path,
+    directory: directory.path,
     data: 2,
     standbys: 1,
   });

@@ -47,13 +47,13 @@ export function unpack({ files }: Pick<Fixture, "files">, disk: Disk, directory:
     if (!name.startsWith(part)) continue;
     const path = `${directory}/${name.slice(part.length)}`;
     const parent = path.slice(0, path.lastIndexOf("/"));
-    disk.makeFolder(parent);
+    disk.makeDirectory(parent);
     const file = disk.open(path, "new");
     file.write(bytesOf(content), 0);
     file.truncate(size);
     file.syncNow();
     file.close();
-    disk.syncFolderNow(parent);
+    disk.syncDirectoryNow(parent);
   }
 }
 

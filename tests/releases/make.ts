@@ -6,7 +6,7 @@
  * Fixtures never change once committed. Run this for a new release only. It needs Java and ZooKeeper.
  */
 
-import { eventually, KvProcess, runKv, TempFolder } from "../e2e/harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { binary, bytesOf, filesIn, type Fixture, packed, type Recorded, saveFixture } from "./fixtures.ts";
 import { checkOut } from "./sources.ts";
 
@@ -166,7 +166,7 @@ const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fix
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */
 async function makeInRelease(name: string): Promise<void> {
-  await using directory = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   const tree = await checkOut(name.split("-")[0]!, directory.path);
   const { success } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--allow-all", "--config", `${tree}/deno.json`, import.meta.filename!, name],

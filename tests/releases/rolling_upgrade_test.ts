@@ -5,20 +5,20 @@ import { cpSync } from "node:fs";
 import { checkOut } from "./sources.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { Load, openClient } from "../e2e/harness/load.ts";
-import { eventually, KvProcess, TempFolder } from "../e2e/harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
 
 const OPERATIONS = 300;
 
 Deno.test("a rolling upgrade from 5211838", async (t) => {
-  await using folder = await TempFolder.make();
-  const tree = await checkOut("5211838", folder.path);
+  await using directory = await TempDirectory.make();
+  const tree = await checkOut("5211838", directory.path);
   const program = `${tree}/scripts/kv`;
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
-    folder: folder.path,
+    directory: directory.path,
     data: 2,
     standbys: 1,
     program,
@@ -31,7 +31,7 @@ Deno.test("a rolling upgrade from 5211838", async (t) => {
   await load.more(OPERATIONS);
   const level = async () => (await client.ring()).level;
   const standby = cluster.standbys[0]!;
-  const savedDirectory = `${folder.path}/saved`;
+  const savedDirectory = `${directory.path}/saved`;
 
   await t.step(
     "no operation of a released client fails, and the level rises with the last node",
@@ -43,7 +43,7 @@ Deno.test("a rolling upgrade from 5211838", async (t) => {
       }
       await cluster.restartInTurn(async (node) => {
         assertEquals(await level(), TRANSACTIONS_LEVEL - 1);
-        if (node === standby) cpSync(node.folder!, savedDirectory, { recursive: true });
+        if (node === standby) cpSync(node.directory!, savedDirectory, { recursive: true });
         node.program = undefined;
         await load.more(OPERATIONS);
       });
@@ -68,9 +68,9 @@ Deno.test("a rolling upgrade from 5211838", async (t) => {
     await standby.stop();
     const before = await members();
     for (const role of ["data", "standby"]) {
-      assertMatch(await refusalOf(role, `${folder.path}/new-${role}`), /level 3/);
+      assertMatch(await refusalOf(role, `${directory.path}/new-${role}`), /level 3/);
     }
-    assertMatch(await refusalOf("standby", standby.folder!), /format 7/);
+    assertMatch(await refusalOf("standby", standby.directory!), /format 7/);
     assertMatch(await refusalOf("standby", savedDirectory), /level 3/);
     assertEquals(await members(), before);
     await load.more(OPERATIONS);

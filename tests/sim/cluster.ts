@@ -39,7 +39,7 @@ import type { SeededRandom } from "./world/random.ts";
 import { Scheduler, SimProcess } from "./world/scheduler.ts";
 import type { Listening } from "./world/transport.ts";
 
-const FOLDER = "/data";
+const DIRECTORY = "/data";
 /** Far below `healAfterMs`, because a node may have been silent for a while before it exited. */
 const TOO_SOON_MS = 1000;
 /** Server messages that the simulation reacts to. A unit test checks that each still occurs in the source. */
@@ -140,7 +140,7 @@ export class Cluster {
   }
 
   #transactions(shape: TransactionPlan): TransactionLoad {
-    this.network.onMessage = (sent) => this.sent.tell(sent);
+    this.network.onMessage = (sent) => this.sent.emit(sent);
     const addresses = range(shape.frontEnds).map((i) => `10.0.5.${i}:6379`);
     this.frontEnds.push(...addresses.map((address, i) => this.#frontEnd(`frontend${i + 1}`, address)));
     return new TransactionLoad(shape, {
@@ -318,11 +318,11 @@ export class Cluster {
     const disk = this.#disk(random);
     const process = new SimProcess(this.scheduler, "elsewhere");
     const mounted = disk.mount(process, new SimClock(process, random));
-    mounted.makeFolder(FOLDER);
+    mounted.makeDirectory(DIRECTORY);
     const settings = clusterSettingsOf(this.plan.config);
     const identity = { ...newIdentity(random, "another cluster", settings), incarnation: 1 };
-    replaceFileNow(mounted, FOLDER, MANIFEST_NAME, Buffer.concat([...encodeManifest(EMPTY_MANIFEST)]));
-    writeIdentity(mounted, FOLDER, identity);
+    replaceFileNow(mounted, DIRECTORY, MANIFEST_NAME, Buffer.concat([...encodeManifest(EMPTY_MANIFEST)]));
+    writeIdentity(mounted, DIRECTORY, identity);
     if (ringVersion !== undefined) {
       const ring = createRing(settings, "another cluster", "master", "nonce", this.plan.config);
       const node = {
@@ -332,9 +332,9 @@ export class Cluster {
         leaving: false,
       };
       const text = ringToJson(withNode({ ...ring, version: ringVersion }, node));
-      replaceFileNow(mounted, FOLDER, "ring.json", new TextEncoder().encode(text));
+      replaceFileNow(mounted, DIRECTORY, "ring.json", new TextEncoder().encode(text));
     }
-    mounted.syncFolderNow(FOLDER);
+    mounted.syncDirectoryNow(DIRECTORY);
     return disk;
   }
 
@@ -371,7 +371,7 @@ export class Cluster {
     const mayRestart = (error: Error | undefined) => !MESSAGES.rejected.test(error?.message ?? "");
     return new Machine(this.#surroundings(), name, random, disk, (world, coordinator, machine) => {
       const port = machine.random.chance(0.5) ? 7000 : 0;
-      const options = { world, coordinator, config: this.plan.config, folder: FOLDER, role };
+      const options = { world, coordinator, config: this.plan.config, directory: DIRECTORY, role };
       return new DataNode({ ...options, address: `${host}:${port}` });
     }, mayRestart);
   }

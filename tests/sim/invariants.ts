@@ -90,7 +90,7 @@ export class Invariants {
       if (view.owner === undefined) leaveOwnership(copy, context);
       if (view.owner === undefined || dying) continue;
       checkOwner(copy, live, view, committedBefore, context);
-      if (view.owner.canAnswer && !live.isMisled()) this.#answers(slot, live);
+      if (view.owner.canServe && !live.isMisled()) this.#answers(slot, live);
     }
   }
 
@@ -168,7 +168,7 @@ export class Invariants {
     const other = this.#answering[slot];
     this.#answering[slot] = live;
     if (other === undefined || other.node === live.node || other.isMisled()) return;
-    if (other.node.replica(slot)?.owner?.canAnswer) {
+    if (other.node.replica(slot)?.owner?.canServe) {
       this.#violated(slot, `both ${other.name} and ${live.name} would serve`);
     }
   }

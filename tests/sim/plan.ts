@@ -50,7 +50,7 @@ export interface Plan {
   /** The settings, and the storage limits that only tests can change. */
   readonly config:
     & Config
-    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "recentOfCopiedBytesMax">;
+    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "recentOfSnapshotsBytesMax">;
   readonly masters: number;
   readonly dataNodes: number;
   readonly standbys: number;
@@ -349,7 +349,7 @@ function drawConfig(random: SeededRandom): Plan["config"] {
     listedMax: random.pick([1, 3, 256]),
     // The small buffers wrap, so that followers and watches fall behind them.
     recentBytesMax: random.pick([4, 16, 64, 1024]) << 10,
-    recentOfCopiedBytesMax: random.pick([16, 64, 1024]) << 10,
+    recentOfSnapshotsBytesMax: random.pick([16, 64, 1024]) << 10,
   };
 }
 
@@ -388,7 +388,7 @@ export function quietPlan(
     syncNowBytesMax: 100_000,
     listedMax: 256,
     recentBytesMax: 1 << 20,
-    recentOfCopiedBytesMax: 1 << 20,
+    recentOfSnapshotsBytesMax: 1 << 20,
   };
   return { ...QUIET, ...shape, config: { ...small, ...config } };
 }

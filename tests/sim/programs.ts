@@ -10,7 +10,7 @@ import {
   type Request,
   SURE_SHARE,
 } from "../../core/check/history.ts";
-import { checkTold, type Told } from "../../core/check/told.ts";
+import { checkWatchEvents, type Told } from "../../core/check/told.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { Change } from "../../core/client/package.d.ts";
 import { KvError as PackageError } from "../../core/client/package/errors.ts";
@@ -310,7 +310,7 @@ export class Programs {
       for (const [key, operations] of this.history.byKey) {
         if (isParted(key)) continue;
         const through = isLive && isAlive(by) ? this.complete.get(key) ?? 0 : 0;
-        const wrong = checkTold(operations, told.get(key) ?? [], readyAt, through);
+        const wrong = checkWatchEvents(operations, told.get(key) ?? [], readyAt, through);
         if (wrong !== undefined) found.push(`the watch of ${by.name} on ${key}: ${wrong}`);
       }
     }

@@ -8,11 +8,11 @@ import { freePort } from "../e2e/harness/ports.ts";
  * a certificate directory.
  */
 export async function temporaryEnsemble(nodes = 3, tls?: string): Promise<Ensemble & AsyncDisposable> {
-  const folder = await Deno.makeTempDir({ prefix: "kv-zookeeper-" });
-  const ensemble = Ensemble.findOrMake(folder, { nodes, basePort: freePort(), tls });
+  const directory = await Deno.makeTempDir({ prefix: "kv-zookeeper-" });
+  const ensemble = Ensemble.findOrMake(directory, { nodes, basePort: freePort(), tls });
   const dispose = async () => {
     await ensemble.stop();
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   };
   try {
     await ensemble.start();

@@ -93,8 +93,8 @@ Deno.test("ZooKeeper: during a CA rotation it accepts the certificates of both C
   using before = await TestAuthority.make();
   using after = await TestAuthority.make();
   const both = [before, after].map((ca) => ca.open("node").pems.ca).join("");
-  for (const ca of [before, after]) Deno.writeTextFileSync(`${ca.folder}/node/ca.crt`, both);
-  await using ensemble = await temporaryEnsemble(1, `${after.folder}/node`);
+  for (const ca of [before, after]) Deno.writeTextFileSync(`${ca.directory}/node/ca.crt`, both);
+  await using ensemble = await temporaryEnsemble(1, `${after.directory}/node`);
   for (const ca of [before, after]) {
     const session = await zookeeperCoordinator({
       ...options(ensemble.addresses),

@@ -33,12 +33,12 @@ export type OnResult = (result: Uint8Array | CommandError) => void;
  * - `unless-in-flight`: a pop's reply has the only copy of its element, so a write in flight is waited for.
  * - `unlimited`: never.
  */
-export type Patience = "limited" | "unless-in-flight" | "unlimited";
+export type AdaptiveTimeout = "limited" | "unless-in-flight" | "unlimited";
 
 /** `queued` and `sent` alternate until it is `over`. A write stays `sent` until its outcome is settled. */
 export class Job {
   state: "queued" | "sent" | "over" = "queued";
-  patience: Patience = "limited";
+  patience: AdaptiveTimeout = "limited";
   readonly keys: readonly RowName[];
   readonly writes: boolean;
   /** Other clients act on it, so they must also see the connection's earlier writes. */

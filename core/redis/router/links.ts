@@ -127,7 +127,7 @@ export class Links implements RingListener, LinkListener {
       if (this.#byNode.get(key) === link) link.abandon((slot) => this.#owners[slot] !== link);
       else link.close(new UnreachableError(`${link.node.address} is no longer in the cluster`));
     }
-    this.#rings.tell();
+    this.#rings.emit();
     this.changed();
   }
 
@@ -137,15 +137,15 @@ export class Links implements RingListener, LinkListener {
   }
 
   opened(link: Link): void {
-    this.#opened.tell(link);
+    this.#opened.emit(link);
   }
 
   broke(link: Link, error: KvError): void {
-    this.#broke.tell(link, error);
+    this.#broke.emit(link, error);
   }
 
   published(message: Published | undefined): void {
-    this.#published.tell(message);
+    this.#published.emit(message);
   }
 
   changed(): void {

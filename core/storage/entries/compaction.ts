@@ -2,7 +2,7 @@
 
 import { known } from "../../platform/assert.ts";
 import { messageOf } from "../../platform/errors.ts";
-import { restBehind } from "../../platform/own_time.ts";
+import { throttleAfter } from "../../platform/own_time.ts";
 import { DiskError, type World } from "../../platform/ports.ts";
 import type { DataFile } from "./data_file.ts";
 import type { DataFiles, Shard } from "./data_files.ts";
@@ -24,7 +24,7 @@ const THROTTLE_FACTOR = 8;
 const SYNC_EVERY_BYTES = 1 << 20;
 
 interface CompactionParts extends Pick<World, "clock" | "disk" | "log"> {
-  readonly folder: string;
+  readonly directory: string;
   readonly compactBytesMin: number;
   readonly compactStepBytes: number;
   readonly reserveBytes: number;
@@ -128,9 +128,9 @@ export class Compaction {
    * stay full. The remaining quarter is for the checkpoint.
    */
   #hasSpace({ older, current }: Shard): boolean {
-    const { disk, folder, reserveBytes } = this.parts;
+    const { disk, directory, reserveBytes } = this.parts;
     const bytes = (older ?? current)?.liveBytes ?? 0;
-    return bytes === 0 || disk.freeBytes(folder) > bytes + reserveBytes / 4;
+    return bytes === 0 || disk.freeBytes(directory) > bytes + reserveBytes / 4;
   }
 
   /** Returns false if the work was postponed. The next run continues it. */
@@ -147,7 +147,7 @@ export class Compaction {
       const more = await shard.lock.writing(() => this.#step(shard, scan));
       if (current.unsyncedBytes >= SYNC_EVERY_BYTES) await current.sync();
       if (!more) break;
-      await restBehind(clock, startMs, THROTTLE_FACTOR * (2 - this.#pressure()));
+      await throttleAfter(clock, startMs, THROTTLE_FACTOR * (2 - this.#pressure()));
     }
     if (older.liveBytes > 0) {
       // Some live records could not be read, so the file stays.

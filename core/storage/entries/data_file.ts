@@ -123,7 +123,7 @@ export class DataFile {
   read(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
     if (at + length <= BLOCK_BYTES) return copyOf(this.peek(offset, length));
-    if (length > CACHED_BYTES_MAX) return this.readAside(offset, length);
+    if (length > CACHED_BYTES_MAX) return this.readUncached(offset, length);
     const bytes = new Uint8Array(length);
     let done = 0;
     while (done < length) {
@@ -149,12 +149,12 @@ export class DataFile {
   /** Like {@link read}, but may return a view of a block, which is valid only until the next call. */
   peek(offset: number, length: number): Uint8Array {
     const at = offset % BLOCK_BYTES;
-    if (at + length > BLOCK_BYTES) return this.readAside(offset, length);
+    if (at + length > BLOCK_BYTES) return this.readUncached(offset, length);
     return this.#block((offset - at) / BLOCK_BYTES).subarray(at, at + length);
   }
 
   /** Like {@link read}, but bypasses the cache. */
-  readAside(offset: number, length: number): Uint8Array {
+  readUncached(offset: number, length: number): Uint8Array {
     const bytes = newBytes(length);
     this.fill(bytes, offset);
     return bytes;

@@ -33,7 +33,7 @@ class StretchReader {
   /** The returned bytes are valid until the next call. */
   readonly read = (file: DataFile, offset: number, length: number): Uint8Array => {
     const at = offset % STRETCH_BYTES;
-    if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readAside(offset, length);
+    if (length > BLOCK_BYTES || at + length > STRETCH_BYTES) return file.readUncached(offset, length);
     if (file !== this.#file || offset < this.#start || offset + length > this.#end) {
       this.#file = undefined;
       this.#start = offset - at;
@@ -59,7 +59,7 @@ export class DataFiles {
 
   constructor(
     readonly disk: Disk,
-    readonly folder: string,
+    readonly directory: string,
     readonly salt: number,
     readonly levels: number,
     cacheBytesMax: number,
@@ -136,9 +136,9 @@ export class DataFiles {
       if (kept.has(file.path)) this.#dropped.push(file);
       else file.close();
     }
-    for (const folder of this.#directories()) {
-      for (const name of this.disk.list(folder)) {
-        const path = `${folder}/${name}`;
+    for (const directory of this.#directories()) {
+      for (const name of this.disk.list(directory)) {
+        const path = `${directory}/${name}`;
         if (/^\d+\.\d+$/.test(name) && !kept.has(path)) this.disk.remove(path);
       }
     }
@@ -149,7 +149,7 @@ export class DataFiles {
   }
 
   #newFile(index: number, generation: number, size: number): DataFile {
-    const path = `${this.folder}/${fileIndexPath(index, this.levels)}.${generation}`;
+    const path = `${this.directory}/${fileIndexPath(index, this.levels)}.${generation}`;
     const seed = seedOf(this.salt, index, generation);
     const id = this.#byId.length;
     const file = new DataFile(
@@ -162,24 +162,24 @@ export class DataFiles {
 
   /** The directories that contain data files. */
   #directories(): Set<string> {
-    const paths = this.shards.map(({ index }) => `${this.folder}/${fileIndexPath(index, this.levels)}`);
+    const paths = this.shards.map(({ index }) => `${this.directory}/${fileIndexPath(index, this.levels)}`);
     return new Set(paths.map((path) => path.slice(0, path.lastIndexOf("/"))));
   }
 
   #makeDirectories(): void {
-    const { disk, folder } = this;
+    const { disk, directory } = this;
     const made = new Set<string>();
     for (const leaf of this.#directories()) {
-      const parts = leaf.slice(folder.length).split("/").filter((part) => part !== "");
+      const parts = leaf.slice(directory.length).split("/").filter((part) => part !== "");
       for (let depth = 0; depth <= parts.length; depth++) {
-        made.add([folder, ...parts.slice(0, depth)].join("/"));
+        made.add([directory, ...parts.slice(0, depth)].join("/"));
       }
     }
     const missing = [...made].filter((path) => !disk.exists(path));
-    for (const path of missing) disk.makeFolder(path);
+    for (const path of missing) disk.makeDirectory(path);
     // Make the new directory entries durable, including this directory's own entry in the data directory.
     const parents = new Set(missing.map((path) => path.slice(0, path.lastIndexOf("/"))));
-    for (const path of parents) disk.syncFolderNow(path);
+    for (const path of parents) disk.syncDirectoryNow(path);
   }
 }
 

@@ -41,7 +41,7 @@ export interface DataHead {
   readonly keyBytes: number;
   readonly valueBytes: number;
   readonly version: number;
-  readonly dueMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** The encoded length of a record. */
@@ -60,7 +60,7 @@ export class DataRecordEncoder {
     kind: number,
     slot: number,
     version: number,
-    dueMs: number,
+    expiresAtMs: number,
     key: string,
     value: Uint8Array,
     seed: number,
@@ -78,7 +78,7 @@ export class DataRecordEncoder {
     view.setUint16(14, 0, true);
     view.setUint32(16, value.length, true);
     view.setFloat64(20, version, true);
-    view.setFloat64(28, dueMs, true);
+    view.setFloat64(28, expiresAtMs, true);
     writeBinary(key, bytes, DATA_HEAD_BYTES);
     bytes.set(value, keyEnd);
     this.checksum = crc32Within(bytes, 8, length);
@@ -109,7 +109,7 @@ export function readDataHead({ bytes, view }: Buffer, at: number): DataHead | un
     keyBytes,
     valueBytes: view.getUint32(at + 16, true),
     version: view.getFloat64(at + 20, true),
-    dueMs: view.getFloat64(at + 28, true),
+    expiresAtMs: view.getFloat64(at + 28, true),
   };
 }
 
@@ -207,8 +207,8 @@ export class DataScan {
     const bytes = whole ? this.#window.bytes.subarray(at, at + length) : this.#window.bytes.subarray(0, 0);
     this.offset = Math.min(offset + length, this.file.size);
     // Spreading the header would cost more than the rest of this method.
-    const { kind, tag, checksum, slot, keyBytes, valueBytes, version, dueMs } = head;
-    return { kind, tag, checksum, slot, keyBytes, valueBytes, version, dueMs, key, offset, bytes };
+    const { kind, tag, checksum, slot, keyBytes, valueBytes, version, expiresAtMs } = head;
+    return { kind, tag, checksum, slot, keyBytes, valueBytes, version, expiresAtMs, key, offset, bytes };
   }
 
   #skip(until: number): void {

@@ -45,7 +45,7 @@ export class Entries {
     if (slot.damage !== undefined) return;
     slot.damage = damage;
     this.log("error", `slot ${slot.slot} is corrupt: ${damage.reason}`, { ...damage });
-    queueMicrotask(() => this.damages.tell(slot.slot, damage));
+    queueMicrotask(() => this.damages.emit(slot.slot, damage));
   }
 
   /** Marks as corrupt every slot with a live record that starts in this range of the file. */
@@ -76,7 +76,7 @@ export class Entries {
         this.#delete(slot, space, key, hash, lsn);
         continue;
       }
-      const entry = { key, hash, lsn, value: row.value, dueMs: row.expiresAtMs };
+      const entry = { key, hash, lsn, value: row.value, expiresAtMs: row.expiresAtMs };
       this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash);
     }
   }
@@ -87,7 +87,7 @@ export class Entries {
     slot.noteDelete(space, hash, lsn);
     const row = this.rowOf(slot, space, key, hash);
     if (row < 0 || this.places.version(row) >= lsn) return;
-    this.#append(slot, TOMBSTONE, this.places.tag(row), { key, hash, lsn, value: NOTHING, dueMs: 0 });
+    this.#append(slot, TOMBSTONE, this.places.tag(row), { key, hash, lsn, value: NOTHING, expiresAtMs: 0 });
     this.remove(slot, space, key);
   }
 
@@ -96,18 +96,18 @@ export class Entries {
     slot: SlotState,
     record: Uint8Array,
     key: string,
-    { tag, version, dueMs, valueBytes, checksum }: DataHead,
+    { tag, version, expiresAtMs, valueBytes, checksum }: DataHead,
   ): number {
     const hash = fnv1a32Binary(key);
     const file = this.files.currentOf(this.files.shardOf(hash));
     const offset = file.append(settled(record, DATA_HEAD_BYTES + key.length, file.seed, file.size));
-    return this.put(slot, { key, tag, version, dueMs, file, offset, valueBytes, checksum }, hash);
+    return this.put(slot, { key, tag, version, expiresAtMs, file, offset, valueBytes, checksum }, hash);
   }
 
   /** Deletes an entry that a snapshot does not have, or that cannot be read. */
   drop(slot: SlotState, row: number): void {
     const [key, lsn, tag] = [this.places.key(row), this.places.version(row), this.places.tag(row)];
-    this.#append(slot, TOMBSTONE, tag, { key, lsn, hash: 0, value: NOTHING, dueMs: 0 });
+    this.#append(slot, TOMBSTONE, tag, { key, lsn, hash: 0, value: NOTHING, expiresAtMs: 0 });
     this.remove(slot, spaceIn(tag), key);
   }
 
@@ -132,7 +132,12 @@ export class Entries {
     if (row < 0) return undefined;
     const { places } = this;
     const value = this.recordAt(slot, row, read).subarray(DATA_HEAD_BYTES + key.length);
-    return { value, version: places.version(row), dueMs: places.dueMs(row), type: typeIn(places.tag(row)) };
+    return {
+      value,
+      version: places.version(row),
+      expiresAtMs: places.expiresAtMs(row),
+      type: typeIn(places.tag(row)),
+    };
   }
 
   /** See {@link DataFile.prefetch}. */
@@ -149,7 +154,7 @@ export class Entries {
     const { places } = this;
     const length = this.#recordBytes(row);
     try {
-      const record = this.files.byId(places.file(row)).readAside(places.offset(row), length);
+      const record = this.files.byId(places.file(row)).readUncached(places.offset(row), length);
       return dataChecksum(record) === places.checksum(row);
     } catch (error) {
       if (!(error instanceof DiskError) || isRefusal(error)) throw error;
@@ -191,7 +196,7 @@ export class Entries {
    * recovery.
    */
   put(slot: SlotState, stored: StoredRecord, knownHash = 0): number {
-    const { key, tag, version, dueMs, file, offset, valueBytes, checksum } = stored;
+    const { key, tag, version, expiresAtMs, file, offset, valueBytes, checksum } = stored;
     const hash = hashOf(key, knownHash);
     const space = spaceIn(tag);
     const index = slot.indexFor(space);
@@ -206,8 +211,8 @@ export class Entries {
       if (this.places.tag(row) !== tag) this.places.setTag(row, tag);
     }
     if (isNativeCollection(tag)) slot.collections++;
-    if (dueMs > 0 && space < DATABASES) slot.expiring[space]!++;
-    this.places.set(row, version, dueMs, file.id, offset, valueBytes, checksum);
+    if (expiresAtMs > 0 && space < DATABASES) slot.expiring[space]!++;
+    this.places.set(row, version, expiresAtMs, file.id, offset, valueBytes, checksum);
     file.addLive(dataRecordBytes(key.length, valueBytes));
     slot.bytes += key.length + valueBytes;
     slot.digest = (slot.digest + checksum) >>> 0;
@@ -237,20 +242,20 @@ export class Entries {
     this.files.byId(this.places.file(row)).addLive(-dataRecordBytes(keyBytes, valueBytes));
     const tag = this.places.tag(row);
     if (isNativeCollection(tag)) slot.collections--;
-    if (spaceIn(tag) < DATABASES && this.places.dueMs(row) > 0) slot.expiring[spaceIn(tag)]!--;
+    if (spaceIn(tag) < DATABASES && this.places.expiresAtMs(row) > 0) slot.expiring[spaceIn(tag)]!--;
     slot.bytes -= keyBytes + valueBytes;
     slot.digest = (slot.digest - this.places.checksum(row)) >>> 0;
   }
 
   #append(slot: SlotState, kind: number, tag: number, record: EntryRecord): StoredRecord {
-    const { key, lsn: version, dueMs, value } = record;
+    const { key, lsn: version, expiresAtMs, value } = record;
     const hash = hashOf(key, record.hash);
     const file = this.files.currentOf(this.files.shardOf(hash));
     const bytes = this.#encoder.encode(
       kind,
       slot.slot,
       version,
-      dueMs,
+      expiresAtMs,
       key,
       value,
       file.seed,
@@ -262,7 +267,7 @@ export class Entries {
       key,
       tag,
       version,
-      dueMs,
+      expiresAtMs,
       file,
       offset,
       valueBytes: value.length,
@@ -299,7 +304,7 @@ type ReadRecord = (file: DataFile, offset: number, length: number) => Uint8Array
 
 const copied: ReadRecord = (file, offset, length) => file.read(offset, length);
 /** Bypasses the cache. */
-export const aside: ReadRecord = (file, offset, length) => file.readAside(offset, length);
+export const aside: ReadRecord = (file, offset, length) => file.readUncached(offset, length);
 
 /** Whether the tag is that of a row in space 0 that is not a string. */
 function isNativeCollection(tag: number): boolean {
@@ -312,7 +317,7 @@ function hashOf(key: string, hash: number): number {
 }
 
 /** An entry to write. `lsn` is its version, and `hash` is 0 if it is not known. */
-type EntryRecord = Pick<LogRecord, "key" | "lsn" | "value" | "hash" | "dueMs">;
+type EntryRecord = Pick<LogRecord, "key" | "lsn" | "value" | "hash" | "expiresAtMs">;
 
 /** A committed entry. `value` must not be modified. */
 export interface Entry extends RowInfo {
@@ -324,7 +329,7 @@ export interface RowInfo {
   readonly type: RowType;
   readonly version: number;
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
-  readonly dueMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** A record of a data file, as the index needs it. */
@@ -332,7 +337,7 @@ interface StoredRecord {
   readonly tag: number;
   readonly key: string;
   readonly version: number;
-  readonly dueMs: number;
+  readonly expiresAtMs: number;
   readonly file: DataFile;
   readonly offset: number;
   readonly valueBytes: number;

@@ -44,7 +44,7 @@ function read(entries: Entries, slot: SlotState, row: number, noted: Float64Arra
   const record = isCurrent
     ? entries.recordAt(slot, row, aside)
     : files.isInUse(file)
-    ? files.byId(file).readAside(offset, dataRecordBytes(keyBytes, valueBytes))
+    ? files.byId(file).readUncached(offset, dataRecordBytes(keyBytes, valueBytes))
     : undefined;
   if (record === undefined || !isCurrent && dataChecksum(record) !== checksum) {
     const message = `slot ${slot.slot} has changed too much while it was read; read it again`;

@@ -210,7 +210,7 @@ export class Places {
   set(
     row: number,
     version: number,
-    dueMs: number,
+    expiresAtMs: number,
     file: number,
     offset: number,
     valueBytes: number,
@@ -223,23 +223,23 @@ export class Places {
     u32[U32 * i + VALUE_BYTES] = valueBytes;
     u32[U32 * i + CHECKSUM] = checksum;
     u32[U32 * i + FILE] = file;
-    this.#setExpiry(row, dueMs);
+    this.#setExpiry(row, expiresAtMs);
   }
 
-  #setExpiry(row: number, dueMs: number): void {
+  #setExpiry(row: number, expiresAtMs: number): void {
     const chunk = this.#chunks[row >> CHUNK_BITS]!;
-    if (dueMs === 0 && chunk.due === undefined) return;
+    if (expiresAtMs === 0 && chunk.due === undefined) return;
     chunk.due ??= new Float64Array(CHUNK_ROWS);
-    this.#withTtl += Number(dueMs > 0) - Number(chunk.due[row & ROW_MASK]! > 0);
-    chunk.due[row & ROW_MASK] = dueMs;
+    this.#withTtl += Number(expiresAtMs > 0) - Number(chunk.due[row & ROW_MASK]! > 0);
+    chunk.due[row & ROW_MASK] = expiresAtMs;
   }
 
-  get hasDue(): boolean {
+  get hasExpiry(): boolean {
     return this.#withTtl > 0;
   }
 
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
-  dueMs(row: number): number {
+  expiresAtMs(row: number): number {
     return this.#chunks[row >> CHUNK_BITS]!.due?.[row & ROW_MASK] ?? 0;
   }
 
@@ -251,8 +251,8 @@ export class Places {
     const rows: number[] = [];
     const end = Math.min(from + max, this.#rows);
     for (let row = from; row < end; row++) {
-      const dueMs = this.dueMs(row);
-      if (dueMs > 0 && dueMs <= nowMs) rows.push(row);
+      const expiresAtMs = this.expiresAtMs(row);
+      if (expiresAtMs > 0 && expiresAtMs <= nowMs) rows.push(row);
     }
     return { rows, next: end === this.#rows ? 0 : end };
   }

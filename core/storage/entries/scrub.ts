@@ -107,7 +107,11 @@ export class Scrub {
     this.passes++;
     if (!this.#isFullPass) return;
     const { slots, entries, files } = this.parts;
-    const damage = { file: files.folder, offset: 0, reason: "live records are missing from the data files" };
+    const damage = {
+      file: files.directory,
+      offset: 0,
+      reason: "live records are missing from the data files",
+    };
     for (const slot of slots) if (this.#unseen[slot.slot] !== 0) entries.damaged(slot, damage);
   }
 

@@ -26,7 +26,7 @@ export class SlotState extends SlotLog implements SlotView {
   bytes = 0;
   digest = 0;
   readonly sessions = new ClientSessions();
-  blurredThroughLsn = 0;
+  fuzzyThroughLsn = 0;
   /** The LSN of the last delete in each bucket. Allocated with the first delete. */
   #deletes: Float64Array | undefined;
   /** Deletes through this LSN are not in the buckets, because they came with a checkpoint or snapshot. */
@@ -88,18 +88,18 @@ export class SlotState extends SlotLog implements SlotView {
 
   /** No committed delete of this row has a higher LSN. */
   lastDeleteLsn(space: number, hash: number): number {
-    if (!isKeySpace(space)) return Math.max(this.committedLsn, this.blurredThroughLsn);
+    if (!isKeySpace(space)) return Math.max(this.committedLsn, this.fuzzyThroughLsn);
     return Math.max(this.#deletes?.[deleteBucket(space, hash)] ?? 0, this.#deletesUnknownThrough);
   }
 
   /** Call it when the rows have come from a checkpoint or snapshot, which do not say what was deleted. */
   forgetDeletes(): void {
     this.#deletes = undefined;
-    this.#deletesUnknownThrough = Math.max(this.committedLsn, this.blurredThroughLsn);
+    this.#deletesUnknownThrough = Math.max(this.committedLsn, this.fuzzyThroughLsn);
   }
 
-  override goOnBehind(lsn: number, epoch: number): void {
-    super.goOnBehind(lsn, epoch);
+  override resetTo(lsn: number, epoch: number): void {
+    super.resetTo(lsn, epoch);
     this.forgetDeletes();
   }
 
@@ -159,7 +159,7 @@ export interface SlotView {
   /**
    * After a fuzzy snapshot, entries may be as new as this LSN. The state is consistent once committedLsn reaches it.
    */
-  readonly blurredThroughLsn: number;
+  readonly fuzzyThroughLsn: number;
   /** The sum of the committed entries' checksums, modulo 2^32. Equal states have equal digests. */
   readonly digest: number;
   /** The records above committedLsn, in order. */

@@ -70,7 +70,7 @@ export function encodeEffects(effects: readonly Effect[], mayUseReserve: boolean
 export function effectsOf(record: LogRecord): Effect[] {
   switch (record.kind) {
     case RecordKind.Put: {
-      const row = { type: RowType.String, value: record.value, expiresAtMs: record.dueMs };
+      const row = { type: RowType.String, value: record.value, expiresAtMs: record.expiresAtMs };
       return [{ space: 0, key: record.key, row, expired: false }];
     }
     case RecordKind.Delete:

@@ -355,7 +355,7 @@ export class LogWriter {
    */
   constructor(
     readonly disk: Disk,
-    readonly folder: string,
+    readonly directory: string,
     readonly salt: number,
     segment: number,
     position: number,
@@ -366,8 +366,8 @@ export class LogWriter {
     this.#stepBytes = Math.min(STEP_BYTES_MAX, segmentBytesMax);
     this.#start = this.#position = position;
     this.#synced = synced;
-    this.#file = disk.open(segmentPath(folder, segment), "new");
-    disk.syncFolderNow(folder);
+    this.#file = disk.open(segmentPath(directory, segment), "new");
+    disk.syncDirectoryNow(directory);
   }
 
   get segment(): number {
@@ -436,7 +436,7 @@ export class LogWriter {
   async roll(): Promise<void> {
     if (this.#synced !== this.#position) await this.sync();
     const file = this.#next ??= this.#openNext();
-    await this.disk.syncFolder(this.folder);
+    await this.disk.syncDirectory(this.directory);
     this.#next = undefined;
     this.#file.close();
     this.#file = file;
@@ -449,7 +449,7 @@ export class LogWriter {
   async release(segments: readonly number[], freeAll: boolean, step: Step): Promise<void> {
     const sparesMax = freeAll ? 0 : SPARES_MAX;
     for (const spare of this.#spares.splice(sparesMax)) this.disk.remove(spare);
-    const pathOf = (segment: number) => segmentPath(this.folder, segment);
+    const pathOf = (segment: number) => segmentPath(this.directory, segment);
     const own = segments.filter((each) => this.#closedBytes.has(each) && !this.disk.isShared(pathOf(each)));
     const kept = own.slice(0, sparesMax - this.#spares.length);
     for (const segment of segments) if (!kept.includes(segment)) this.disk.remove(pathOf(segment));
@@ -468,7 +468,7 @@ export class LogWriter {
   }
 
   #openNext(): DiskFile {
-    const path = segmentPath(this.folder, this.#segment + 1);
+    const path = segmentPath(this.directory, this.#segment + 1);
     const spare = this.#spares.pop();
     if (spare !== undefined) this.disk.renameNow(spare, path);
     return this.disk.open(path, "if-missing");
@@ -515,8 +515,8 @@ export class LogWriter {
 }
 
 /** The path of a segment in the log directory. */
-export function segmentPath(folder: string, segment: number): string {
-  return `${folder}/${String(segment).padStart(10, "0")}.log`;
+export function segmentPath(directory: string, segment: number): string {
+  return `${directory}/${String(segment).padStart(10, "0")}.log`;
 }
 
 /** Whether this is the file name of a spare segment. */

@@ -33,7 +33,7 @@ export interface LogRecord {
   /** A hash of the request. It distinguishes a retry from a different write with the same ID. */
   readonly requestHash: number;
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
-  readonly dueMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** The kinds of records. */
@@ -96,7 +96,7 @@ export function bareRecord(kind: number, slot: number, epoch: number, lsn: numbe
     lowestUnfinished: 0,
     outcome: 0,
     requestHash: 0,
-    dueMs: 0,
+    expiresAtMs: 0,
   };
 }
 
@@ -196,7 +196,7 @@ export class EncodedRecord implements LogRecord {
     return this.buffer.view.getUint32(this.at + 56, true);
   }
 
-  get dueMs(): number {
+  get expiresAtMs(): number {
     return readNumber(this.buffer.view, this.at + 60);
   }
 
@@ -285,7 +285,7 @@ export function encoded(record: LogRecord): EncodedRecord {
   view.setFloat64(at + 40, record.sequence, true);
   view.setFloat64(at + 48, record.lowestUnfinished, true);
   view.setUint32(at + 56, record.requestHash, true);
-  view.setFloat64(at + 60, record.dueMs, true);
+  view.setFloat64(at + 60, record.expiresAtMs, true);
   view.setUint32(at, crc32Within(bytes, at + 4, at + RECORD_HEAD_BYTES), true);
   return new EncodedRecord(slab, at, end, key, clientId);
 }

@@ -35,7 +35,7 @@ export interface ReadLog {
  */
 export function readLog(
   disk: Disk,
-  folder: string,
+  directory: string,
   salt: number,
   first: number,
   position: number,
@@ -46,10 +46,10 @@ export function readLog(
   let start = position;
   let end = position;
   let mark = synced;
-  let previous = segmentPath(folder, first);
-  for (const segment of listSegments(disk, folder)) {
+  let previous = segmentPath(directory, first);
+  for (const segment of listSegments(disk, directory)) {
     if (segment < first) continue;
-    const path = segmentPath(folder, segment);
+    const path = segmentPath(directory, segment);
     const scanned = scanSegment(known(readWhole(disk, path), "a segment of the list"), path, end, salt);
     dropFrom(scanned.start, broken);
     if (scanned.start > end) {
@@ -69,8 +69,8 @@ export function readLog(
 }
 
 /** The numbers of the segments in the directory, in order. */
-export function listSegments(disk: Disk, folder: string): number[] {
-  return disk.list(folder).map(segmentOf).filter((segment) => segment !== undefined);
+export function listSegments(disk: Disk, directory: string): number[] {
+  return disk.list(directory).map(segmentOf).filter((segment) => segment !== undefined);
 }
 
 function missing(file: string, position: number, end: number, start: number): Broken {

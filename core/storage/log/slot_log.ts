@@ -120,7 +120,7 @@ export class SlotLog {
   }
 
   /** Resets the log after the replica was replaced by one that is committed through `lsn`. */
-  goOnBehind(lsn: number, epoch: number): void {
+  resetTo(lsn: number, epoch: number): void {
     assert(
       this.#truncations.length === 0 && this.durableLsn === this.lastLsn,
       "all of a replaced log is durable",

@@ -19,15 +19,18 @@ const GO_PATH = "/usr/share/gocode";
 
 export const etcd: Peer = {
   name: "etcd",
-  async prepare(folder, tls) {
+  async prepare(directory, tls) {
     const version = await versionOf("etcd", "etcd-server");
-    const client = await buildClient(folder);
-    return { title: `etcd ${version}, ${NODES} replicas`, start: (folder) => start(folder, client, tls) };
+    const client = await buildClient(directory);
+    return {
+      title: `etcd ${version}, ${NODES} replicas`,
+      start: (directory) => start(directory, client, tls),
+    };
   },
 };
 
-async function buildClient(folder: string): Promise<string> {
-  const client = `${folder}/etcd-client`;
+async function buildClient(directory: string): Promise<string> {
+  const client = `${directory}/etcd-client`;
   const args = ["build", "-o", client, `${import.meta.dirname}/etcd.go`];
   const env = { GO111MODULE: "off", GOPATH: GO_PATH };
   try {
@@ -54,7 +57,7 @@ function encryption(tls: string | undefined): Readonly<Record<string, string | t
   return { ...of(""), ...of("peer-") };
 }
 
-async function start(folder: string, clientProgram: string, tls?: string): Promise<RunningPeer> {
+async function start(directory: string, clientProgram: string, tls?: string): Promise<RunningPeer> {
   await using parts = new AsyncDisposableStack();
   const ports = freePorts(2 * NODES);
   const scheme = tls === undefined ? "http" : "https";
@@ -63,7 +66,7 @@ async function start(folder: string, clientProgram: string, tls?: string): Promi
   const servers = urls.map((url, i) => {
     const settings = {
       "name": `node${i}`,
-      "data-dir": `${folder}/${i}`,
+      "data-dir": `${directory}/${i}`,
       "listen-client-urls": url,
       "advertise-client-urls": url,
       "listen-peer-urls": peerUrls[i],
@@ -119,7 +122,7 @@ class EtcdClient implements AsyncDisposable {
 
   constructor(program: string, urls: readonly string[], tls = "") {
     const pipes = { stdin: "piped", stdout: "piped", stderr: "null" } as const;
-    const options = { args: [...urls], env: { TLS_FOLDER: tls }, ...pipes };
+    const options = { args: [...urls], env: { TLS_DIRECTORY: tls }, ...pipes };
     this.#process = new Deno.Command(program, options).spawn();
     this.pid = this.#process.pid;
     this.#input = this.#process.stdin.getWriter();

@@ -11,19 +11,19 @@ import { loadOf, type Peer, type RunningPeer, VALUE } from "./peer.ts";
 export function kv(copies: number): Peer {
   return {
     name: `kv${copies}`,
-    async prepare(folder, tls) {
-      await javaCommand(folder);
-      return { title: `kv, ${copies} replicas`, start: (folder) => start(folder, copies, tls) };
+    async prepare(directory, tls) {
+      await javaCommand(directory);
+      return { title: `kv, ${copies} replicas`, start: (directory) => start(directory, copies, tls) };
     },
   };
 }
 
-async function start(folder: string, copies: number, tls?: string): Promise<RunningPeer> {
+async function start(directory: string, copies: number, tls?: string): Promise<RunningPeer> {
   await using parts = new AsyncDisposableStack();
-  const ensemble = parts.use(await Ensemble.start(folder, 3, tls));
+  const ensemble = parts.use(await Ensemble.start(directory, 3, tls));
   const flags = tls === undefined ? [] : ["--tls", tls];
   const servers = { data: 1, standbys: copies - 1, masterFlags: flags, nodeFlags: flags };
-  const options = { zk: ensemble.addresses, folder, ...servers };
+  const options = { zk: ensemble.addresses, directory, ...servers };
   const cluster = parts.use(await Cluster.start(options));
   const observer = parts.use(openObserver(cluster.masterAddresses, tls));
   await inSync(observer, cluster.nodes, copies);

@@ -17,14 +17,14 @@ export interface Peer {
    * Rejects with installation advice if a prerequisite is missing. May keep files in the directory. `tls`: a
    * certificate directory, to enable TLS.
    */
-  prepare(folder: string, tls?: string): Promise<PreparedPeer>;
+  prepare(directory: string, tls?: string): Promise<PreparedPeer>;
 }
 
 export interface PreparedPeer {
   /** The heading of its column. */
   readonly title: string;
   /** Starts it in an empty directory. Resolves when all replicas are in sync. */
-  start(folder: string): Promise<RunningPeer>;
+  start(directory: string): Promise<RunningPeer>;
 }
 
 /** The servers and the client of a peer. Disposing of it ends all of them. */

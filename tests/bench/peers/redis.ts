@@ -33,11 +33,11 @@ export const redis: Peer = {
   },
 };
 
-async function start(folder: string): Promise<RunningPeer> {
+async function start(directory: string): Promise<RunningPeer> {
   await using parts = new AsyncDisposableStack();
   const [port, replicaPort, ...sentinelPorts] = freePorts(2 + SENTINELS);
   const run = (port: number, settings: readonly string[]) => {
-    const dir = `${folder}/${port}`;
+    const dir = `${directory}/${port}`;
     Deno.mkdirSync(dir);
     const lines = [`port ${port}`, "bind 127.0.0.1", `dir ${dir}`, ...settings];
     Deno.writeTextFileSync(`${dir}/conf`, lines.join("\n"));

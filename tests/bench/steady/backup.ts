@@ -4,7 +4,7 @@ import { startPair } from "./mixed.ts";
 import { percentile } from "../failover/figures.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { NumberedKeys, SteadyLoad } from "../../e2e/harness/load.ts";
-import { KvProcess, pause, TempFolder } from "../../e2e/harness/process.ts";
+import { KvProcess, pause, TempDirectory } from "../../e2e/harness/process.ts";
 
 export interface CommandFigures {
   readonly seconds: number;
@@ -20,8 +20,8 @@ const VALUE = new Uint8Array(100);
 
 /** By the name of the command. */
 export async function measureBackup(keyCount: number): Promise<Record<string, CommandFigures>> {
-  await using folder = await TempFolder.make();
-  const file = `${folder.path}/backup.kv`;
+  await using directory = await TempDirectory.make();
+  const file = `${directory.path}/backup.kv`;
   await using first = new AsyncDisposableStack();
   const source = await startPair(first);
   await new NumberedKeys(source.observer.client).fill(keyCount);

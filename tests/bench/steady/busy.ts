@@ -4,7 +4,7 @@ import type { Client } from "../../../core/client/api.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver, SteadyLoad } from "../../e2e/harness/load.ts";
-import { pause, TempFolder } from "../../e2e/harness/process.ts";
+import { pause, TempDirectory } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 import { measure } from "../load.ts";
 
@@ -52,10 +52,12 @@ export const BUSY = {
 /** Keeps two data nodes, a standby and two masters busy for so long. */
 export async function keepBusy(how: keyof typeof BUSY, seconds: number): Promise<BusyFigures> {
   await using parts = new AsyncDisposableStack();
-  const folder = parts.use(await TempFolder.make());
-  const ensemble = parts.use(await Ensemble.start(folder.path, 1));
+  const directory = parts.use(await TempDirectory.make());
+  const ensemble = parts.use(await Ensemble.start(directory.path, 1));
   const shape = { masters: 2, data: 2, standbys: 1 };
-  const cluster = parts.use(await Cluster.start({ zk: ensemble.addresses, folder: folder.path, ...shape }));
+  const cluster = parts.use(
+    await Cluster.start({ zk: ensemble.addresses, directory: directory.path, ...shape }),
+  );
   const observer = parts.use(openObserver(cluster.masterAddresses));
   const { client } = observer;
   await inSync(observer, cluster.nodes, COPIES);

@@ -5,7 +5,7 @@ import { usedUs } from "../cpu_time.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
-import { TempFolder } from "../../e2e/harness/process.ts";
+import { TempDirectory } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { addressOf, type Ring } from "../../../core/ring/ring.ts";
@@ -40,10 +40,10 @@ export interface ConnectionFigures {
  * per second, one in five a put. There are a master, a data node and a standby, each a process.
  */
 export async function measureConnections(clients = 5000): Promise<ConnectionFigures> {
-  await using folder = await TempFolder.make();
-  const program = await buildClients(folder.path);
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  const options = { zk: ensemble.addresses, folder: folder.path, masters: 1, data: 1, standbys: 1 };
+  await using directory = await TempDirectory.make();
+  const program = await buildClients(directory.path);
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, standbys: 1 };
   await using cluster = await Cluster.start(options);
   using observer = openObserver(cluster.masterAddresses);
   await inSync(observer, cluster.nodes, 2);
@@ -100,8 +100,8 @@ function clientLine(ring: Ring, name: string): string {
   return `${addressOf(ring, owner!)} ${get} ${message(OperationKind.PUT, new Uint8Array(100))}`;
 }
 
-async function buildClients(folder: string): Promise<string> {
-  const program = `${folder}/connections`;
+async function buildClients(directory: string): Promise<string> {
+  const program = `${directory}/connections`;
   const args = ["build", "-o", program, `${import.meta.dirname}/connections.go`];
   const env = { GO111MODULE: "off", GOPATH: GO_PATH };
   const { success, stderr } = await new Deno.Command("go", { args, env }).output();

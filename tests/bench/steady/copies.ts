@@ -5,7 +5,7 @@ import { measure } from "../load.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { NumberedKeys, openObserver, SteadyLoad, writesTo } from "../../e2e/harness/load.ts";
-import { TempFolder } from "../../e2e/harness/process.ts";
+import { TempDirectory } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 
 export interface CopiesFigures {
@@ -28,9 +28,9 @@ const PATIENCE_MS = 600_000;
 
 /** Half of the writes create keys. Latency counts from a write's scheduled time. */
 export async function measureCopies(keyCount: number): Promise<CopiesFigures> {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, folder: folder.path, data: 1 });
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
+  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 1 });
   using observer = openObserver(cluster.masterAddresses);
   const keys = new NumberedKeys(observer.client);
   await keys.fill(keyCount);

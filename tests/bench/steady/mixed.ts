@@ -7,7 +7,7 @@ import { messageOf } from "../../../core/platform/errors.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync, type Observer, statusOf } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
-import { pause, type Server, TempFolder } from "../../e2e/harness/process.ts";
+import { pause, type Server, TempDirectory } from "../../e2e/harness/process.ts";
 import { Ensemble } from "../../e2e/harness/zookeepers.ts";
 
 /** A second without a reply counts as 0 operations. */
@@ -46,10 +46,12 @@ function anyValue(): Uint8Array {
 export async function startPair(
   parts: AsyncDisposableStack,
 ): Promise<{ readonly cluster: Cluster; readonly observer: Observer }> {
-  const folder = parts.use(await TempFolder.make());
-  const ensemble = parts.use(await Ensemble.start(folder.path, 1));
+  const directory = parts.use(await TempDirectory.make());
+  const ensemble = parts.use(await Ensemble.start(directory.path, 1));
   const shape = { masters: 1, data: 1, standbys: 1 };
-  const cluster = parts.use(await Cluster.start({ zk: ensemble.addresses, folder: folder.path, ...shape }));
+  const cluster = parts.use(
+    await Cluster.start({ zk: ensemble.addresses, directory: directory.path, ...shape }),
+  );
   const observer = parts.use(openObserver(cluster.masterAddresses));
   await inSync(observer, cluster.nodes, 2);
   return { cluster, observer };
@@ -148,7 +150,7 @@ async function watch(
       if (status === undefined) continue;
       longestPauseMs = Math.max(longestPauseMs, status.longestPauseMs);
       const live = status.slots.reduce((sum, slot) => sum + slot.bytes, 0);
-      if (live > 0) diskRatio = Math.max(diskRatio, bytesBelow(server.folder!) / live);
+      if (live > 0) diskRatio = Math.max(diskRatio, bytesBelow(server.directory!) / live);
     }
     await pause(LOOK_MS);
   }
@@ -156,10 +158,10 @@ async function watch(
 }
 
 /** The disk usage of the files. A file that is deleted meanwhile counts as 0. */
-function bytesBelow(folder: string): number {
+function bytesBelow(directory: string): number {
   let sum = 0;
-  for (const { name, isDirectory } of Deno.readDirSync(folder)) {
-    const path = `${folder}/${name}`;
+  for (const { name, isDirectory } of Deno.readDirSync(directory)) {
+    const path = `${directory}/${name}`;
     if (isDirectory) sum += bytesBelow(path);
     else sum += blocksOf(path) * 512;
   }

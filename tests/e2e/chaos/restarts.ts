@@ -25,17 +25,17 @@ export function returnOlder({ target: { name, server }, random }: Draw): Plan {
       seconds(downMs)
     } on an older copy of its directory`,
     run: async (world) => {
-      if (server?.folder === undefined) throw new Error(`${name} has no directory`);
-      const { folder } = server;
-      const copy = `${folder}-copy`;
+      if (server?.directory === undefined) throw new Error(`${name} has no directory`);
+      const { directory } = server;
+      const copy = `${directory}-copy`;
       await server.stop();
-      cpSync(folder, copy, { recursive: true });
+      cpSync(directory, copy, { recursive: true });
       server.startAgain();
       await world.recovered("copies");
       await pause(writesMs);
       await server.process.kill();
-      rmSync(folder, { recursive: true });
-      await Deno.rename(copy, folder);
+      rmSync(directory, { recursive: true });
+      await Deno.rename(copy, directory);
       await pause(downMs);
       server.startAgain();
     },

@@ -10,7 +10,7 @@ export interface ClusterOptions {
   /** The addresses of the ZooKeeper ensemble, separated by commas. */
   readonly zk: string;
   /** A data directory, which the caller creates and removes. */
-  readonly folder: string;
+  readonly directory: string;
   readonly masters?: number;
   readonly data?: number;
   readonly standbys?: number;
@@ -108,7 +108,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Restarts a killed node on an empty directory, as after a disk failure. */
   restartEmpty(server: Server): void {
-    server.folder = this.#newFolder(server.name);
+    server.directory = this.#newDirectory(server.name);
     server.startAgain();
   }
 
@@ -131,7 +131,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Starts a data node on a new directory. The caller must watch and stop it. */
   spawnData(name: string): KvProcess {
-    return new Server(name, "data", undefined, `${this.options.folder}/${name}`, this.#common).process;
+    return new Server(name, "data", undefined, `${this.options.directory}/${name}`, this.#common).process;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -146,19 +146,19 @@ export class Cluster implements AsyncDisposable {
   #add(list: Server[], kind: Kind): Server {
     const name = `${kind}${this.#made[kind]++}`;
     const host: Host | undefined = this.options.network?.addHost(name);
-    const folder = kind === "master" ? undefined : this.#newFolder(name);
+    const directory = kind === "master" ? undefined : this.#newDirectory(name);
     const flags = (kind === "master" ? this.options.masterFlags : this.options.nodeFlags) ?? [];
-    const server = new Server(name, kind, host, folder, [...this.#common, ...flags], this.options.program);
+    const server = new Server(name, kind, host, directory, [...this.#common, ...flags], this.options.program);
     list.push(server);
     return server;
   }
 
-  #newFolder(name: string): string {
-    return `${this.options.folder}/${name}-${this.#folders++}`;
+  #newDirectory(name: string): string {
+    return `${this.options.directory}/${name}-${this.#directories++}`;
   }
 
   readonly #made: Record<Kind, number> = { master: 0, data: 0, standby: 0 };
-  #folders = 0;
+  #directories = 0;
 }
 
 /** A node that has lost its disk returns with a new ID. Tests do not wait a minute for the old one. */
@@ -178,13 +178,19 @@ export class World implements AsyncDisposable {
 
   static async start(
     network: Network,
-    folder: string,
+    directory: string,
     shape: { readonly data: number; readonly standbys: number },
   ): Promise<World> {
     await using parts = new AsyncDisposableStack();
-    const ensemble = parts.use(await ZooKeepers.start(network, folder));
+    const ensemble = parts.use(await ZooKeepers.start(network, directory));
     const cluster = parts.use(
-      await Cluster.start({ zk: ensemble.addresses, folder, network, masterFlags: GIVE_UP_SOON, ...shape }),
+      await Cluster.start({
+        zk: ensemble.addresses,
+        directory,
+        network,
+        masterFlags: GIVE_UP_SOON,
+        ...shape,
+      }),
     );
     const observer = parts.use(openObserver(cluster.masterAddresses));
     const world = new World(ensemble, cluster, observer);

@@ -219,11 +219,11 @@ async function runInside(args: readonly string[]): Promise<number> {
   await fetchLibraries();
   removeAbandonedNetworks();
   const network = Network.make();
-  const folder = await Deno.makeTempDir({ prefix: PREFIX });
+  const directory = await Deno.makeTempDir({ prefix: PREFIX });
   const [program, ...before] = enter(network.name);
   const child = new Deno.Command(program!, {
     args: [...before, Deno.execPath(), ...args],
-    env: { [VARIABLE]: network.name, TMPDIR: folder },
+    env: { [VARIABLE]: network.name, TMPDIR: directory },
     stdin: "null",
   }).spawn();
   // A terminal sends SIGINT to the child too, but a second one does no harm.
@@ -235,7 +235,7 @@ async function runInside(args: readonly string[]): Promise<number> {
   } finally {
     signals.forEach((signal, i) => Deno.removeSignalListener(signal, listeners[i]!));
     network.remove();
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 }
 

@@ -106,7 +106,7 @@ export class KvProcess implements AsyncDisposable {
   }
 
   async #lines(pattern: RegExp, count: number, printed: () => string): Promise<RegExpMatchArray[]> {
-    using patience = new Patience();
+    using patience = new AdaptiveTimeout();
     while (true) {
       const lines = printed().split("\n").slice(0, -1);
       const found = lines.map((line) => line.match(pattern)).filter((match) => match !== null);
@@ -126,7 +126,7 @@ export class KvProcess implements AsyncDisposable {
 
   /** Waits for the end; returns the exit code, or 128 plus the signal's number. */
   async ended(): Promise<number> {
-    using patience = new Patience();
+    using patience = new AdaptiveTimeout();
     await Promise.race([this.#finished, patience.end]);
     if (this.#status === undefined) throw this.#failure(`did not end in ${PATIENCE_MS} ms`);
     return this.#status.code;
@@ -152,7 +152,7 @@ export class KvProcess implements AsyncDisposable {
   /** Sends SIGTERM first, so that it can stop its own children. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.signal("SIGTERM");
-    using grace = new Patience(GRACE_MS);
+    using grace = new AdaptiveTimeout(GRACE_MS);
     await Promise.race([this.#finished, grace.end]);
     await this.kill();
   }
@@ -185,7 +185,7 @@ function describe({ code, signal }: Deno.CommandStatus): string {
 }
 
 /** A timeout as a promise that can be raced. Dispose of it to stop the timer. */
-class Patience implements Disposable {
+class AdaptiveTimeout implements Disposable {
   exhausted = false;
   readonly end: Promise<void>;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -229,7 +229,7 @@ export class Server {
     /** The machine it runs on; undefined: this one. */
     readonly host: Host | undefined,
     /** Undefined for masters, which keep nothing. */
-    public folder: string | undefined,
+    public directory: string | undefined,
     private readonly common: readonly string[],
     /** As in {@link SpawnOptions}. A change counts from the next start on. */
     public program: string | undefined = undefined,
@@ -241,8 +241,8 @@ export class Server {
 
   /** Its command, without what is the same for all servers. */
   get args(): readonly string[] {
-    const folder = this.folder === undefined ? [] : ["--data", this.folder];
-    return [this.kind, "--addr", this.listen, ...folder];
+    const directory = this.directory === undefined ? [] : ["--data", this.directory];
+    return [this.kind, "--addr", this.listen, ...directory];
   }
 
   /** By its last line; undefined: it has said nothing yet. A standby that was promoted has `ready data` as its last. */
@@ -291,13 +291,13 @@ export interface Typing {
  */
 export async function shellAtTerminal(
   addr: string,
-  stateFolder: string,
+  stateDirectory: string,
   steps: readonly Typing[],
 ): Promise<string> {
   const child = new Deno.Command("script", {
     args: ["-qec", '"$KV" shell --addr "$ADDR"', "/dev/null"],
     // The tests may run in a dumb terminal, which has no arrow keys.
-    env: { ...BINARY_ENV, KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateFolder, TERM: "xterm" },
+    env: { ...BINARY_ENV, KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateDirectory, TERM: "xterm" },
     stdin: "piped",
     stdout: "piped",
     stderr: "inherit",
@@ -354,13 +354,13 @@ export async function eventually<T>(
 }
 
 /** A temporary directory that is removed on disposal. */
-export class TempFolder implements AsyncDisposable {
+export class TempDirectory implements AsyncDisposable {
   private constructor(readonly path: string) {}
 
   /** Creates it in `dir`, or else in the system's temporary directory. */
-  static async make(dir?: string): Promise<TempFolder> {
+  static async make(dir?: string): Promise<TempDirectory> {
     const made = await Deno.makeTempDir({ prefix: "kv-e2e-", ...(dir === undefined ? {} : { dir }) });
-    return new TempFolder(await Deno.realPath(made));
+    return new TempDirectory(await Deno.realPath(made));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -26,13 +26,13 @@ export class ZooKeeper {
 export class ZooKeepers implements AsyncDisposable {
   private constructor(readonly members: readonly ZooKeeper[]) {}
 
-  /** The servers' data go into `folder`, which the caller removes. */
-  static async start(network: Network, folder: string, nodes = 3): Promise<ZooKeepers> {
+  /** The servers' data go into `directory`, which the caller removes. */
+  static async start(network: Network, directory: string, nodes = 3): Promise<ZooKeepers> {
     const members = Array.from({ length: nodes }, (_, i) => {
       const host = network.addHost(`zookeeper${i + 1}`);
       return new ZooKeeper(
         host,
-        new ZooKeeperServer(i + 1, `${folder}/zk/${i + 1}`, CLIENT_PORT, host.address),
+        new ZooKeeperServer(i + 1, `${directory}/zk/${i + 1}`, CLIENT_PORT, host.address),
       );
     });
     const ensemble = new ZooKeepers(members);
@@ -53,7 +53,7 @@ export class ZooKeepers implements AsyncDisposable {
 
   /** Does not wait until it serves. */
   async startServer({ host, server }: ZooKeeper): Promise<void> {
-    const { java, args } = await javaCommand(server.folder);
+    const { java, args } = await javaCommand(server.directory);
     const [program, ...before] = host.enter;
     server.start(
       { java: program!, args: [...before, java, ...args] },
@@ -70,9 +70,9 @@ export class ZooKeepers implements AsyncDisposable {
 export class Ensemble implements AsyncDisposable {
   private constructor(private readonly servers: Servers) {}
 
-  /** Its data go into `folder`, which the caller removes. */
-  static async start(folder: string, nodes = 3, tls?: string): Promise<Ensemble> {
-    const servers = Servers.findOrMake(`${folder}/zk`, { nodes, basePort: freePort(), tls });
+  /** Its data go into `directory`, which the caller removes. */
+  static async start(directory: string, nodes = 3, tls?: string): Promise<Ensemble> {
+    const servers = Servers.findOrMake(`${directory}/zk`, { nodes, basePort: freePort(), tls });
     const ensemble = new Ensemble(servers);
     try {
       await servers.start();
@@ -98,7 +98,7 @@ export class Ensemble implements AsyncDisposable {
 
   /** The text of a znode, read with ZooKeeper's own command-line client. */
   async read(path: string): Promise<string> {
-    const { java, args } = await javaCommand(this.servers.folder);
+    const { java, args } = await javaCommand(this.servers.directory);
     const classPath = args[args.indexOf("-cp") + 1]!;
     const main = "org.apache.zookeeper.ZooKeeperMain";
     const command = new Deno.Command(java, {

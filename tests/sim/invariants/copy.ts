@@ -134,7 +134,7 @@ export interface LogView {
   readonly committedLsn: number;
   readonly committedEpoch?: number;
   readonly digest: number;
-  readonly blurredThroughLsn: number;
+  readonly fuzzyThroughLsn: number;
   readonly damage: { readonly reason: string } | undefined;
   /** Names an operation in progress on the replica as a whole. */
   readonly busy?: string | undefined;
@@ -151,5 +151,5 @@ export interface OwnerView {
   /** Where its log ended when its epoch began. */
   readonly startLsn: number;
   /** Whether it would serve a read or acknowledge a write now. Has no side effects. */
-  readonly canAnswer: boolean;
+  readonly canServe: boolean;
 }

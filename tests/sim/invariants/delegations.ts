@@ -20,7 +20,7 @@ export class Delegations {
     for (let slot = 0; slot < this.msn; slot++) {
       const view = node.replica(slot);
       if (view?.owner === undefined || view.log.committedLsn === this.#checkedLsns[slot]) continue;
-      if (!view.owner.canAnswer) continue;
+      if (!view.owner.canServe) continue;
       this.#checkedLsns[slot] = view.log.committedLsn;
       const holders = new Map<Name, string>();
       for (const [name, holder] of grantsOf(node, slot) ?? []) {

@@ -179,7 +179,7 @@ function readCommits(
   else if (committedLsn > truth.committed) {
     violated(`committed through lsn ${committedLsn}, the owners only through ${truth.committed}`);
   }
-  if (dying || committedLsn < log.blurredThroughLsn) return;
+  if (dying || committedLsn < log.fuzzyThroughLsn) return;
   const problem = truth.digestAt(committedLsn, digest);
   if (problem !== undefined) violated(`committed through lsn ${committedLsn}, it ${problem}`);
 }

@@ -49,11 +49,11 @@ export function checkOwner(
     copy.replacedInEpoch = owner.epoch;
     context.count("owner went on after the ring had replaced it");
   }
-  if (owner.canAnswer !== copy.answers) {
-    copy.answers = owner.canAnswer;
-    context.tell(owner.canAnswer ? `serves in epoch ${owner.epoch}` : "stops serving");
+  if (owner.canServe !== copy.answers) {
+    copy.answers = owner.canServe;
+    context.tell(owner.canServe ? `serves in epoch ${owner.epoch}` : "stops serving");
   }
-  if (!owner.canAnswer || live.isMisled()) return;
+  if (!owner.canServe || live.isMisled()) return;
   if (owner.epoch !== copy.answeredInEpoch) checkStart(view, owner, copy.committedAtStart, context);
   copy.answeredInEpoch = owner.epoch;
   if (view.log.committedLsn < context.truth.acknowledged) {

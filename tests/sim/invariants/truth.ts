@@ -160,9 +160,9 @@ function writeOf({ kind, clientId, sequence }: LogRecord): string {
 /** Values are unique within their first bytes. */
 const VALUE_BYTES = 24;
 
-function hashOf({ kind, lsn, key, clientId, sequence, outcome, value, dueMs }: LogRecord): number {
+function hashOf({ kind, lsn, key, clientId, sequence, outcome, value, expiresAtMs }: LogRecord): number {
   let hash = fnv1a32Binary(key) ^ fnv1a32Binary(clientId);
-  for (const number of [kind, lsn, sequence, outcome, value.length, dueMs]) {
+  for (const number of [kind, lsn, sequence, outcome, value.length, expiresAtMs]) {
     hash = Math.imul(hash ^ number, 0x01000193);
     hash ^= hash >>> 15;
   }

@@ -67,14 +67,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an orphaned replica is deleted without asking the owner",
-    file: "core/replication/leftovers.ts",
+    file: "core/replication/orphans.ts",
     find: "const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
     replace: "const slots = request.copies.map(({ position }) => position!.slot);",
     why: "it may hold the only copy of a record, or be in sync in a newer ring",
   },
   {
     name: "a replica is deleted as an orphan while in sync",
-    file: "core/replication/leftovers.ts",
+    file: "core/replication/orphans.ts",
     find: "if (inSync.followers.some(({ ref }) => ref.id === id)) return",
     replace: "if (inSync.followers.length > 99) return",
     also: [{
@@ -151,7 +151,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "no directory fsync after a rename",
     file: "core/platform/replace_file.ts",
-    find: "  await disk.syncFolder(folder);\n",
+    find: "  await disk.syncDirectory(directory);\n",
     replace: "",
     why: "the log is released for a manifest that a power loss reverts",
   },
@@ -528,7 +528,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "expiry ignores a pending TTL renewal",
     file: "core/replication/appender.ts",
     find: "if (!this.#hasExpired(view.expiresAtMs)) return last;",
-    replace: "if (!this.#hasExpired(this.#engine.dueMsOf(this.owner.slot, key, hash))) return last;",
+    replace: "if (!this.#hasExpired(this.#engine.expiresAtMsOf(this.owner.slot, key, hash))) return last;",
     why: "a key that was just renewed is deleted",
   },
   {
@@ -603,7 +603,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a list does not check the lease",
     file: "core/node/lists.ts",
-    find: "this.#ownerOf(slot).checkAnswer()",
+    find: "this.#ownerOf(slot).checkLease()",
     replace: "this.#ownerOf(slot)",
     why: "a deposed owner lists overwritten values",
   },

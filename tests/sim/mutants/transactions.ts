@@ -216,7 +216,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "a holder serves reads without a lease",
     file: "core/replication/slot_owner.ts",
-    find: "return this.canAnswer ? undefined : this.#unavailable();",
+    find: "return this.canServe ? undefined : this.#unavailable();",
     replace: "return undefined;",
     why: "a deposed holder returns stale values",
     test,

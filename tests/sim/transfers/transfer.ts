@@ -88,9 +88,9 @@ export class Transfer {
   readonly isRegistered = (who: "source" | "target"): boolean => {
     const { ensemble } = this.cluster;
     const id = who === "source" ? this.sourceId : this.targetId;
-    const folder = pathsBelow(ROOT).dataNodes;
-    const contents = (ensemble.truth.children(folder) ?? []).map((name) =>
-      ensemble.truth.read(`${folder}/${name}`)
+    const directory = pathsBelow(ROOT).dataNodes;
+    const contents = (ensemble.truth.children(directory) ?? []).map((name) =>
+      ensemble.truth.read(`${directory}/${name}`)
     );
     return id !== undefined && contents.some((found) => found?.data.includes(id));
   };
@@ -313,7 +313,7 @@ const FURTHER_STEPS: readonly Step[] = [
   { name: "ring written", reached: ({ entry, targetId }) => entry.owner?.id === targetId },
   {
     name: "new owner serving",
-    reached: ({ target, slot }) => target.program?.replica(slot)?.owner?.canAnswer ?? false,
+    reached: ({ target, slot }) => target.program?.replica(slot)?.owner?.canServe ?? false,
   },
   {
     name: "predecessor removed",

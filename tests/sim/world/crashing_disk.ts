@@ -53,8 +53,8 @@ export class CrashingDisk implements Disk {
     return this.reading(() => this.disk.isShared(path));
   }
 
-  makeFolder(path: string): void {
-    this.changing(() => this.disk.makeFolder(path));
+  makeDirectory(path: string): void {
+    this.changing(() => this.disk.makeDirectory(path));
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -72,16 +72,16 @@ export class CrashingDisk implements Disk {
     this.trouble.removed(path);
   }
 
-  async syncFolder(path: string): Promise<void> {
-    await this.changing(() => this.disk.syncFolder(path));
+  async syncDirectory(path: string): Promise<void> {
+    await this.changing(() => this.disk.syncDirectory(path));
   }
 
-  syncFolderNow(path: string): void {
-    this.changing(() => this.disk.syncFolderNow(path));
+  syncDirectoryNow(path: string): void {
+    this.changing(() => this.disk.syncDirectoryNow(path));
   }
 
-  lock(folder: string, warn: (message: string) => void): Cancel {
-    return this.reading(() => this.disk.lock(folder, warn));
+  lock(directory: string, warn: (message: string) => void): Cancel {
+    return this.reading(() => this.disk.lock(directory, warn));
   }
 
   freeBytes(path: string): number {

@@ -32,13 +32,13 @@ export interface DiskFaults {
 
 /** A directory change that is not durable yet; undefined: the name was removed. */
 interface Entry {
-  readonly folder: string;
+  readonly directory: string;
   readonly names: readonly (readonly [path: string, inode: SimInode | undefined])[];
 }
 
 /**
  * The disk of one machine. In a power loss, unsynced writes are lost, kept or torn, in any combination. Created,
- * renamed and removed names are durable only after `syncFolder`.
+ * renamed and removed names are durable only after `syncDirectory`.
  */
 export class SimDisk implements Disk {
   readonly faults: DiskFaults = {
@@ -53,7 +53,7 @@ export class SimDisk implements Disk {
   };
   /** Changes made so far. */
   changes = 0;
-  #folders = new Set<string>([".", "/"]);
+  #directories = new Set<string>([".", "/"]);
   #shown = new Map<string, SimInode>();
   #stable = new Map<string, SimInode>();
   #pending: Entry[] = [];
@@ -129,7 +129,7 @@ export class SimDisk implements Disk {
     if (inode !== undefined && create === "new") throw new DiskError("exists", path, "the file exists");
     if (inode === undefined) {
       if (create === "never") throw new DiskError("not-found", path, "no such file");
-      if (!this.#folders.has(parentOf(path))) throw new DiskError("not-found", path, "no such directory");
+      if (!this.#directories.has(parentOf(path))) throw new DiskError("not-found", path, "no such directory");
       inode = new SimInode();
       this.#enter(path, [[path, inode]]);
     }
@@ -138,8 +138,8 @@ export class SimDisk implements Disk {
 
   list(path: string): string[] {
     this.#alive(path);
-    if (!this.#folders.has(path)) throw new DiskError("not-found", path, "no such directory");
-    const names = [...this.#shown.keys(), ...this.#folders].filter((each) =>
+    if (!this.#directories.has(path)) throw new DiskError("not-found", path, "no such directory");
+    const names = [...this.#shown.keys(), ...this.#directories].filter((each) =>
       parentOf(each) === path && each !== path
     );
     return names.map((each) => each.slice(path.length + 1)).sort();
@@ -147,7 +147,7 @@ export class SimDisk implements Disk {
 
   exists(path: string): boolean {
     this.#alive(path);
-    return this.#shown.has(path) || this.#folders.has(path);
+    return this.#shown.has(path) || this.#directories.has(path);
   }
 
   prefetch(_path: string, _offset: number, _bytes: number): Promise<void> {
@@ -164,9 +164,9 @@ export class SimDisk implements Disk {
   }
 
   /** Directories are durable at once: a lost empty one would only be created again. */
-  makeFolder(path: string): void {
+  makeDirectory(path: string): void {
     this.change(path);
-    for (let each = path; !this.#folders.has(each); each = parentOf(each)) this.#folders.add(each);
+    for (let each = path; !this.#directories.has(each); each = parentOf(each)) this.#directories.add(each);
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -184,18 +184,18 @@ export class SimDisk implements Disk {
     this.#enter(path, [[path, undefined]]);
   }
 
-  async syncFolder(path: string): Promise<void> {
+  async syncDirectory(path: string): Promise<void> {
     this.use(path);
     this.change(path);
-    const entries = this.#pending.filter(({ folder }) => folder === path);
+    const entries = this.#pending.filter(({ directory }) => directory === path);
     await this.syncing();
     if (this.#dead) throw new DiskError("io", path, "the power is off");
     this.#settle(entries);
   }
 
-  syncFolderNow(path: string): void {
+  syncDirectoryNow(path: string): void {
     this.change(path);
-    this.#settle(this.#pending.filter(({ folder }) => folder === path));
+    this.#settle(this.#pending.filter(({ directory }) => directory === path));
   }
 
   /** Resolves when a sync that begins now has ended. */
@@ -261,7 +261,7 @@ export class SimDisk implements Disk {
 
   #enter(path: string, names: Entry["names"]): void {
     this.change(path);
-    const entry = { folder: parentOf(path), names };
+    const entry = { directory: parentOf(path), names };
     enter(this.#shown, entry);
     this.#pending.push(entry);
   }
@@ -269,7 +269,7 @@ export class SimDisk implements Disk {
   #successor(clock = this.clock): SimDisk {
     const after = new SimDisk(clock, this.random);
     Object.assign(after.faults, this.faults, { changesLeft: Infinity });
-    after.#folders = new Set(this.#folders);
+    after.#directories = new Set(this.#directories);
     return after;
   }
 }

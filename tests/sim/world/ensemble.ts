@@ -304,10 +304,10 @@ export class SimEnsemble {
   }
 
   #expireInTime(session: ServerSession): void {
-    const dueMs = (this.#outage ? this.scheduler.nowMs : session.lastHeardMs) +
+    const expiresAtMs = (this.#outage ? this.scheduler.nowMs : session.lastHeardMs) +
       this.settings.sessionTimeoutMs;
     this.scheduler.at(
-      dueMs,
+      expiresAtMs,
       () => {
         if (session.ended) return;
         const silentMs = this.scheduler.nowMs - session.lastHeardMs;

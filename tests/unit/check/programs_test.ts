@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { checkCounter } from "../../../core/check/counter.ts";
 import type { KeyOperation, Request } from "../../../core/check/history.ts";
-import { checkTold, type Told } from "../../../core/check/told.ts";
+import { checkWatchEvents, type Told } from "../../../core/check/told.ts";
 import { absent, failed, get, op, put, remove, saw, unknown, written } from "./operations.ts";
 
 const add: Request = { kind: "add" };
@@ -83,7 +83,7 @@ const WATCHES: readonly [name: string, mistake: RegExp | undefined, told: Told[]
 
 for (const [name, mistake, told, readyAt] of WATCHES) {
   Deno.test(`watch: ${name}`, () => {
-    const found = checkTold(WRITES, told, readyAt, Infinity);
+    const found = checkWatchEvents(WRITES, told, readyAt, Infinity);
     if (mistake === undefined) assertEquals(found, undefined);
     else assertMatch(found ?? "no mistake found", mistake);
   });

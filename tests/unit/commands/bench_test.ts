@@ -442,9 +442,9 @@ Deno.test("check: a stopped run still gets its verdict", async () => {
 });
 
 Deno.test("kv bench check: verdict, exit code and history; --verify comes to the same verdict", async () => {
-  const folder = await Deno.makeTempDir();
+  const directory = await Deno.makeTempDir();
   try {
-    const path = `${folder}/run.jsonl`;
+    const path = `${directory}/run.jsonl`;
     const words = ["bench", "check", "--output", "json"];
     const client = new Losing();
     const load = ["--seconds", "2", "--rate", "500", "--keys", "5", "--history", path];
@@ -466,7 +466,7 @@ Deno.test("kv bench check: verdict, exit code and history; --verify comes to the
     assertEquals(empty.code, 6);
     assertMatch(empty.stdout, /verdict: not shown: there are no operations\n$/);
   } finally {
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 });
 

@@ -2,11 +2,11 @@
 
 import { assertEquals } from "@std/assert";
 import { readQuarantine } from "../../../commands/admin/quarantine.ts";
-import { TempFolder } from "../../e2e/harness/process.ts";
+import { TempDirectory } from "../../e2e/harness/process.ts";
 import { textOf } from "../storage/world.ts";
 
 Deno.test("quarantine: only keys whose last write is a string of database 0 are read; the others are counted", async () => {
-  await using folder = await TempFolder.make();
+  await using directory = await TempDirectory.make();
   const lines = [
     { key: "was a string", value: "old", version: 1 },
     { key: "was a hash", type: "hash", root: "r", version: 2 },
@@ -16,10 +16,10 @@ Deno.test("quarantine: only keys whose last write is a string of database 0 are 
     { key: "was a hash", value: "new", version: 4, committed: false },
   ];
   Deno.writeTextFileSync(
-    `${folder.path}/slot-1-epoch-1-lsn-9.jsonl`,
+    `${directory.path}/slot-1-epoch-1-lsn-9.jsonl`,
     lines.map((line) => JSON.stringify(line)).join("\n"),
   );
-  const { writes, otherKeys } = readQuarantine(folder.path);
+  const { writes, otherKeys } = readQuarantine(directory.path);
   assertEquals([writes.map(({ key, value }) => [textOf(key), textOf(value!)]), otherKeys], [[[
     "was a hash",
     "new",

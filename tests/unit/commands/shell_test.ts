@@ -309,29 +309,29 @@ Deno.test("where the history is kept", () => {
 });
 
 Deno.test("lines are there in the next run, the oldest first, and readable for the user alone", () => {
-  const folder = Deno.makeTempDirSync();
+  const directory = Deno.makeTempDirSync();
   try {
-    const path = `${folder}/deep/kv/history`;
+    const path = `${directory}/deep/kv/history`;
     const history = new History(path);
     assertEquals(history.load(), []);
     for (const line of ["put a 1", "  ", "", "get a"]) history.append(line);
     assertEquals(new History(path).load(), ["put a 1", "get a"]);
     assertEquals(Deno.statSync(path).mode! & 0o777, 0o600);
   } finally {
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
   }
 });
 
 Deno.test("the history file is bounded", () => {
-  const folder = Deno.makeTempDirSync();
+  const directory = Deno.makeTempDirSync();
   try {
-    const path = `${folder}/history`;
+    const path = `${directory}/history`;
     Deno.writeTextFileSync(path, Array.from({ length: 2001 }, (_, i) => `get ${i}\n`).join(""));
     const kept = new History(path).load();
     assertEquals([kept.length, kept[0], kept.at(-1)], [1000, "get 1001", "get 2000"]);
     assertEquals(Deno.readTextFileSync(path).split("\n").length, 1001);
   } finally {
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
   }
 });
 

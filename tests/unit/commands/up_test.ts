@@ -2,7 +2,7 @@ import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from 
 import { parseCommandLine } from "../../../commands/framework/command_line.ts";
 import { upCommand } from "../../../commands/up.ts";
 import {
-  holdFolder,
+  holdDirectory,
   howToReach,
   isFree,
   masterAddresses,
@@ -55,32 +55,32 @@ function plan(words: string[]) {
 }
 
 Deno.test("the nodes of a directory are all started again, new ones are told apart", () => {
-  const folder = Deno.makeTempDirSync();
-  const names = (nodes: readonly { readonly name: string; readonly folder: string }[]) =>
-    nodes.map(({ name, folder: own }) => {
+  const directory = Deno.makeTempDirSync();
+  const names = (nodes: readonly { readonly name: string; readonly directory: string }[]) =>
+    nodes.map(({ name, directory: own }) => {
       assertEquals(own.split("/").at(-1), name);
       return name;
     });
   try {
-    const { plan: fresh } = plan(["--dir", `${folder}/new/`]);
+    const { plan: fresh } = plan(["--dir", `${directory}/new/`]);
     assertEquals(names(fresh.fresh), ["data1", "data2", "sb1", "sb2"]);
     assertEquals(fresh.fresh.map(({ role }) => role), ["data", "data", "standby", "standby"]);
-    assertEquals([fresh.fresh[0]?.folder, fresh.present], [`${folder}/new/data1`, []]);
+    assertEquals([fresh.fresh[0]?.directory, fresh.present], [`${directory}/new/data1`, []]);
     for (const name of ["data1", "data2", "data3", "data", "datax9", "coordinator", "sb1"]) {
-      Deno.mkdirSync(`${folder}/${name}`);
+      Deno.mkdirSync(`${directory}/${name}`);
     }
-    const { plan: found, io } = plan(["--dir", folder]);
+    const { plan: found, io } = plan(["--dir", directory]);
     assertEquals(names(found.present), ["data1", "data2", "data3", "sb1"]);
     assertEquals(names(found.fresh), ["sb2"]);
-    assertEquals(io.stderr(), `${folder} has 3 data nodes: starting all of them\n`);
-    Deno.removeSync(`${folder}/data2`);
-    const { plan: gap } = plan(["--dir", folder, "--data", "4", "--standbys", "1"]);
+    assertEquals(io.stderr(), `${directory} has 3 data nodes: starting all of them\n`);
+    Deno.removeSync(`${directory}/data2`);
+    const { plan: gap } = plan(["--dir", directory, "--data", "4", "--standbys", "1"]);
     assertEquals([names(gap.present), names(gap.fresh)], [["data1", "data3", "sb1"], ["data4", "data5"]]);
-    assertEquals(plan(["--dir", folder]).io.stderr(), "", "two are there, and two are wanted");
-    Deno.mkdirSync(`${folder}/data2`);
-    assertEquals(names(plan(["--dir", folder, "--data", "4", "--standbys", "0"]).plan.fresh), ["data4"]);
+    assertEquals(plan(["--dir", directory]).io.stderr(), "", "two are there, and two are wanted");
+    Deno.mkdirSync(`${directory}/data2`);
+    assertEquals(names(plan(["--dir", directory, "--data", "4", "--standbys", "0"]).plan.fresh), ["data4"]);
   } finally {
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
   }
 });
 
@@ -111,27 +111,27 @@ for (
   ] as const
 ) {
   Deno.test(`kv up ${words.join(" ")}: ${message}`, async () => {
-    const folder = Deno.makeTempDirSync();
-    const { code, stdout, stderr } = await kv(new FakeClient(), ["up", "--dir", folder, ...words]);
-    Deno.removeSync(folder, { recursive: true });
+    const directory = Deno.makeTempDirSync();
+    const { code, stdout, stderr } = await kv(new FakeClient(), ["up", "--dir", directory, ...words]);
+    Deno.removeSync(directory, { recursive: true });
     assertEquals([code, stdout], [2, ""]);
     assertStringIncludes(stderr, message);
   });
 }
 
 Deno.test("a second kv up on a directory reports that, and not that ports are taken", async () => {
-  const folder = Deno.makeTempDirSync();
-  const release = holdFolder(folder);
+  const directory = Deno.makeTempDirSync();
+  const release = holdDirectory(directory);
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const addr = `127.0.0.1:${taken.addr.port}`;
-  const { code, stderr } = await kv(new FakeClient(), ["up", "--dir", folder, "--addr", addr]);
+  const { code, stderr } = await kv(new FakeClient(), ["up", "--dir", directory, "--addr", addr]);
   assertEquals([code, stderr], [
     6,
-    `kv: kv up is already running on ${folder}. Use it with kv shell, stop it, or give another directory with --dir\n`,
+    `kv: kv up is already running on ${directory}. Use it with kv shell, stop it, or give another directory with --dir\n`,
   ]);
   release();
-  holdFolder(folder)();
-  Deno.removeSync(folder, { recursive: true });
+  holdDirectory(directory)();
+  Deno.removeSync(directory, { recursive: true });
 });
 
 Deno.test("kv up --zookeeper of a program without scripts/zk says that it cannot start an ensemble", async () => {

@@ -6,9 +6,9 @@ import { FakeClient, kv, run } from "./fake.ts";
 import { hashOfToken } from "../../../core/platform/certificates.ts";
 
 Deno.test("cert: a CA signs servers and users, and is not made twice", async () => {
-  const folder = Deno.makeTempDirSync({ prefix: "kv-certs-" });
-  const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", folder);
-  const parsed = (name: string) => new X509Certificate(Deno.readTextFileSync(`${folder}/${name}`));
+  const directory = Deno.makeTempDirSync({ prefix: "kv-certs-" });
+  const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", directory);
+  const parsed = (name: string) => new X509Certificate(Deno.readTextFileSync(`${directory}/${name}`));
   try {
     assertMatch(String((await cert("node"))[2]), /ca.key does not exist.*--dir/);
     assertEquals((await cert("ca"))[0], 0);
@@ -25,14 +25,14 @@ Deno.test("cert: a CA signs servers and users, and is not made twice", async () 
     assertEquals([alice.subjectAltName, node.subject], ["DNS:alice.user.kv", "CN=node.kv"]);
     const days = (Date.parse(alice.validTo) - Date.now()) / 86_400_000;
     assert(days > 1.9 && days < 2.1);
-    assertEquals(Deno.statSync(`${folder}/ca.key`).mode! & 0o777, 0o600);
+    assertEquals(Deno.statSync(`${directory}/ca.key`).mode! & 0o777, 0o600);
     for (
       const words of [["user"], ["user", "Alice"], ["user", "node"], ["node", "a b"], ["user", "a", "b"]]
     ) {
       assertEquals((await cert(...words))[0], 2, words.join(" "));
     }
   } finally {
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
   }
 });
 

@@ -29,7 +29,7 @@ import { lockContract } from "../../zookeeper/lock_contract.ts";
 
 const silent: Log = () => {};
 const open = (disk: MemoryDisk, failed = (_: Error) => {}) =>
-  new EmbeddedCoordinator({ disk, log: silent, folder: "coordinator", failed });
+  new EmbeddedCoordinator({ disk, log: silent, directory: "coordinator", failed });
 
 async function setUp(): Promise<Subject> {
   const coordinator = open(new MemoryDisk());

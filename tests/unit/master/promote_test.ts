@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Watched } from "../../../core/master/node_watch.ts";
 import { force as carryOut, forced, forceRefusal, toAskForForce } from "../../../core/master/operator.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
-import { Patience } from "../../../core/platform/own_time.ts";
+import { AdaptiveTimeout } from "../../../core/platform/own_time.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
 import { placementOf } from "../../../core/ring/placement.ts";
@@ -211,7 +211,7 @@ Deno.test("failure detector: silence needs a second witness or time, and a new m
   assertEquals(judge(10_300, suspected), undefined, "the master itself may have been held up");
   assertEquals(judge(10_400, suspected), "dead");
   assertEquals(judge(10_400, { suspectedMs: 9200 }), undefined);
-  const patience = new Patience();
+  const patience = new AdaptiveTimeout();
   patience.answered(300, 10_000);
   assertEquals(judge(11_100, { suspectedMs: 11_000, patience }), undefined, "it is busy, and answers late");
   assertEquals(judge(11_200, { suspectedMs: 11_000, patience }), "dead");

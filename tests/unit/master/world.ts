@@ -285,7 +285,7 @@ export class World {
     const { ring, copies } = this;
     const registered = [...this.living.values(), ...this.departed].filter((each) => each.registered);
     const of = (role: Living["role"]): Registered[] =>
-      registered.filter((each) => this.#folder(each) === role).map((each) => ({
+      registered.filter((each) => this.#directory(each) === role).map((each) => ({
         ref: each.ref,
         address: each.address,
         path: `/kv/${each.address}`,
@@ -354,7 +354,7 @@ export class World {
     this.ring = next;
   }
 
-  #folder({ ref, role }: Living): Living["role"] {
+  #directory({ ref, role }: Living): Living["role"] {
     return this.ring.nodes.some((node) => node.ref.id === ref.id) ? "data" : role;
   }
 

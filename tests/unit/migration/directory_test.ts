@@ -34,7 +34,7 @@ async function start(disk: SimDisk): Promise<Engine> {
     ? JSON.parse(binary(disk.content(identity))).settings
     : { msn: 13, hash: "fnv1a32", levels: 1 };
   const limits = { reserveBytes: 0, scrubBytesPerSecond: 0, segmentBytes: 4096 };
-  return await Engine.open({ ...portsOf(disk), folder: NODE, clusterId: undefined, settings, limits });
+  return await Engine.open({ ...portsOf(disk), directory: NODE, clusterId: undefined, settings, limits });
 }
 
 /** The state with all records committed, in the form in which the old engine's was recorded. */

@@ -28,7 +28,7 @@ Deno.test("migrated ring: any other text is left alone", () => {
 });
 
 Deno.test("migrated ring: it waits for the old servers to stop, and is then written once", async () => {
-  const coordinator = new EmbeddedCoordinator({ disk: new MemoryDisk(), log, folder: "coordinator" });
+  const coordinator = new EmbeddedCoordinator({ disk: new MemoryDisk(), log, directory: "coordinator" });
   const oldServer = await coordinator.open();
   await oldServer.ensurePath("/kv/sb");
   await oldServer.create("/kv/ring", "", "persistent");

@@ -29,10 +29,10 @@ async function node() {
   const engine = await openOn(new SimDisk(new TestClock(), seeded(3)), { segmentBytes: 1 << 22 });
   await written(engine, () => KEYS.forEach((key) => put(engine, 1, key, VALUE)));
   const lease = { holds: true };
-  const checkAnswer = () => {
+  const checkLease = () => {
     if (!lease.holds) throw new KvError("unavailable", "the lease has lapsed");
   };
-  const owner = { checkAnswer, confirm: (_: unknown, answer: () => void) => answer() };
+  const owner = { checkLease, confirm: (_: unknown, answer: () => void) => answer() };
   const refuse = () => {
     throw new KvError("wrong-owner", "another node owns it");
   };

@@ -278,9 +278,9 @@ async function operationsOf(clock: TestClock, read = (): ReturnType<SlotOwner["r
     read,
     write: (_request: unknown, waiter: Waiter) => waiter.done(1, 1, 1),
     ttlMs: () => Infinity,
-    ttlToTell: () => 0,
+    wireTtlMs: () => 0,
     mustConfirm: false,
-    checkAnswer: () => {},
+    checkLease: () => {},
     confirm: (_asker: unknown, answer: () => void) => void waiting.push(answer),
     defer: (again: () => void) => waiting.push(again) > 0,
   };
@@ -313,7 +313,7 @@ for (const why of ["to be confirmed", "for the slot to be served"]) {
     const { engine, operations, owner, waiting } = await operationsOf(clock, () => {
       if (!isServed) throw new KvError("unavailable", "not now");
       read++;
-      return { value: new Uint8Array(MIB), version: 1, dueMs: 0, type: 0 };
+      return { value: new Uint8Array(MIB), version: 1, expiresAtMs: 0, type: 0 };
     });
     owner.mustConfirm = isServed;
     const sent = new Sent();
@@ -336,7 +336,7 @@ Deno.test("executor: a get reads its value after the prefetch, and only while th
   let read = 0;
   const { engine, operations } = await operationsOf(
     clock,
-    () => ({ value: new Uint8Array(MIB), version: ++read, dueMs: 0, type: 0 }),
+    () => ({ value: new Uint8Array(MIB), version: ++read, expiresAtMs: 0, type: 0 }),
   );
   const fetched = Promise.withResolvers<void>();
   engine.prefetch = () => fetched.promise;

@@ -191,7 +191,7 @@ Deno.test("stopping: a node that is stopped while it starts unlocks its director
     world: { clock, random, disk: new SimDisk(clock, random), transport: world.transport(process), log },
     coordinator: new SimCoordinator(ensemble, process, log),
     config: { ...defaultConfig(), msn: 13 },
-    folder: "data",
+    directory: "data",
     address: "d1:1",
     role: "data" as const,
   };

@@ -24,12 +24,12 @@ async function listing(valueBytes = 10, names = NAMES) {
   );
   const hooks = { confirm: (answer: () => void) => answer() };
   const refusing = new Map<number, KvError>();
-  const owner = (slot: number): Pick<SlotOwner, "checkAnswer" | "confirm" | "ttlToTell"> => ({
-    checkAnswer: () => {
+  const owner = (slot: number): Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs"> => ({
+    checkLease: () => {
       if (refusing.has(slot)) throw refusing.get(slot);
     },
     confirm: (_asker, answer) => hooks.confirm(answer),
-    ttlToTell: () => 0,
+    wireTtlMs: () => 0,
   });
   const refuse = () => {
     throw new KvError("wrong-owner", "another node owns it");

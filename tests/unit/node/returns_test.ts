@@ -67,7 +67,7 @@ class LateCopy {
 
   async serves(): Promise<void> {
     const { stage, data } = this;
-    await stage.until("it serves", () => data.program?.replica(0)?.owner?.canAnswer === true, 60_000);
+    await stage.until("it serves", () => data.program?.replica(0)?.owner?.canServe === true, 60_000);
   }
 
   async inSync(copies: number): Promise<void> {

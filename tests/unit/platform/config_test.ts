@@ -271,9 +271,9 @@ Deno.test("config: every relation holds at its bound and is refused one below it
 });
 
 Deno.test("config: a named file must exist; without a name there need be none", async () => {
-  const folder = await Deno.makeTempDir();
+  const directory = await Deno.makeTempDir();
   try {
-    const file = `${folder}/my.yaml`;
+    const file = `${directory}/my.yaml`;
     await assertRejects(() => loadConfig(file), ConfigError, `${file}: cannot be read`);
     Deno.writeTextFileSync(file, "# msn: 17\n");
     assertEquals(await loadConfig(file, { levels: "1" }), { ...defaultConfig(), levels: 1 });
@@ -284,9 +284,9 @@ Deno.test("config: a named file must exist; without a name there need be none", 
       assertEquals((await loadConfig(file)).msn, 17);
     }
     await assertRejects(() => loadConfig("/dev/zero"), ConfigError, "has more than 1048576 bytes");
-    await assertRejects(() => loadConfig(folder), ConfigError, "cannot be read");
+    await assertRejects(() => loadConfig(directory), ConfigError, "cannot be read");
   } finally {
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 });
 

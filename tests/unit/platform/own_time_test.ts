@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { OwnTime, Patience } from "../../../core/platform/own_time.ts";
+import { AdaptiveTimeout, OwnTime } from "../../../core/platform/own_time.ts";
 import type { Cancel } from "../../../core/platform/ports.ts";
 import { TestClock } from "../storage/world.ts";
 
@@ -32,7 +32,7 @@ Deno.test("own time: the longest pause is reported for a minute or two, then the
 });
 
 Deno.test("patience: a node that replied slowly may be silent for longer, for a while", () => {
-  const patience = new Patience();
+  const patience = new AdaptiveTimeout();
   patience.answered(5, 0);
   assertEquals(patience.ms(400, 0), 400);
   patience.answered(300, 100);

@@ -23,7 +23,7 @@ async function owning() {
   const ownership = new Ownership({
     ...{ self, engine, clock, msn: SETTINGS.msn, clientsMax: 1, minInSync: 1, waitForCopiesMs: 0 },
     recent: new RecentRecords(1 << 20),
-    recentOfCopied: new RecentRecords(1 << 20),
+    recentOfSnapshots: new RecentRecords(1 << 20),
     uncommitted: new Uncommitted(1 << 20),
     log: () => {},
     ...unheard(clock),
@@ -105,7 +105,7 @@ Deno.test("ownership: replies are sent before their writes are applied, and each
   const { engine, ownership, answers, write } = await serving();
   const versions = () => [1, 2].map((slot) => engine.versionOf(slot, `k${slot}`, slot));
   const seen: unknown[] = [];
-  ownership.onAnswered(() => seen.push([answers.length, versions()]));
+  ownership.onReplied(() => seen.push([answers.length, versions()]));
   write(1, 1);
   write(2, 2);
   await nextGroup(engine);

@@ -40,7 +40,7 @@ function entry(isrSeq: number, ...isr: NodeRef[]): SlotEntry {
 function record(slot: number, epoch: number, lsn: number): LogRecord {
   const value = new Uint8Array(lsn % 7).fill(lsn);
   const id = { clientId: "0123456789abcdef", sequence: lsn, lowestUnfinished: 1, outcome: 1, requestHash: 3 };
-  return { kind: RecordKind.Put, slot, epoch, lsn, key: `k${lsn}`, hash: 5, value, dueMs: lsn, ...id };
+  return { kind: RecordKind.Put, slot, epoch, lsn, key: `k${lsn}`, hash: 5, value, expiresAtMs: lsn, ...id };
 }
 
 /** A log as the epochs of its records, LSN 1 first, and where it is followed from. */
@@ -325,7 +325,7 @@ Deno.test("progress: a follower that lacks only recent records gets them from me
     leases: NO_LEASES,
   };
   const owner = new SlotOwner(
-    { ...parts, recent, recentOfCopied: recent, uncommitted: new Uncommitted(1 << 20), ...unheard(clock) },
+    { ...parts, recent, recentOfSnapshots: recent, uncommitted: new Uncommitted(1 << 20), ...unheard(clock) },
     SLOT,
     1,
   );
@@ -381,7 +381,7 @@ Deno.test("progress: records that a full disk rolls back from the owner's log ar
   };
   const memory = {
     recent: new RecentRecords(1 << 20),
-    recentOfCopied: new RecentRecords(1),
+    recentOfSnapshots: new RecentRecords(1),
     uncommitted: new Uncommitted(1 << 20),
   };
   const owner = new SlotOwner({ ...parts, ...memory, ...unheard(clock) }, SLOT, 2);
@@ -409,7 +409,7 @@ async function world() {
     ...{ self, engine, clock, clientsMax: 10, minInSync: 1, waitForCopiesMs: 0, ...unheard(clock) },
     leases: NO_LEASES,
     recent: new RecentRecords(1000),
-    recentOfCopied: new RecentRecords(1000),
+    recentOfSnapshots: new RecentRecords(1000),
     uncommitted: new Uncommitted(1 << 20),
   };
   const change = (slot: number, kind: ProposalKind, reason?: string): OwnedChange => {

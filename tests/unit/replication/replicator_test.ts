@@ -80,7 +80,7 @@ async function cluster(
   offer(first);
   const { copies } = nodes[0]!;
   const { disk } = nodes[1]!;
-  await world.runUntil(() => copies.ownership.owned.every((slot) => copies.view(slot).owner?.canAnswer));
+  await world.runUntil(() => copies.ownership.owned.every((slot) => copies.view(slot).owner?.canServe));
   return { world, owner: owner!, standby: standby!, asked, copies, disk, offer };
 }
 

@@ -27,17 +27,17 @@ Deno.test("slot clocks: a new value gets its whole TTL by the reference too, at 
   const { clock, clocks } = machine();
   const wallMs = clock.wallMs();
   clocks.heard(SLOT, wallMs - 900, clock.monotonicMs());
-  assertEquals(clocks.dueMs(SLOT, 300), wallMs + 300);
+  assertEquals(clocks.expiryAfter(SLOT, 300), wallMs + 300);
   clocks.heard(SLOT, wallMs + 900, clock.monotonicMs());
-  assertEquals(clocks.dueMs(SLOT, 300), wallMs + 1200);
+  assertEquals(clocks.expiryAfter(SLOT, 300), wallMs + 1200);
 });
 
 for (const stepMs of [HOUR, -HOUR, 3000, -3000]) {
   Deno.test(`slot clocks: TTLs are exact after a step of ${stepMs} ms, and after a restart that follows it`, () => {
     const { clock, disk, clocks } = machine();
-    const before = clocks.dueMs(SLOT, 30 * MINUTE);
+    const before = clocks.expiryAfter(SLOT, 30 * MINUTE);
     clock.wallAheadMs += stepMs;
-    const after = clocks.dueMs(SLOT, 30 * MINUTE);
+    const after = clocks.expiryAfter(SLOT, 30 * MINUTE);
     clock.advance(10 * MINUTE);
     for (const due of [before, after]) assertAlmostEquals(due - clocks.now(SLOT), 20 * MINUTE, 1);
     assertAlmostEquals(clocks.toWallMs(SLOT, after), clock.wallMs() + 20 * MINUTE, 1);

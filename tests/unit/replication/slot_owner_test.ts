@@ -28,7 +28,7 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
     clock,
     leases: NO_LEASES,
     recent,
-    recentOfCopied: recent,
+    recentOfSnapshots: recent,
     uncommitted,
     clientsMax,
     minInSync,
@@ -222,7 +222,7 @@ Deno.test("slot owner: waiting requests are retried once reads are served, even 
   const { engine, owner, self } = await newOwner(10, 2);
   const answers: string[] = [];
   const tries: string[] = [];
-  assertEquals(owner.canAnswer, true);
+  assertEquals(owner.canServe, true);
   owner.defer(() => tries.push("read"));
   owner.write(put(1), collect(answers), () => tries.push("write"));
   assertEquals([tries, answers], [[], []]);
@@ -318,14 +318,14 @@ Deno.test("slot owner: after a suspend of the machine no lease is valid, whateve
   owner.adopt({ owner: self, epoch: 1, isr: [self, other], isrSeq: 2 }, [other]);
   const [follower] = owner.inSync.followers;
   owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
-  assertEquals(owner.canAnswer, true);
+  assertEquals(owner.canServe, true);
   clock.wallAheadMs = 5000;
-  assertEquals(owner.canAnswer, false);
+  assertEquals(owner.canServe, false);
   clock.wallAheadMs = -200;
-  assertEquals(owner.canAnswer, false, "it is not known for how long it was suspended");
+  assertEquals(owner.canServe, false, "it is not known for how long it was suspended");
   owner.inSync.voidLeases();
   owner.leaseRenewed(follower!, clock.monotonicMs(), clock.wallMs());
-  assertEquals(owner.canAnswer, true);
+  assertEquals(owner.canServe, true);
   await engine.close();
 });
 

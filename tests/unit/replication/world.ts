@@ -20,8 +20,8 @@ export const NO_LEASES: GrantedLeases = {
 
 /** Slot clocks that keep their offsets on this disk. */
 export function clocksOn(clock: Clock, disk = new SimDisk(clock, seeded(1)), log = () => {}): SlotClocks {
-  disk.makeFolder("/data");
-  return new SlotClocks({ clock, disk, log, folder: "/data", msn: 13 });
+  disk.makeDirectory("/data");
+  return new SlotClocks({ clock, disk, log, directory: "/data", msn: 13 });
 }
 
 /** Ignores the owner's events. */

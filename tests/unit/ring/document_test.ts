@@ -25,13 +25,13 @@ import {
   isAheadOf,
   isBlank,
   LEVEL,
-  LONE_STARTS_MAX,
-  type LoneStart,
   type NodeRef,
   type Ring,
   type RingNode,
   type SlotEntry,
-  withLoneStart,
+  UNCLEAN_ELECTIONS_MAX,
+  type UncleanElection,
+  withUncleanElection,
 } from "../../../core/ring/ring.ts";
 import { admin, routing } from "../../../core/rpc/messages.ts";
 import { Ring as RingMessage } from "../../../proto/gen/kv/v1/ring.ts";
@@ -319,15 +319,15 @@ function ringOf(version: number, nonce: string, previousNonce: string): Ring {
 Deno.test("unclean elections: merged entries never let a replica that is ahead pass as complete", () => {
   const random = new SeededRandom(7);
   for (let run = 0; run < 2000; run++) {
-    const all: LoneStart[] = [];
-    let kept: readonly LoneStart[] = [];
+    const all: UncleanElection[] = [];
+    let kept: readonly UncleanElection[] = [];
     for (let epoch = 1 + random.below(3); all.length < 6; epoch += 1 + random.below(3)) {
       all.push({ epoch, lastEpoch: random.below(epoch), lastLsn: random.below(20) });
-      kept = withLoneStart(withLoneStart(kept, all.at(-1)!), all.at(-1)!);
-      assert(kept.length <= LONE_STARTS_MAX && kept.every((start) => start.lastEpoch < start.epoch));
+      kept = withUncleanElection(withUncleanElection(kept, all.at(-1)!), all.at(-1)!);
+      assert(kept.length <= UNCLEAN_ELECTIONS_MAX && kept.every((start) => start.lastEpoch < start.epoch));
       const [lastEpoch, lastLsn] = [random.below(epoch + 2), random.below(25)];
       if (isAheadOf(all, lastEpoch, lastLsn)) assert(isAheadOf(kept, lastEpoch, lastLsn));
-      if (all.length <= LONE_STARTS_MAX) assertEquals(kept, all);
+      if (all.length <= UNCLEAN_ELECTIONS_MAX) assertEquals(kept, all);
     }
   }
 });
@@ -360,7 +360,7 @@ Deno.test("history: a node rejects the successor of a ring other than its own", 
 Deno.test("history: a node's saved ring is the latest one of its own cluster, or none", async () => {
   const clock = new TestClock();
   const disk = new SimDisk(clock, seeded(3));
-  disk.makeFolder("node");
+  disk.makeDirectory("node");
   const log = () => {};
   const saved = new SavedRing(clock, disk, "node", log);
   assertEquals(saved.load("cluster"), undefined);
@@ -589,7 +589,7 @@ Deno.test("history: a node that was absent when an old ring was accepted quarant
     const slot = cluster.slotOf("b");
     return stage.until(
       `${name} serves`,
-      () => machine.program?.replica(slot)?.owner?.canAnswer ?? false,
+      () => machine.program?.replica(slot)?.owner?.canServe ?? false,
       60_000,
     );
   };
@@ -633,7 +633,7 @@ async function olderRingChosen(beforeStandby: (stage: Stage) => Promise<void>): 
   await stage.put("b", "1");
   await stage.pass(2000);
   const old = cluster.ensemble.truth.read("/kv/ring")!.data;
-  const folder = data1.disk!.copy();
+  const directory = data1.disk!.copy();
   const { id } = data1.program!.self!;
   stage.start("standby1");
   await stage.until("standby1 is in sync", () => ring()!.slots.every(({ isr }) => isr.length === 2));
@@ -643,7 +643,7 @@ async function olderRingChosen(beforeStandby: (stage: Stage) => Promise<void>): 
   await stage.pass(1000);
   const latest = ring()!;
   await afterPowerCut(stage, (coordinator) => restore(coordinator, "/kv/ring", old));
-  data1.disk!.putBack(folder);
+  data1.disk!.putBack(directory);
   stage.start("data1", "master1");
   await beforeStandby(stage);
   stage.start("standby1");

@@ -6,7 +6,7 @@ import { systemClock } from "../../../core/platform/system.ts";
 import { FakeClient, kv } from "../commands/fake.ts";
 
 export class TestAuthority implements Disposable {
-  readonly folder = Deno.makeTempDirSync({ prefix: "kv-certs-" });
+  readonly directory = Deno.makeTempDirSync({ prefix: "kv-certs-" });
   readonly #opened: Certificates[] = [];
   readonly logged: string[] = [];
   readonly #log: Log = (level, message, fields) => {
@@ -23,19 +23,22 @@ export class TestAuthority implements Disposable {
   }
 
   async run(...words: string[]): Promise<void> {
-    const { code, stderr } = await kv(new FakeClient(), ["cert", ...words, "--dir", this.folder]);
+    const { code, stderr } = await kv(new FakeClient(), ["cert", ...words, "--dir", this.directory]);
     if (code !== 0) throw new Error(stderr);
   }
 
   /** "node", or the name of a user. */
   open(name: string): Certificates {
-    const certificates = new Certificates(`${this.folder}/${name}`, { clock: systemClock, log: this.#log });
+    const certificates = new Certificates(`${this.directory}/${name}`, {
+      clock: systemClock,
+      log: this.#log,
+    });
     this.#opened.push(certificates);
     return certificates;
   }
 
   [Symbol.dispose](): void {
     for (const certificates of this.#opened) certificates.close();
-    Deno.removeSync(this.folder, { recursive: true });
+    Deno.removeSync(this.directory, { recursive: true });
   }
 }

@@ -80,8 +80,8 @@ Deno.test("encryption: servers and users authenticate by certificate, and others
       assertMatch(await getBy(client, address), /^unreachable: .*it closes the connection/);
     }
     assertMatch(await get(address, other.open("node")), /^unreachable: .*not signed by the CA in ca.crt/);
-    Deno.mkdirSync(`${authority.folder}/nobody`);
-    Deno.copyFileSync(`${authority.folder}/ca.crt`, `${authority.folder}/nobody/ca.crt`);
+    Deno.mkdirSync(`${authority.directory}/nobody`);
+    Deno.copyFileSync(`${authority.directory}/ca.crt`, `${authority.directory}/nobody/ca.crt`);
     assertMatch(await get(address, authority.open("nobody")), /^forbidden: not authenticated/);
     rings.offer(ringWith(3, user("ci", { tokenHash: hashOfToken("secret") })));
     assertEquals(await get(address, authority.open("nobody"), "secret"), "found");
@@ -164,15 +164,15 @@ Deno.test("encryption: new certificates apply to new connections, and corrupt on
   await withServer(authority, async (address) => {
     const served = authority.open("node");
     const before = served.pems.cert;
-    Deno.writeTextFileSync(`${authority.folder}/node/tls.crt`, before.slice(0, before.length / 2));
+    Deno.writeTextFileSync(`${authority.directory}/node/tls.crt`, before.slice(0, before.length / 2));
     served.reload();
     served.reload();
     assertEquals([served.pems.cert, authority.logged.length], [before, 1]);
     assertMatch(authority.logged[0]!, /previous ones stay .*tls.crt, line 1: .*truncated/);
-    const key = Deno.readTextFileSync(`${authority.folder}/node/tls.key`);
+    const key = Deno.readTextFileSync(`${authority.directory}/node/tls.key`);
     await authority.run("node");
-    const cert = Deno.readTextFileSync(`${authority.folder}/node/tls.crt`);
-    Deno.writeTextFileSync(`${authority.folder}/node/tls.key`, key);
+    const cert = Deno.readTextFileSync(`${authority.directory}/node/tls.crt`);
+    Deno.writeTextFileSync(`${authority.directory}/node/tls.key`, key);
     served.reload();
     assertMatch(authority.logged[1]!, /does not match/);
     await authority.run("node");

@@ -302,10 +302,10 @@ Deno.test("rpc errors: any other exception is internal, and a plain status stays
   assertEquals(status, { code: Status.NOT_FOUND, details: "no service" });
 });
 
-const folder = new URL("../../../proto/", import.meta.url).pathname;
+const directory = new URL("../../../proto/", import.meta.url).pathname;
 
 function protoFiles(below: string): string[] {
-  return [...Deno.readDirSync(folder + below)].flatMap(({ name, isDirectory }) => {
+  return [...Deno.readDirSync(directory + below)].flatMap(({ name, isDirectory }) => {
     if (isDirectory) return protoFiles(`${below}${name}/`);
     return name.endsWith(".proto") ? [below + name] : [];
   });
@@ -314,15 +314,15 @@ function protoFiles(below: string): string[] {
 Deno.test("proto: the generated code matches the .proto files", () => {
   const hash = createHash("sha256");
   for (const file of ["buf.gen.yaml", ...protoFiles("").sort()]) {
-    hash.update(`${file}\n`).update(Deno.readFileSync(folder + file));
+    hash.update(`${file}\n`).update(Deno.readFileSync(directory + file));
   }
-  const made = Deno.readTextFileSync(`${folder}gen/sources.sha256`).trim();
+  const made = Deno.readTextFileSync(`${directory}gen/sources.sha256`).trim();
   assertEquals(made, hash.digest("hex"), "proto/gen is stale: run deno task proto");
 });
 
 Deno.test("proto: the slow parts of the generated code are replaced", () => {
   for (const file of ["kv", "ring", "cluster"]) {
-    const text = Deno.readTextFileSync(`${folder}gen/kv/v1/${file}.ts`);
+    const text = Deno.readTextFileSync(`${directory}gen/kv/v1/${file}.ts`);
     assertEquals(text.includes("reader.uint64() as Long"), false, file);
     assertEquals(text.includes("new Uint8Array(0)"), false, file);
   }

@@ -6,7 +6,7 @@ import { SimDisk } from "../../sim/world/disk.ts";
 import { fetched } from "./script.ts";
 import {
   commitAll,
-  FOLDER,
+  DIRECTORY,
   listed,
   logEnd,
   type LogLine,
@@ -70,7 +70,7 @@ async function usedDisk(): Promise<{ disk: SimDisk; truth: (string | undefined)[
   const lsn = lsnOfWrite(engine.slot(2).lastLsn, 5e9);
   await written(engine, () => engine.append(recordFor(engine, 2, { key: "raised", lsn })));
   await written(engine, () => put(engine, 1, "key1", "behind"));
-  const newest = disk.paths().findLast((each) => folderOf(each) === "log")!;
+  const newest = disk.paths().findLast((each) => directoryOf(each) === "log")!;
   const marksAt = logEnd(disk, newest);
   await quiet(clock);
   return { disk: disk.kill(), truth: bySlot(engine), marksAt };
@@ -84,13 +84,13 @@ async function quiet(clock: TestClock): Promise<void> {
 }
 
 /** Undefined for what is left of former segments. */
-const folderOf = (path: string) => path.endsWith(".spare") ? undefined : path.split("/")[1];
+const directoryOf = (path: string) => path.endsWith(".spare") ? undefined : path.split("/")[1];
 
 for (const part of ["log", "files"]) {
   Deno.test(`storage: every flipped byte of ${part} is detected and never served`, async () => {
     const { disk, truth, marksAt } = await usedDisk();
     const slots: Record<string, number> = {};
-    for (const path of disk.paths().filter((each) => folderOf(each) === part)) {
+    for (const path of disk.paths().filter((each) => directoryOf(each) === part)) {
       for (let offset = 0; offset < disk.content(path).length; offset++) {
         const { damaged, reported } = await openHarmed(
           disk,
@@ -112,7 +112,7 @@ for (const part of ["log", "files"]) {
 }
 
 for (const name of ["checkpoint", "identity.json"]) {
-  const path = `${FOLDER}/${name}`;
+  const path = `${DIRECTORY}/${name}`;
   const harms = {
     "cannot be read": (copy: SimDisk, path: string) => copy.spoil(path, 0),
     "is cut": (copy: SimDisk, path: string) => copy.open(path, "never").truncate(10),
@@ -167,7 +167,7 @@ Deno.test("storage: a crash between the two copies of a manifest is recoverable,
   await engine.checkpoint();
   await written1();
   const truth = bySlot(engine);
-  const name = `${FOLDER}/checkpoint`;
+  const name = `${DIRECTORY}/checkpoint`;
   const isSame = () => `${disk.content(name)}` === `${disk.content(`${name}.copy`)}`;
   const checkpoint = engine.checkpoint();
   while (isSame()) await Promise.resolve();
@@ -182,7 +182,7 @@ Deno.test("storage: a crash between the two copies of a manifest is recoverable,
 
 Deno.test("storage: a restored older identity.json is logged, and no incarnation is reused", async () => {
   const disk = newDisk();
-  const path = `${FOLDER}/identity.json`;
+  const path = `${DIRECTORY}/identity.json`;
   await (await openOn(disk)).close();
   const first = disk.content(path).slice();
   const later = await openOn(disk);
@@ -218,7 +218,7 @@ Deno.test("storage: startup on a full disk fails with advice and changes no data
 
 Deno.test("storage: every truncation of the synced log is detected and never served", async () => {
   const { disk, truth } = await usedDisk();
-  const inFiles = disk.paths().filter((each) => folderOf(each) === "files");
+  const inFiles = disk.paths().filter((each) => directoryOf(each) === "files");
   for (const path of inFiles) {
     for (let size = 0; size < disk.content(path).length; size++) {
       const { damaged } = await openHarmed(disk, truth, (copy) => copy.open(path, "never").truncate(size));
@@ -235,7 +235,7 @@ Deno.test("storage: every truncation of the synced log is detected and never ser
   await settled();
   const lsns = Array.from({ length: SETTINGS.msn }, (_, slot) => engine.slot(slot).lastLsn);
   const killed = stuck.kill();
-  const path = killed.paths().find((each) => folderOf(each) === "log")!;
+  const path = killed.paths().find((each) => directoryOf(each) === "log")!;
   for (let size = 0; size < logEnd(killed, path); size++) {
     const copy = killed.copy();
     copy.open(path, "never").truncate(size);
@@ -257,7 +257,7 @@ Deno.test("storage: a truncated segment before the last one is corruption", asyn
   for (let i = 0; i < 6; i++) await written(engine, () => put(engine, i, "key", "x".repeat(200)));
   const truth = bySlot(engine);
   const killed = disk.kill();
-  const segments = killed.paths().filter((each) => folderOf(each) === "log");
+  const segments = killed.paths().filter((each) => directoryOf(each) === "log");
   assert(segments.length > 1, "the run made one segment only");
   for (let size = 0; size < logEnd(killed, segments[0]!); size += 5) {
     const { damaged } = await openHarmed(
@@ -269,12 +269,12 @@ Deno.test("storage: a truncated segment before the last one is corruption", asyn
   }
   const { damaged, copy } = await openHarmed(killed, truth, (copy) => copy.remove(segments[0]!));
   assert(damaged.length > 0);
-  assert(copy.paths().some((path) => path.startsWith(`${FOLDER}/damaged/`)), "the evidence is kept");
+  assert(copy.paths().some((path) => path.startsWith(`${DIRECTORY}/damaged/`)), "the evidence is kept");
 });
 
 Deno.test("storage: a log that is missing, or ends before the checkpoint's own records, corrupts all slots", async () => {
   const { disk, truth } = await usedDisk();
-  const segments = disk.paths().filter((each) => folderOf(each) === "log");
+  const segments = disk.paths().filter((each) => directoryOf(each) === "log");
   const harms = {
     "all segments removed": (copy: SimDisk) => segments.forEach((path) => copy.remove(path)),
     "cut to nothing": (copy: SimDisk) =>
@@ -288,7 +288,7 @@ Deno.test("storage: a log that is missing, or ends before the checkpoint's own r
 
 Deno.test("storage: corruption affects only its slot", async () => {
   const { disk, truth } = await usedDisk();
-  const path = disk.paths().find((each) => folderOf(each) === "files" && disk.content(each).length > 0)!;
+  const path = disk.paths().find((each) => directoryOf(each) === "files" && disk.content(each).length > 0)!;
   const { damaged, copy } = await openHarmed(disk, truth, (copy) => copy.flip(path, 30, 3));
   assertEquals(damaged.length, 1);
   const engine = await openOn(copy);
@@ -310,7 +310,9 @@ Deno.test("storage: a record that becomes corrupt at run time is not served", as
   const engine = await openOn(disk, { cacheBytesMax: 0 });
   await written(engine, () => put(engine, 1, "key", "x".repeat(10_000)));
   await engine.checkpoint();
-  const path = disk.paths().find((each) => folderOf(each) === "files" && disk.content(each).length > 9000)!;
+  const path = disk.paths().find((each) =>
+    directoryOf(each) === "files" && disk.content(each).length > 9000
+  )!;
   disk.flip(path, 100, 0);
   assertThrows(() => engine.read(1, "key", 0), KvError, path);
   assertEquals(engine.slot(1).damage?.file, path);
@@ -325,7 +327,7 @@ Deno.test("storage: a lost truncation record is detected", async () => {
   let next = durable();
   put(engine, 1, "key", "to be cut");
   await next;
-  const path = disk.paths().find((each) => folderOf(each) === "log")!;
+  const path = disk.paths().find((each) => directoryOf(each) === "log")!;
   const at = logEnd(disk, path);
   next = durable();
   engine.append(recordFor(engine, 1, { kind: RecordKind.Truncate, lsn: 0, epoch: 0 }));

@@ -248,7 +248,7 @@ const recordOf = {
   lowestUnfinished: 0,
   outcome: 1,
   requestHash: 0,
-  dueMs: 0,
+  expiresAtMs: 0,
 };
 
 Deno.test("storage: records can be sent to followers before their sync begins", async () => {

@@ -8,7 +8,7 @@ import { checkAfter, EveryChoice, Run } from "./script.ts";
 import {
   commitAll,
   contentOf,
-  FOLDER,
+  DIRECTORY,
   listed,
   nextGroup,
   openOn,
@@ -223,7 +223,7 @@ const tooMany: Record<string, (disk: SimDisk) => (path: string) => boolean> = {
     const open = new Set(disk.paths().filter((path) => path.endsWith(".log")));
     return (path) => !open.has(path);
   },
-  "a new segment can be opened, but not its directory": () => (path) => path === `${FOLDER}/log`,
+  "a new segment can be opened, but not its directory": () => (path) => path === `${DIRECTORY}/log`,
   "data files cannot be used": () => (path) => path.includes("/files/"),
 };
 
@@ -303,7 +303,7 @@ Deno.test("storage: only one process can open a directory", async () => {
 Deno.test("storage: a directory of another cluster or with other settings is refused, naming both values", async () => {
   const disk = newDisk();
   const options = {
-    ...{ clock: disk.clock, random: disk.random, disk, log: () => {}, folder: FOLDER },
+    ...{ clock: disk.clock, random: disk.random, disk, log: () => {}, directory: DIRECTORY },
     clusterId: undefined,
     settings: SETTINGS,
   };

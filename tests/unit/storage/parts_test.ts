@@ -33,7 +33,7 @@ import { type Choose, SimDisk } from "../../sim/world/disk.ts";
 import { Sectors } from "../../sim/world/sectors.ts";
 import { bugOf } from "../platform/bugs.ts";
 import { EveryChoice } from "./script.ts";
-import { bytesOf, FOLDER, openOn, put, seeded, TestClock, written } from "./world.ts";
+import { bytesOf, DIRECTORY, openOn, put, seeded, TestClock, written } from "./world.ts";
 
 Deno.test("file lock: many readers or one writer, in FIFO order", () => {
   const lock = new FileLock();
@@ -120,7 +120,7 @@ function segmentWith(value: Uint8Array, position: number): Uint8Array {
     lowestUnfinished: 0,
     outcome: 1,
     requestHash: 0,
-    dueMs: 0,
+    expiresAtMs: 0,
   });
   const bytes = new Uint8Array(GROUP_HEAD_BYTES + record.byteLength);
   const buffer = bufferOf(bytes);
@@ -173,7 +173,7 @@ Deno.test("log: a segment ends where only zeros follow, but not within a group",
 
 Deno.test("log: a segment grows in steps, and continues where a full disk has truncated it", () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
-  disk.makeFolder("d");
+  disk.makeDirectory("d");
   const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 400);
   const mark = encoded(bareRecord(COMMIT_MARK, 1, 1, 1));
   const sizes = Array.from({ length: 5 }, () => {
@@ -191,7 +191,7 @@ Deno.test("log: a segment grows in steps, and continues where a full disk has tr
 
 Deno.test("log: a long segment is preallocated, unless the disk is nearly full", () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
-  disk.makeFolder("d");
+  disk.makeDirectory("d");
   const writer = new LogWriter(disk, "d", SALT, 1, 0, 0, 32 << 20);
   const record = encoded({ ...bareRecord(COMMIT_MARK, 1, 1, 1), value: new Uint8Array(300_000).fill(1) });
   const spareBytes = () => (writer.write([record]), disk.usedBytes() - writer.position);
@@ -202,32 +202,32 @@ Deno.test("log: a long segment is preallocated, unless the disk is nearly full",
 });
 
 Deno.test("log: old segments are reused, unless a backup has a hard link to them", async () => {
-  const folder = await Deno.makeTempDir();
-  const backup = `${folder}/backup`;
+  const directory = await Deno.makeTempDir();
+  const backup = `${directory}/backup`;
   try {
-    const writer = new LogWriter(systemDisk, folder, SALT, 1, 0, 0, 400);
+    const writer = new LogWriter(systemDisk, directory, SALT, 1, 0, 0, 400);
     const mark = encoded(bareRecord(COMMIT_MARK, 1, 1, 1));
     for (let segment = 1; segment <= 2; segment++) {
       writer.write([mark]);
       await writer.roll();
     }
-    await Deno.link(segmentPath(folder, 1), backup);
+    await Deno.link(segmentPath(directory, 1), backup);
     await writer.release([1, 2], false, (work) => work());
     assertEquals([...scanSegment(await Deno.readFile(backup), "f", 0, SALT).records()].length, 1);
-    assertEquals(systemDisk.list(folder), ["0000000002.log.spare", "0000000003.log", "backup"]);
+    assertEquals(systemDisk.list(directory), ["0000000002.log.spare", "0000000003.log", "backup"]);
     await writer.roll();
-    assertEquals(await Deno.readFile(segmentPath(folder, 4)), new Uint8Array(400));
+    assertEquals(await Deno.readFile(segmentPath(directory, 4)), new Uint8Array(400));
     writer.write([mark]);
     assertEquals(
-      [...scanSegment(await Deno.readFile(segmentPath(folder, 4)), "f", 0, SALT).records()].length,
+      [...scanSegment(await Deno.readFile(segmentPath(directory, 4)), "f", 0, SALT).records()].length,
       1,
     );
     await writer.release([3], false, (work) => work());
     await writer.release([], true, (work) => work());
-    assertEquals(systemDisk.list(folder), ["0000000004.log", "backup"]);
+    assertEquals(systemDisk.list(directory), ["0000000004.log", "backup"]);
     writer.close();
   } finally {
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 });
 
@@ -245,11 +245,11 @@ Deno.test("log: a frame inside a value is not mistaken for a record", () => {
 
 Deno.test("simulated disk: unsynced data may be lost, kept or torn; names need a directory sync", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
-  disk.makeFolder("d");
+  disk.makeDirectory("d");
   const file = disk.open("d/a", "new");
   file.write(new Uint8Array([1, 2, 3, 4]), 0);
   assertEquals(disk.afterPowerLoss(() => 0).paths(), []);
-  disk.syncFolderNow("d");
+  disk.syncDirectoryNow("d");
   assertEquals(disk.afterPowerLoss(() => 0).content("d/a").length, 0);
   assertEquals([...disk.afterPowerLoss(newest).content("d/a")], [1, 2, 3, 4]);
   await file.sync();
@@ -279,7 +279,7 @@ function setFormat(disk: SimDisk, path: string, format: number): void {
 Deno.test("manifest: a directory of another format is refused and left unchanged", async () => {
   const disk = new SimDisk(new TestClock(), seeded(1));
   await (await openOn(disk)).close();
-  setFormat(disk, `${FOLDER}/checkpoint`, 99);
+  setFormat(disk, `${DIRECTORY}/checkpoint`, 99);
   const contents = () => disk.paths().map((each) => [each, disk.content(each)]);
   const before = contents();
   const error = await assertRejects(() => openOn(disk), KvError, "format 99");
@@ -291,7 +291,7 @@ Deno.test("manifest: a directory from before logs could skip LSNs is readable", 
   const before = await openOn(disk);
   await written(before, () => put(before, 1, "a", "1"));
   await before.close();
-  for (const name of ["checkpoint", "checkpoint.copy"]) setFormat(disk, `${FOLDER}/${name}`, 5);
+  for (const name of ["checkpoint", "checkpoint.copy"]) setFormat(disk, `${DIRECTORY}/${name}`, 5);
   const engine = await openOn(disk);
   assertEquals(engine.versionOf(1, "a"), 1);
   await engine.close();
@@ -438,7 +438,7 @@ Deno.test("data file: reads back what was appended, whenever blocks are written 
     const offset = random.below(size);
     const length = Math.min(1 + random.below(20_000), size - offset);
     for (
-      const found of [file.read(offset, length), file.peek(offset, length), file.readAside(offset, length)]
+      const found of [file.read(offset, length), file.peek(offset, length), file.readUncached(offset, length)]
     ) {
       assert(twin.subarray(offset, offset + length).equals(found), `${length} bytes at ${offset} of ${size}`);
     }
@@ -539,7 +539,7 @@ Deno.test("sessions: a held state is not affected by later records", () => {
       lowestUnfinished: sequence,
       outcome: 1,
       requestHash: 1,
-      dueMs: 0,
+      expiresAtMs: 0,
       ...more,
     });
   for (const clientId of [first!, second!]) write(clientId, 1);

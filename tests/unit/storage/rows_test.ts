@@ -53,8 +53,8 @@ Deno.test("rows: a key is another row in each space, and only the databases coun
   const { keys, rows, collections, bytes } = engine.slot(1);
   assertEquals({ keys, rows, collections, bytes }, { keys: 2, rows: 3, collections: 1, bytes: 16 });
   assertEquals([engine.typeOf(1, "k"), engine.typeOf(1, "absent")], [RowType.Hash, RowType.String]);
-  assertEquals(engine.rowInfo(1, 3, "k"), { version: 1, type: RowType.String, dueMs: 70 });
-  assertEquals(engine.dueKeys(0, 100, 70).keys, [{ slot: 1, space: 3, key: "k" }]);
+  assertEquals(engine.rowInfo(1, 3, "k"), { version: 1, type: RowType.String, expiresAtMs: 70 });
+  assertEquals(engine.expiredKeys(0, 100, 70).keys, [{ slot: 1, space: 3, key: "k" }]);
   await written(engine, () => put(engine, 1, "k", "plain"));
   assertEquals([engine.typeOf(1, "k"), engine.slot(1).collections], [RowType.String, 0]);
   await written(engine, () => remove(engine, 1, "k"));
@@ -170,7 +170,7 @@ Deno.test("rows: a quarantine file has every row, and only strings of space 0 lo
   const engine = await openOn(disk);
   await commit(engine, effect("s", "v"), effect("h", "1#r"), effect("2#s", "w", 50));
   engine.append(recordFor(engine, 1, many(effect("16#p", "x"), effect("s"))));
-  await engine.rescue.setAside(1);
+  await engine.rescue.quarantine(1);
   const path = disk.paths().find((each) => each.includes("/aside/"));
   assertNotEquals(path, undefined);
   assertEquals(textOf(disk.content(path!)).trim().split("\n").map((line) => JSON.parse(line)), [

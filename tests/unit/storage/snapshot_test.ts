@@ -356,9 +356,9 @@ Deno.test("quarantine: the file lists committed, uncommitted and unreadable entr
   const disk = newRescueDisk();
   const engine = await withTail(disk);
   put(engine, 5, "another slot", "x");
-  assertEquals(engine.rescue.isAside(SLOT), false);
-  await engine.rescue.setAside(SLOT);
-  assertEquals(engine.rescue.isAside(SLOT), true);
+  assertEquals(engine.rescue.isQuarantined(SLOT), false);
+  await engine.rescue.quarantine(SLOT);
+  assertEquals(engine.rescue.isQuarantined(SLOT), true);
   const path = disk.paths().find((each) => each.includes("/aside/"))!;
   assert(path.endsWith("/aside/slot-3-epoch-1-lsn-4.jsonl"), path);
   const lines = new TextDecoder().decode(disk.content(path)).trim().split("\n").map((line) =>
@@ -372,17 +372,18 @@ Deno.test("quarantine: the file lists committed, uncommitted and unreadable entr
   ]);
   commitAll(engine);
   await written(engine, () => remove(engine, SLOT, "a"));
-  assertEquals(engine.rescue.isAside(SLOT), false, "of the copy as it is now");
+  assertEquals(engine.rescue.isQuarantined(SLOT), false, "of the copy as it is now");
   await engine.close();
 });
 
 Deno.test("quarantine: entries and uncommitted puts keep their expiry, by the wall clock", async () => {
   const disk = newRescueDisk();
   const engine = await openOn(disk);
-  const putUntil = (key: string, dueMs: number) => append(engine, SLOT, { kind: RecordKind.Put, key, dueMs });
+  const putUntil = (key: string, expiresAtMs: number) =>
+    append(engine, SLOT, { kind: RecordKind.Put, key, expiresAtMs });
   await written(engine, () => putUntil("a", 5000));
   putUntil("b", 6000);
-  await engine.rescue.setAside(SLOT, (slotMs) => slotMs + 100);
+  await engine.rescue.quarantine(SLOT, (slotMs) => slotMs + 100);
   const text = new TextDecoder().decode(disk.content(disk.paths().find((each) => each.includes("/aside/"))!));
   assertEquals(text.match(/(?<="expiresMs":)\d+/g), ["5100", "6100"]);
   await engine.close();
@@ -392,12 +393,12 @@ Deno.test("quarantine: a full disk leaves no file that looks complete", async ()
   const disk = newRescueDisk();
   const engine = await withTail(disk);
   disk.faults.capacityBytes = 0;
-  await assertRejects(() => engine.rescue.setAside(SLOT));
-  assertEquals(engine.rescue.isAside(SLOT), false);
+  await assertRejects(() => engine.rescue.quarantine(SLOT));
+  assertEquals(engine.rescue.isQuarantined(SLOT), false);
   disk.faults.capacityBytes = Infinity;
   (disk.clock as TestClock).advance(200);
-  await engine.rescue.setAside(SLOT);
-  assertEquals(engine.rescue.isAside(SLOT), true);
+  await engine.rescue.quarantine(SLOT);
+  assertEquals(engine.rescue.isQuarantined(SLOT), true);
   await engine.close();
 });
 

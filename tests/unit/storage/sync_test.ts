@@ -140,18 +140,18 @@ function keysBeside(hash: number, count: number): string[] {
   return keys;
 }
 
-async function inFolder(test: (folder: string) => Promise<void> | void): Promise<void> {
-  const folder = Deno.makeTempDirSync({ prefix: "kv-disk-" });
+async function inDirectory(test: (directory: string) => Promise<void> | void): Promise<void> {
+  const directory = Deno.makeTempDirSync({ prefix: "kv-disk-" });
   try {
-    await test(folder);
+    await test(directory);
   } finally {
-    Deno.removeSync(folder, { recursive: true });
+    Deno.removeSync(directory, { recursive: true });
   }
 }
 
 Deno.test("system disk: positional reads and writes, and named faults", async () => {
-  await inFolder(async (folder) => {
-    const path = `${folder}/a`;
+  await inDirectory(async (directory) => {
+    const path = `${directory}/a`;
     const file = systemDisk.open(path, "new");
     file.write(new Uint8Array([1, 2, 3, 4]), 0);
     file.write(new Uint8Array([9]), 1);
@@ -164,20 +164,20 @@ Deno.test("system disk: positional reads and writes, and named faults", async ()
     file.close();
     const fault = (call: () => unknown) => assertThrows(call, DiskError).fault;
     assertEquals(fault(() => systemDisk.open(path, "new")), "exists");
-    assertEquals(fault(() => systemDisk.open(`${folder}/b`, "never")), "not-found");
-    assertEquals(fault(() => systemDisk.list(`${folder}/b`)), "not-found");
-    systemDisk.makeFolder(`${folder}/c/d`);
-    systemDisk.renameNow(path, `${folder}/c/e`);
-    systemDisk.syncFolderNow(`${folder}/c`);
-    assertEquals(systemDisk.list(`${folder}/c`), ["d", "e"]);
-    assert(systemDisk.freeBytes(folder) > 0);
+    assertEquals(fault(() => systemDisk.open(`${directory}/b`, "never")), "not-found");
+    assertEquals(fault(() => systemDisk.list(`${directory}/b`)), "not-found");
+    systemDisk.makeDirectory(`${directory}/c/d`);
+    systemDisk.renameNow(path, `${directory}/c/e`);
+    systemDisk.syncDirectoryNow(`${directory}/c`);
+    assertEquals(systemDisk.list(`${directory}/c`), ["d", "e"]);
+    assert(systemDisk.freeBytes(directory) > 0);
     const warnings: string[] = [];
-    const lock = () => systemDisk.lock(folder, (message) => warnings.push(message));
+    const lock = () => systemDisk.lock(directory, (message) => warnings.push(message));
     const release = lock();
     assertEquals(fault(lock), "locked");
     release();
     lock()();
-    assertEquals([warnings.length, systemDisk.exists(`${folder}/lock`)], [0, false]);
+    assertEquals([warnings.length, systemDisk.exists(`${directory}/lock`)], [0, false]);
     // A file system that cannot lock directories.
     const { tryLockSync } = Deno.FsFile.prototype;
     Deno.FsFile.prototype.tryLockSync = function (exclusive) {
@@ -196,8 +196,8 @@ Deno.test("system disk: positional reads and writes, and named faults", async ()
 });
 
 Deno.test("system disk: a large file disappears at once, and its space is freed gradually", async () => {
-  await inFolder(async (folder) => {
-    const path = `${folder}/large`;
+  await inDirectory(async (directory) => {
+    const path = `${directory}/large`;
     const file = systemDisk.open(path, "new");
     const sizeBytes = 20 << 20;
     file.truncate(sizeBytes);
@@ -209,8 +209,8 @@ Deno.test("system disk: a large file disappears at once, and its space is freed 
 });
 
 Deno.test("system disk: a large file that got a hard link meanwhile keeps its content", async () => {
-  await inFolder(async (folder) => {
-    const [path, backup] = [`${folder}/large`, `${folder}/backup`];
+  await inDirectory(async (directory) => {
+    const [path, backup] = [`${directory}/large`, `${directory}/backup`];
     systemDisk.open(path, "new").truncate(20 << 20);
     const { removeSync } = Deno;
     Deno.removeSync = (name) => {
@@ -232,8 +232,8 @@ Deno.test("system disk: a large file that got a hard link meanwhile keeps its co
 });
 
 Deno.test("system disk: running out of file descriptors is a distinct fault", async () => {
-  await inFolder((folder) => {
-    const file = systemDisk.open(`${folder}/a`, "new");
+  await inDirectory((directory) => {
+    const file = systemDisk.open(`${directory}/a`, "new");
     const { openSync } = Deno;
     const { readSync } = Deno.FsFile.prototype;
     Deno.openSync = () => {
@@ -245,7 +245,7 @@ Deno.test("system disk: running out of file descriptors is a distinct fault", as
     };
     try {
       for (
-        const call of [() => systemDisk.open(`${folder}/b`, "new"), () => file.read(new Uint8Array(1), 0)]
+        const call of [() => systemDisk.open(`${directory}/b`, "new"), () => file.read(new Uint8Array(1), 0)]
       ) {
         assertEquals(assertThrows(call, DiskError).fault, "busy");
       }
@@ -258,7 +258,7 @@ Deno.test("system disk: running out of file descriptors is a distinct fault", as
 });
 
 Deno.test("system disk: the engine persists its data and locks its directory", async () => {
-  await inFolder(async (folder) => {
+  await inDirectory(async (directory) => {
     const open = () =>
       Engine.open({
         ...{
@@ -266,14 +266,14 @@ Deno.test("system disk: the engine persists its data and locks its directory", a
           random: systemRandom,
           disk: systemDisk,
           log: () => {},
-          folder: `${folder}/node`,
+          directory: `${directory}/node`,
         },
         ...{ clusterId: "c", settings: { ...SETTINGS, levels: 2 } },
       });
     const engine = await open();
     await written(engine, () => put(engine, 1, "key", "value"));
     await assertRejects(open, KvError, "in use by another process");
-    assertEquals(systemDisk.exists(`${folder}/node/lock`), false, "nothing to delete as stale");
+    assertEquals(systemDisk.exists(`${directory}/node/lock`), false, "nothing to delete as stale");
     await engine.close();
     const again = await open();
     assert(again.incarnation > engine.incarnation);

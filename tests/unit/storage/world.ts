@@ -76,7 +76,7 @@ export function seeded(seed: number): Random {
 }
 
 export const SETTINGS = { msn: 13, hash: "fnv1a32", levels: 1 } as const;
-export const FOLDER = "node";
+export const DIRECTORY = "node";
 
 /** Small, so that short runs roll segments, and only what the test asks for makes a checkpoint. */
 const LIMITS: Partial<EngineLimits> = {
@@ -106,7 +106,7 @@ export function openOn(
     random: disk.random,
     disk,
     log: (level, message, fields = {}) => lines.push({ level, message, fields }),
-    folder: FOLDER,
+    directory: DIRECTORY,
     clusterId: "cluster",
     settings: SETTINGS,
     limits: { ...LIMITS, ...limits },
@@ -115,7 +115,7 @@ export function openOn(
 
 /** Where the log ends in the segment. Zeros follow: see `LogWriter`. */
 export function logEnd(disk: SimDisk, path: string): number {
-  const { salt } = JSON.parse(textOf(disk.content(`${FOLDER}/identity.json`)));
+  const { salt } = JSON.parse(textOf(disk.content(`${DIRECTORY}/identity.json`)));
   const { start, end } = scanSegment(disk.content(path), path, 0, salt);
   return end - start;
 }
@@ -134,7 +134,7 @@ export function recordFor(engine: Engine, slot: number, fields: Partial<LogRecor
     sequence: 0,
     lowestUnfinished: 0,
     requestHash: 0,
-    dueMs: 0,
+    expiresAtMs: 0,
   };
   const place = { slot, epoch: Math.max(1, lastEpoch), lsn: lastLsn + 1, key, hash: fnv1a32Binary(key) };
   return { ...none, ...place, outcome: 0, ...fields };
@@ -294,7 +294,7 @@ export class MemoryDisk implements Disk {
     return false;
   }
 
-  makeFolder(): void {}
+  makeDirectory(): void {}
 
   async rename(from: string, to: string): Promise<void> {
     this.renameNow(from, to);
@@ -311,9 +311,9 @@ export class MemoryDisk implements Disk {
     this.files.delete(path);
   }
 
-  async syncFolder(): Promise<void> {}
+  async syncDirectory(): Promise<void> {}
 
-  syncFolderNow(): void {}
+  syncDirectoryNow(): void {}
 
   lock(path: string): () => void {
     if (this.#locks.has(path)) throw new DiskError("locked", path, "another process holds the lock");
@@ -334,7 +334,7 @@ export class MemoryDisk implements Disk {
 /** The same record as a plain object, for one that differs in something. */
 export function fieldsOf(record: LogRecord): LogRecord {
   const { kind, slot, epoch, lsn, key, hash, value } = record;
-  const { clientId, sequence, lowestUnfinished, outcome, requestHash, dueMs } = record;
+  const { clientId, sequence, lowestUnfinished, outcome, requestHash, expiresAtMs } = record;
   return {
     kind,
     slot,
@@ -348,6 +348,6 @@ export function fieldsOf(record: LogRecord): LogRecord {
     lowestUnfinished,
     outcome,
     requestHash,
-    dueMs,
+    expiresAtMs,
   };
 }

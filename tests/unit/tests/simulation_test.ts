@@ -86,7 +86,7 @@ const EMPTY: LogView = {
   durableLsn: 0,
   committedLsn: 0,
   digest: 0,
-  blurredThroughLsn: 0,
+  fuzzyThroughLsn: 0,
   damage: undefined,
   tail: [],
 };
@@ -127,7 +127,7 @@ Deno.test("invariants: a replica of a later lineage that a power loss rolls back
     lowestUnfinished: 0,
     outcome: 1,
     requestHash: 0,
-    dueMs: 0,
+    expiresAtMs: 0,
   };
   look(1, { ...EMPTY, lastLsn: record.lsn, lastEpoch: 1, busy: "it is being salvaged", tail: [record] });
   look(2, EMPTY);

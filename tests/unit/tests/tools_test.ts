@@ -133,17 +133,17 @@ async function run(script: string, args: readonly string[], env: Record<string, 
   return { code, out: new TextDecoder().decode(stdout), err: new TextDecoder().decode(stderr) };
 }
 
-async function inFolder(test: (folder: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir();
+async function inDirectory(test: (directory: string) => Promise<void>): Promise<void> {
+  const directory = await Deno.makeTempDir();
   try {
-    await test(folder);
+    await test(directory);
   } finally {
-    await Deno.remove(folder, { recursive: true });
+    await Deno.remove(directory, { recursive: true });
   }
 }
 
 Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not the 1 of a missing key", () =>
-  inFolder(async (folder) => {
+  inDirectory(async (directory) => {
     let requests = 0;
     await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, () => {
       requests++;
@@ -156,7 +156,7 @@ Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not t
       ...Object.fromEntries(urls.map((name) => [name, `http://${address}/`])),
       NO_PROXY: "",
       no_proxy: "",
-      DENO_DIR: folder,
+      DENO_DIR: directory,
       KV_DENO: Deno.execPath(),
     };
     const { code, out, err } = await run("kv", ["master", "--addr", "127.0.0.1:", "--zk", address], env);
@@ -166,10 +166,10 @@ Deno.test("scripts/kv: a library that cannot be fetched gives exit code 6, not t
   }));
 
 Deno.test("scripts/deno: KV_DENO must name a Deno that is new enough", () =>
-  inFolder(async (folder) => {
-    const old = `${folder}/deno`;
+  inDirectory(async (directory) => {
+    const old = `${directory}/deno`;
     await Deno.writeTextFile(old, "#!/bin/sh\necho 2.8.3 /bin/true\n", { mode: 0o755 });
-    for (const program of [old, "/bin/true", `${folder}/none`]) {
+    for (const program of [old, "/bin/true", `${directory}/none`]) {
       const { code, err } = await run("deno", ["--version"], { KV_DENO: program });
       assertEquals(
         [code, err.includes(`KV_DENO is "${program}", which is no Deno 2.9 or newer`)],
@@ -181,17 +181,17 @@ Deno.test("scripts/deno: KV_DENO must name a Deno that is new enough", () =>
   }));
 
 Deno.test("scripts/zk stop: says when there is nothing to stop", () =>
-  inFolder(async (folder) => {
-    const { code, out } = await run("zk", ["stop", "--dir", folder], { KV_DENO: Deno.execPath() });
+  inDirectory(async (directory) => {
+    const { code, out } = await run("zk", ["stop", "--dir", directory], { KV_DENO: Deno.execPath() });
     assertEquals([code, out], [
       3,
-      `no ensemble in ${folder}: pass the --dir that it was started with\n`,
+      `no ensemble in ${directory}: pass the --dir that it was started with\n`,
     ]);
   }));
 
 Deno.test("scripts/config.ts writes what stands in cfg.yaml", () =>
-  inFolder(async (folder) => {
-    const path = `${folder}/cfg.yaml`;
+  inDirectory(async (directory) => {
+    const path = `${directory}/cfg.yaml`;
     const args = ["run", "--quiet", `--allow-write=${path}`, `${SCRIPTS}/config.ts`, path];
     assertEquals((await run("deno", args, { KV_DENO: Deno.execPath() })).code, 0);
     assertEquals(await Deno.readTextFile(path), await Deno.readTextFile(`${SCRIPTS}/../cfg.yaml`));

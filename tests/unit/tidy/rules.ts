@@ -70,8 +70,8 @@ const WORLDLY = /^core\/(platform|rpc)\/|^core\/coordination\/zookeeper/;
 const PURE_MODULES = new Set(["node:buffer", "node:zlib"]);
 
 /** The key of {@link ALLOWED} that a file belongs to; undefined for tests and scripts. */
-export function folderOf(path: string): string | undefined {
-  return Object.keys(ALLOWED).find((folder) => path === folder || path.startsWith(`${folder}/`));
+export function directoryOf(path: string): string | undefined {
+  return Object.keys(ALLOWED).find((directory) => path === directory || path.startsWith(`${directory}/`));
 }
 
 /** The file that a relative import leads to; undefined for packages. */
@@ -81,14 +81,14 @@ export function targetOf(path: string, specifier: string): string | undefined {
 }
 
 export function forbiddenImports({ path, imports }: Source): string[] {
-  const folder = folderOf(path);
-  if (folder === undefined) return [];
+  const directory = directoryOf(path);
+  if (directory === undefined) return [];
   return imports.flatMap(({ specifier, line }) => {
     const target = targetOf(path, specifier);
     if (target === undefined) return [];
-    const to = folderOf(target) ?? target;
-    if (to === folder || ALLOWED[folder]!.includes(to)) return [];
-    return [`${path}:${line} imports ${specifier}: ${folder} may not import from ${to}`];
+    const to = directoryOf(target) ?? target;
+    if (to === directory || ALLOWED[directory]!.includes(to)) return [];
+    return [`${path}:${line} imports ${specifier}: ${directory} may not import from ${to}`];
   });
 }
 
@@ -167,8 +167,8 @@ export function outsideMentions(path: string, text: string, exists: (path: strin
     const home = /(?<![\w.$}/-])\/(home|root|work|Users)\/[\w.-]+/.exec(line)?.[0];
     if (home !== undefined) complaints.push(`${place} ${home}: a path of one machine`);
     for (const [document] of line.matchAll(/[\w./-]*\w\.md\b/g)) {
-      const folder = path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : ".";
-      if (!exists(document) && !exists(`${folder}/${document}`)) {
+      const directory = path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : ".";
+      if (!exists(document) && !exists(`${directory}/${document}`)) {
         complaints.push(`${place} ${document}: the project has no such document`);
       }
     }

@@ -21,7 +21,7 @@ import { readSource, type Source } from "./source.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
 
-const FOLDERS = new Set(["commands", "core", "proto", "scripts", "tests"]);
+const DIRECTORIES = new Set(["commands", "core", "proto", "scripts", "tests"]);
 const FILES = new Set([
   "LICENSE",
   "README.md",
@@ -37,9 +37,9 @@ const IGNORED = new Set(
   Deno.readTextFileSync(new URL(".gitignore", ROOT)).split("\n").map((line) => line.replaceAll("/", "")),
 );
 
-function* filesBelow(folder: string): Generator<string> {
-  for (const { name, isDirectory } of Deno.readDirSync(new URL(`${folder}/`, ROOT))) {
-    const path = `${folder}/${name}`;
+function* filesBelow(directory: string): Generator<string> {
+  for (const { name, isDirectory } of Deno.readDirSync(new URL(`${directory}/`, ROOT))) {
+    const path = `${directory}/${name}`;
     if (isDirectory) yield* filesBelow(path);
     else yield path;
   }
@@ -57,7 +57,9 @@ function exists(path: string): boolean {
   }
 }
 
-const OURS = [...FOLDERS].flatMap((folder) => [...filesBelow(folder)]).concat([...FILES].filter(exists))
+const OURS = [...DIRECTORIES].flatMap((directory) => [...filesBelow(directory)]).concat(
+  [...FILES].filter(exists),
+)
   .filter((path) => !/^(proto\/(gen|google|grpc)|core\/client\/gen)\//.test(path)).sort();
 const SOURCES = OURS.filter((path) => path.endsWith(".ts")).map((path) => readSource(path, read(path)));
 
@@ -89,16 +91,16 @@ Deno.test("tidy: the table of allowed imports has no cycle", () => {
     for (const next of ALLOWED[from] ?? []) if (!seen.has(next)) reached(next, seen.add(next));
     return seen;
   };
-  for (const folder of Object.keys(ALLOWED)) {
-    assertEquals(reached(folder, new Set()).has(folder), false, folder);
+  for (const directory of Object.keys(ALLOWED)) {
+    assertEquals(reached(directory, new Set()).has(directory), false, directory);
   }
 });
 
 Deno.test("tidy: every directory of core is in the table of allowed imports", () => {
-  const folders = [...Deno.readDirSync(new URL("core/", ROOT))].filter(({ isDirectory }) => isDirectory);
+  const directories = [...Deno.readDirSync(new URL("core/", ROOT))].filter(({ isDirectory }) => isDirectory);
   check(
-    "folders of core",
-    folders.map(({ name }) => `core/${name}`).filter((folder) => !(folder in ALLOWED)),
+    "directories of core",
+    directories.map(({ name }) => `core/${name}`).filter((directory) => !(directory in ALLOWED)),
   );
 });
 
@@ -177,7 +179,7 @@ Deno.test("tidy: exported functions and classes of core have docstrings", () => 
 
 Deno.test("tidy: the top level has only what is agreed", () => {
   const strange = [...Deno.readDirSync(ROOT)].filter(({ name, isDirectory }) =>
-    !name.startsWith(".") && !IGNORED.has(name) && !(isDirectory ? FOLDERS : FILES).has(name)
+    !name.startsWith(".") && !IGNORED.has(name) && !(isDirectory ? DIRECTORIES : FILES).has(name)
   );
   check("top level", strange.map(({ name }) => name));
 });

@@ -284,7 +284,7 @@ story("a TTL goes by the grantor's clock, which must not expire a key that is aw
   await bench.settle();
   assertEquals(b.txn.mayExpire(rowName(0, b1)), false);
   await bench.pass(20);
-  const ttlMs = b.owner.ttlMs(b.engine.dueMsOf(B, b1));
+  const ttlMs = b.owner.ttlMs(b.engine.expiresAtMsOf(B, b1));
   assert(ttlMs >= 980 && ttlMs < 1100, `${ttlMs}`);
 });
 

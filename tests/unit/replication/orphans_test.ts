@@ -9,7 +9,7 @@ import { defaultConfig } from "../../../core/platform/config.ts";
 import { known } from "../../../core/platform/assert.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Log } from "../../../core/platform/ports.ts";
-import { whyKept } from "../../../core/replication/leftovers.ts";
+import { whyKept } from "../../../core/replication/orphans.ts";
 import { Uncommitted } from "../../../core/replication/pending.ts";
 import { SlotOwner } from "../../../core/replication/slot_owner.ts";
 import type { NodeRef, Ring, RingNode } from "../../../core/ring/ring.ts";
@@ -46,7 +46,7 @@ async function owning(lineage = 0) {
     ...bounds,
     leases: NO_LEASES,
     recent,
-    recentOfCopied: recent,
+    recentOfSnapshots: recent,
     ...unheard(clock),
   };
   for (const epoch of [2, 2, 3]) {
@@ -67,7 +67,7 @@ async function owning(lineage = 0) {
       lowestUnfinished: 0,
       outcome: 0,
       requestHash: 0,
-      dueMs: 0,
+      expiresAtMs: 0,
     });
   }
   const owner = new SlotOwner(parts, SLOT, 4, lineage);
@@ -76,7 +76,7 @@ async function owning(lineage = 0) {
   adopt(ISR_SEQ, []);
   await nextGroup(engine);
   owner.advance();
-  assert(owner.canAnswer);
+  assert(owner.canServe);
   return { engine, owner, adopt, self };
 }
 
@@ -290,9 +290,9 @@ Deno.test("orphans: an owner names the replicas that may be deleted; a request f
     aside: false,
   });
   const request = { from: A.ref, to: B.ref, copies: [copy(1), copy(2, true), copy(3)] };
-  assertEquals(b.copies.leftovers.answer(request), { slots: [1, 3] });
+  assertEquals(b.copies.orphans.answer(request), { slots: [1, 3] });
   const to = { ...B.ref, incarnation: 9 };
-  assertThrows(() => b.copies.leftovers.answer({ ...request, to }), KvError, "meant for");
+  assertThrows(() => b.copies.orphans.answer({ ...request, to }), KvError, "meant for");
   for (const { copies } of [a, b]) copies.stop();
 });
 
@@ -300,7 +300,7 @@ Deno.test("orphans: a node that has left deletes its replicas at once, and does 
   const { world, a, b, held } = await two();
   const left = ring(1, { nodes: [B] });
   a.rings.offer(left);
-  const settled = a.copies.leftovers.settle(3000);
+  const settled = a.copies.orphans.settle(3000);
   await world.runMs(1000);
   assertEquals(held().length, SETTINGS.msn);
   b.rings.offer(left);
@@ -309,7 +309,7 @@ Deno.test("orphans: a node that has left deletes its replicas at once, and does 
   const again = await two();
   again.a.rings.offer(left);
   const startMs = again.world.scheduler.nowMs;
-  await again.world.run(again.a.copies.leftovers.settle(3000));
+  await again.world.run(again.a.copies.orphans.settle(3000));
   assert(again.world.scheduler.nowMs - startMs < 3500);
   assertEquals(again.held().length, SETTINGS.msn);
   for (const { copies } of [a, b, again.a, again.b]) copies.stop();
@@ -320,7 +320,7 @@ Deno.test("orphans: a node that has left keeps the replicas that others still ne
   const { ref } = nodeAt("s", 0);
   const left = ring(1, { nodes: [B], standbys: [{ ref, address: "s:1", leaving: false }] });
   for (const { rings } of [a, b]) rings.offer(left);
-  await world.run(a.copies.leftovers.settle(3000));
+  await world.run(a.copies.orphans.settle(3000));
   assertEquals(held().length, SETTINGS.msn);
   const said = `replicas stay in the directory, because their owners still need them or did not reply 0..${
     SETTINGS.msn - 1

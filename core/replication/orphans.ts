@@ -27,7 +27,7 @@ const ASK_AGAIN_MS = 200;
 /** Each costs an fsync, and the time to remove its keys from memory. */
 const DELETED_PER_SCAN_MAX = 32;
 
-interface LeftoversParts extends Pick<World, "clock" | "log" | "transport"> {
+interface OrphansParts extends Pick<World, "clock" | "log" | "transport"> {
   readonly self: NodeRef;
   readonly engine: Engine;
   readonly ownership: Ownership;
@@ -35,7 +35,7 @@ interface LeftoversParts extends Pick<World, "clock" | "log" | "transport"> {
 }
 
 /** An orphaned replica, with the slot's owner and the ring entry that orphans it. */
-interface Leftover {
+interface Orphan {
   readonly slot: number;
   readonly owner: NodeRef;
   readonly entry: SlotEntry;
@@ -45,7 +45,7 @@ interface Leftover {
  * Deletes replicas of slots that this node neither owns nor should follow, once each slot's owner has agreed. As an
  * owner, it answers the same request from other nodes.
  */
-export class Leftovers {
+export class Orphans {
   readonly #cancel: Cancel;
   /**
    * The ring entries of the orphans that the last scan found, by slot. The owner is asked when two scans in a row
@@ -55,7 +55,7 @@ export class Leftovers {
   #busy = false;
   #stopped = false;
 
-  constructor(private readonly parts: LeftoversParts) {
+  constructor(private readonly parts: OrphansParts) {
     this.#cancel = parts.clock.every(SCAN_PERIOD_MS, () => void this.#scan());
   }
 
@@ -118,7 +118,7 @@ export class Leftovers {
     if (lasting.length > 0) await this.#deleteAgreed(ring, lasting);
   }
 
-  #found(ring: Ring): Leftover[] {
+  #found(ring: Ring): Orphan[] {
     const { self, engine } = this.parts;
     const placement = placementOf(ring);
     return ring.slots.flatMap((entry, slot) => {
@@ -128,12 +128,12 @@ export class Leftovers {
     });
   }
 
-  async #deleteAgreed(ring: Ring, leftovers: readonly Leftover[]): Promise<void> {
+  async #deleteAgreed(ring: Ring, orphans: readonly Orphan[]): Promise<void> {
     if (this.#busy) return;
     this.#busy = true;
     try {
-      for (const { slot, entry } of leftovers) this.parts.replica.setAsideIfAhead(slot, entry);
-      const byOwner = Map.groupBy(leftovers, ({ owner }) => keyOf(owner));
+      for (const { slot, entry } of orphans) this.parts.replica.quarantineIfAhead(slot, entry);
+      const byOwner = Map.groupBy(orphans, ({ owner }) => keyOf(owner));
       const agreed = await Promise.all([...byOwner.values()].map((each) => this.#ask(ring, each)));
       await this.#delete(ring, agreed.flat().slice(0, DELETED_PER_SCAN_MAX));
     } catch (error) {
@@ -143,18 +143,18 @@ export class Leftovers {
   }
 
   /** Asks the owner of these slots, and returns the replicas that may be deleted. */
-  async #ask(ring: Ring, leftovers: readonly Leftover[]): Promise<readonly Leftover[]> {
+  async #ask(ring: Ring, orphans: readonly Orphan[]): Promise<readonly Orphan[]> {
     const { self, transport, replica, engine, log } = this.parts;
-    const to = leftovers[0]!.owner;
+    const to = orphans[0]!.owner;
     const address = addressOf(ring, to);
     if (address === undefined) return [];
-    const copies = leftovers.map(({ slot, entry: { epoch, isrSeq } }): OldCopy => (
-      { position: replica.offer(slot, epoch), isrSeq, aside: engine.rescue.isAside(slot) }
+    const copies = orphans.map(({ slot, entry: { epoch, isrSeq } }): OldCopy => (
+      { position: replica.offer(slot, epoch), isrSeq, aside: engine.rescue.isQuarantined(slot) }
     ));
     const request = { from: self, to, copies };
     try {
       const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
-      return leftovers.filter(({ slot }) => slots.includes(slot));
+      return orphans.filter(({ slot }) => slots.includes(slot));
     } catch (error) {
       const fields = { node: to.id, error: messageOf(error) };
       log("debug", "an owner did not reply whether replicas may be deleted", fields);
@@ -163,7 +163,7 @@ export class Leftovers {
   }
 
   /** A newer ring voids the agreement; the next scan starts over. */
-  async #delete(asked: Ring, agreed: readonly Leftover[]): Promise<void> {
+  async #delete(asked: Ring, agreed: readonly Orphan[]): Promise<void> {
     const { engine, replica, ownership } = this.parts;
     if (this.#stopped || ownership.ring !== asked) return;
     let keys = 0;
@@ -208,7 +208,7 @@ export function whyKept(
 ): string | undefined {
   const lastLsn = position?.runLsns.at(-1);
   if (position === undefined || lastLsn === undefined) return "the request lacks its position";
-  if (owner?.epoch !== position.epoch || !owner.canAnswer) return "the slot is not served here in that epoch";
+  if (owner?.epoch !== position.epoch || !owner.canServe) return "the slot is not served here in that epoch";
   const { inSync } = owner;
   if (inSync.isrSeq !== isrSeq) return "the ring is another one here";
   if (inSync.followers.some(({ ref }) => ref.id === id)) return "it is in sync, or is to be";

@@ -4,17 +4,17 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
 import { openClient } from "./harness/load.ts";
-import { eventually, TempFolder } from "./harness/process.ts";
+import { eventually, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = 1000;
 
 Deno.test("a copy of a data node's directory is refused while the original runs, and nothing is lost", async () => {
-  await using folder = await TempFolder.make();
-  await using ensemble = await Ensemble.start(folder.path, 1);
+  await using directory = await TempDirectory.make();
+  await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({
     zk: ensemble.addresses,
-    folder: folder.path,
+    directory: directory.path,
     masters: 1,
     data: 2,
   });
@@ -25,7 +25,7 @@ Deno.test("a copy of a data node's directory is refused while the original runs,
 
   original.process.signal("SIGTERM");
   await original.process.ended();
-  cpSync(original.folder!, `${folder.path}/copy`, { recursive: true });
+  cpSync(original.directory!, `${directory.path}/copy`, { recursive: true });
   await cluster.restart(original);
   await client.putMany(keys.map((key) => [key, "after"]));
   await using copy = cluster.spawnData("copy");
