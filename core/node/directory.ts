@@ -23,7 +23,7 @@ export function readIdentity(
   const log = (): void => {};
   const unlock = lockDirectory(disk, directory, log);
   try {
-    const options = { clock, disk, random, log, directory: directory, clusterId: undefined, settings };
+    const options = { clock, disk, random, log, directory, clusterId: undefined, settings };
     const { identity } = openIdentity(options);
     if (identity.incarnation > 0) return identity;
     refuseForeignFiles(disk, directory);

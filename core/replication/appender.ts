@@ -252,7 +252,7 @@ export class Appender {
       lowestUnfinished: this.#retries.lowestKept(request),
       outcome,
       requestHash: hash,
-      expiresAtMs: expiresAtMs,
+      expiresAtMs,
     };
   }
 

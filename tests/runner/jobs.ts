@@ -61,7 +61,7 @@ export function stages(): Stage[] {
     stage("zookeeper", "default", "tests/zookeeper", testFiles("tests/zookeeper", "servers")),
     stage("build", "default", "scripts/build packed", [BUILD]),
     stage("e2e", "default", "tests/e2e against bin/kv", e2e.map((job) => ({ ...job, needsBuild: true }))),
-    stage("all-types", "long", "deno check, with the tests", [command("all files", ...check)]),
+    stage("all-types", "long", "deno check, with the tests", [command("all files", ...check, "**/*.ts")]),
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
     stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),
     stage("all-transfers", "long", "the other transfer tables", tables.slice(2)),

@@ -200,6 +200,7 @@ export class MasterWorld {
       network,
       ensemble,
       trace: () => {},
+      isTraced: false,
       count: () => {},
       violated,
       dying: () => {},

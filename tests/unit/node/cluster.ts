@@ -2,12 +2,13 @@
 
 import type { DataNode } from "../../../core/node/data_node.ts";
 import type { Config } from "../../../core/platform/config.ts";
+import type { EngineLimits } from "../../../core/storage/options.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { Stage } from "../../sim/stories/stage.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
 
-export async function cluster(config: Partial<Config> = {}) {
+export async function cluster(config: Partial<Config & EngineLimits> = {}) {
   const script = () => Promise.resolve();
   const stage = new Stage({ name: "node", about: "", masters: 1, dataNodes: 2, standbys: 1, config, script });
   stage.start(...stage.cluster.names);

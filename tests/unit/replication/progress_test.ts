@@ -30,7 +30,7 @@ const OWNER: Owner = {
   awaitedMs: -1,
   ...{ slot: 0, epoch: 3, lineage: 0, state: "serving", lastLsn: 0, committedLsn: 0, writtenLsn: 0 },
   ...{ epochAt: () => undefined, recordAt: () => undefined },
-  ...{ promised: () => {}, released: () => {}, answer: () => {}, advance: () => {} },
+  ...{ leaseRenewed: () => {}, released: () => {}, answer: () => {}, advance: () => {} },
 };
 
 function entry(isrSeq: number, ...isr: NodeRef[]): SlotEntry {

@@ -177,7 +177,7 @@ Deno.test("while older servers are in the cluster, commands are refused at once"
   const { connect, newRouter, run, transport } = await world();
   const atLevel2: Transport = {
     call: (...what) => transport.call(...what),
-    listen: (...what) => transport.listen(...what),
+    listen: (address, bind) => transport.listen(address, bind),
     close: () => {},
     stream: (to, method, replies) =>
       transport.stream(to, method, {
