@@ -1,5 +1,14 @@
 // Generated from core/client/package.ts by "scripts/build gen". Do not edit.
 "use strict";
+const lendsRequire = (() => {
+  try {
+    require("node:process");
+    return false;
+  } catch {
+    globalThis.require = (name) => process.getBuiltinModule(name);
+    return true;
+  }
+})();
 var __create = Object.create;
 var __defProp = Object.defineProperty;
 var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
@@ -47,7 +56,7 @@ var KvError = class extends Error {
 };
 var UnreachableError = class extends KvError {
   name = "UnreachableError";
-  /** Why there is nobody at the address, such as "connection refused". Then nothing was sent. Otherwise undefined. */
+  /** Set if no server is at the address, with a reason such as "connection refused". Then nothing was sent. */
   absence;
   constructor(message, options = {}) {
     super("unreachable", message, {}, options);
@@ -125,75 +134,6 @@ function deferred() {
   };
 }
 
-// core/client/bulk.ts
-var BATCH_KEYS = 256;
-var ABORT_GRACE_MS = 500;
-var PartialFailure = class extends KvError {
-  count;
-  failure;
-  constructor(count2, failure, message) {
-    super("outcome-unknown", message, failure.fields, {
-      cause: failure
-    }), this.count = count2, this.failure = failure;
-  }
-};
-var Tally = class {
-  applied = 0;
-  #unknown = 0;
-  /** Waits for all writes, and then rejects if one of them failed. */
-  async add(writes) {
-    for (const each of await Promise.allSettled(writes)) {
-      if (each.status === "rejected") {
-        if (each.reason instanceof KvError && each.reason.code === "outcome-unknown") this.#unknown++;
-      } else if (each.value.outcome !== "not-found" && each.value.outcome !== "condition-failed") {
-        this.applied++;
-      }
-    }
-    return await Promise.all(writes);
-  }
-  /** The error of the whole call. It stays as it is only if the call had no effect. */
-  failure(error, verb) {
-    if (!(error instanceof KvError) || this.applied + this.#unknown === 0) return error;
-    const keys = `${this.applied} ${this.applied === 1 ? "key" : "keys"}`;
-    const more = this.#unknown === 0 ? "" : ` and possibly ${this.#unknown} more`;
-    return new PartialFailure(this.applied, error, `stopped after ${verb} ${keys}${more}: ${error.message}`);
-  }
-};
-async function putAll(writes) {
-  const tally = new Tally();
-  try {
-    return await tally.add(writes);
-  } catch (error) {
-    throw tally.failure(error, "writing");
-  }
-}
-async function deleteAll(entries, deleteKey, clock, signal) {
-  const tally = new Tally();
-  const inFlight = new AbortController();
-  let cancelGrace = () => {
-  };
-  const unsubscribe = onAbort(signal, () => {
-    cancelGrace = clock.after(ABORT_GRACE_MS, () => inFlight.abort());
-  });
-  const batch = [];
-  const flush = () => {
-    signal.throwIfAborted();
-    return tally.add(batch.splice(0).map((key) => deleteKey(key, inFlight.signal)));
-  };
-  try {
-    for await (const { key } of entries) {
-      if (batch.push(key) === BATCH_KEYS) await flush();
-    }
-    await flush();
-    return tally.applied;
-  } catch (error) {
-    throw tally.failure(error, "deleting");
-  } finally {
-    unsubscribe();
-    cancelGrace();
-  }
-}
-
 // core/platform/assert.ts
 var Bug = class extends Error {
   name = "Bug";
@@ -211,215 +151,83 @@ function end(message) {
   throw bug;
 }
 
-// core/platform/number_map.ts
-var CELLS_MIN = 8;
-var NumberMap = class {
-  /** Pairs of a key and its value, which is undefined in a free cell. A power of two of them, at most half taken. */
-  #cells = new Array(2 * CELLS_MIN).fill(void 0);
-  #size = 0;
-  get size() {
-    return this.#size;
+// core/platform/bytes.ts
+var BYTE_BY_BYTE_MAX = 64;
+var ASCII_MAX = 127;
+function readBinary(bytes, from = 0, to = bytes.length) {
+  if (from === to) return "";
+  if (to - from > BYTE_BY_BYTE_MAX) {
+    return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
-  get(key) {
-    return this.#cells[this.#find(key) + 1];
-  }
-  set(key, value) {
-    const cells = this.#cells;
-    const at = this.#find(key);
-    if (cells[at + 1] === void 0) this.#size++;
-    cells[at] = key;
-    cells[at + 1] = value;
-    if (4 * this.#size > cells.length) this.#grow();
-  }
-  /** Takes the entry out, and returns its value. Later entries close the gap (Knuth, TAOCP vol. 3, 6.4, algorithm R). */
-  take(key) {
-    const cells = this.#cells;
-    const mask = cells.length - 1;
-    let gap = this.#find(key);
-    const value = cells[gap + 1];
-    if (value === void 0) return void 0;
-    for (let at = gap + 2 & mask; cells[at + 1] !== void 0; at = at + 2 & mask) {
-      if ((at - firstCell(cells[at], mask) & mask) < (at - gap & mask)) continue;
-      cells[gap] = cells[at];
-      cells[gap + 1] = cells[at + 1];
-      gap = at;
-    }
-    cells[gap + 1] = void 0;
-    this.#size--;
-    return value;
-  }
-  /** The entries as they are now, in the order of their keys. */
-  entries() {
-    return this.#unordered().sort((a, b) => a[0] - b[0]);
-  }
-  /** Their values. */
-  values() {
-    return this.entries().map((entry) => entry[1]);
-  }
-  /** The cell of the key, or the free one where it belongs. */
-  #find(key) {
-    const cells = this.#cells;
-    const mask = cells.length - 1;
-    let at = firstCell(key, mask);
-    while (cells[at + 1] !== void 0 && cells[at] !== key) at = at + 2 & mask;
-    return at;
-  }
-  #unordered() {
-    const cells = this.#cells;
-    const entries = [];
-    for (let at = 0; entries.length < this.#size; at += 2) {
-      if (cells[at + 1] !== void 0) entries.push([
-        cells[at],
-        cells[at + 1]
-      ]);
-    }
-    return entries;
-  }
-  #grow() {
-    const entries = this.#unordered();
-    this.#cells = new Array(2 * this.#cells.length).fill(void 0);
-    this.#size = 0;
-    for (const [key, value] of entries) this.set(key, value);
-  }
-};
-function firstCell(key, mask) {
-  const mixed = Math.imul(key, 2654435761);
-  return (mixed ^ mixed >>> 15) << 1 & mask;
+  const codes = new Array(to - from);
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
+  return String.fromCharCode.apply(null, codes);
 }
-
-// core/platform/text.ts
-var EXCERPT_CHARACTERS = 80;
-var strict = new TextDecoder("utf-8", {
-  fatal: true,
-  ignoreBOM: true
-});
-function utf8(bytes) {
-  try {
-    return strict.decode(bytes);
-  } catch {
-    return void 0;
-  }
+function writeBinary(text, into, at) {
+  for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
 }
-var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
-var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
-function printable(text, kept = "") {
-  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
-}
-function excerpt(text) {
-  const at = text.lastIndexOf("@");
-  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
-  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
-  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
-  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
-}
-
-// core/platform/system.ts
-var TIMER_MS_MAX = 2 ** 31 - 1;
-var systemClock = clockWith((delayMs, fire) => {
-  const timer = setTimeout(fire, Math.ceil(delayMs));
-  return () => clearTimeout(timer);
-});
-var briefClock = clockWith((delayMs, fire) => {
-  const signal = AbortSignal.timeout(Math.ceil(delayMs));
-  signal.addEventListener("abort", fire);
-  return () => signal.removeEventListener("abort", fire);
-});
-function clockWith(setTimer) {
-  const after = (delayMs, fire) => {
-    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
-    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
-    return () => cancel();
-  };
-  const repeated = /* @__PURE__ */ new Set();
-  let timer;
-  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
-  const wakeAt = (dueMs) => {
-    timer?.cancel();
-    const delayMs = Math.max(0, Math.ceil(dueMs - performance.now()));
-    timer = dueMs === Infinity ? void 0 : {
-      dueMs,
-      cancel: after(delayMs, () => tick(dueMs))
-    };
-  };
-  const tick = (dueMs) => {
-    const nowMs = Math.max(dueMs, performance.now());
-    const due = [];
-    let firstMs = Infinity;
-    for (const each of repeated) {
-      if (each.dueMs <= nowMs) {
-        due.push(each);
-        each.dueMs = nextDueMs(each.periodMs, nowMs);
-      }
-      firstMs = Math.min(firstMs, each.dueMs);
-    }
-    wakeAt(firstMs);
-    for (const each of due) if (repeated.has(each)) each.fire();
-  };
-  return {
-    monotonicMs: () => performance.now(),
-    wallMs: () => Date.now(),
-    after,
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
-    every(periodMs, fire) {
-      const added = {
-        periodMs,
-        fire,
-        dueMs: nextDueMs(periodMs, performance.now())
-      };
-      repeated.add(added);
-      if (added.dueMs < (timer?.dueMs ?? Infinity)) wakeAt(added.dueMs);
-      return () => {
-        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
-      };
-    }
-  };
-}
-var systemRandom = {
-  number: () => Math.random(),
-  below: (bound) => Math.floor(Math.random() * bound),
-  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
-  uuid: () => crypto.randomUUID()
-};
-function uuidV7(clock, random, leastMs = 0) {
-  const bytes = random.bytes(16);
-  let ms = Math.max(clock.wallMs(), leastMs);
-  for (let i = 5; i >= 0; i--) {
-    bytes[i] = ms % 256;
-    ms = Math.floor(ms / 256);
-  }
-  bytes[6] = 112 | bytes[6] & 15;
-  bytes[8] = 128 | bytes[8] & 63;
+function bytesFromBinary(text) {
+  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
+  const bytes = newBytes(text.length);
+  writeBinary(text, bytes, 0);
   return bytes;
 }
-function environment(name) {
-  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-  return value?.trim() || void 0;
+var SLAB_BYTES = 16 * 1024;
+var SHARED_BYTES_MAX = 1024;
+var slab = new Uint8Array(SLAB_BYTES);
+var used = 0;
+function newBytes(length) {
+  assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
+  if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
+  if (used + length > SLAB_BYTES) {
+    slab = new Uint8Array(SLAB_BYTES);
+    used = 0;
+  }
+  used += length;
+  return slab.subarray(used - length, used);
 }
-var ORDER = [
-  "debug",
-  "info",
-  "warn",
-  "error"
-];
-function stderrLog(least, name) {
-  return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
-    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
-    try {
-      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
-    } catch {
-    }
-  };
+function copyOf(bytes) {
+  const copy = newBytes(bytes.length);
+  copy.set(bytes);
+  return copy;
 }
-function formatValue(value) {
-  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
-  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+function bytesFromText(text) {
+  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "utf8");
+  const bytes = newBytes(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code > ASCII_MAX) return Buffer.from(text, "utf8");
+    bytes[i] = code;
+  }
+  return bytes;
 }
-var FIRST_MS = 20;
-var MOST_MS = 250;
-function backoffMs(failures, random) {
-  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
-  return fullMs * (0.5 + 0.5 * random.number());
+
+// core/platform/limits.ts
+var MSN_MIN = 13;
+var MSN_MAX = 1021;
+var LEVELS_MAX = 4;
+var KEY_BYTES_MAX = 2 ** 12;
+var VALUE_BYTES_MAX = 2 ** 21;
+var TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
+var TTL_MS_MAX = 100 * 366 * 24 * 36e5;
+var PROMISE_MS_MIN = 100;
+var UNTAKEN_MAX = 16;
+function isPrime(value) {
+  if (!Number.isSafeInteger(value) || value < 2) return false;
+  for (let divisor = 2; divisor * divisor <= value; divisor++) {
+    if (value % divisor === 0) return false;
+  }
+  return true;
+}
+function primesNear(value) {
+  const primes = Array.from({
+    length: MSN_MAX - MSN_MIN + 1
+  }, (_, i) => MSN_MIN + i).filter(isPrime);
+  const near = [
+    primes.findLast((prime) => prime < value),
+    primes.find((prime) => prime > value)
+  ];
+  return near.filter((prime) => prime !== void 0);
 }
 
 // proto/wire.ts
@@ -440,7 +248,7 @@ var WireType = {
   Fixed32: 5
 };
 var shared = new Uint8Array(SHARED_BYTES);
-var used = 0;
+var used2 = 0;
 var encoder = new TextEncoder();
 var decoder = new TextDecoder("utf-8", {
   fatal: true,
@@ -449,8 +257,8 @@ var decoder = new TextDecoder("utf-8", {
 var recentTexts = new Array(256).fill("");
 var Writer = class _Writer {
   #bytes = shared;
-  #start = used;
-  #at = used;
+  #start = used2;
+  #at = used2;
   /** For each open nested message: the offset of its length prefix, and the bytes reserved for that prefix. */
   #forks = [];
   /** Size of the last length prefix. The next nested message often needs the same. */
@@ -542,7 +350,7 @@ var Writer = class _Writer {
   }
   /** Returns the message. Its memory is never reused. */
   finish() {
-    if (this.#bytes === shared) used = this.#at;
+    if (this.#bytes === shared) used2 = this.#at;
     return this.#bytes.subarray(this.#start, this.#at);
   }
   #reserve(bytes) {
@@ -553,7 +361,7 @@ var Writer = class _Writer {
     const needed = 2 * written.length + bytes + SLACK_BYTES;
     const memory = new Uint8Array(Math.max(SHARED_BYTES, needed));
     memory.set(written);
-    if (needed <= SHARED_BYTES) [shared, used] = [
+    if (needed <= SHARED_BYTES) [shared, used2] = [
       memory,
       0
     ];
@@ -583,12 +391,22 @@ function varintBytes(value) {
 }
 var Reader = class _Reader {
   buf;
+  elementsMax;
   pos;
   len;
-  constructor(buf) {
+  #elements;
+  /** @param elementsMax bounds all repeated fields together, at any depth */
+  constructor(buf, elementsMax = Infinity) {
     this.buf = buf;
+    this.elementsMax = elementsMax;
     this.pos = 0;
+    this.#elements = 0;
     this.len = buf.length;
+  }
+  /** Called before each element of a repeated field. One of 2 bytes can take a hundred times that in memory. */
+  countElement() {
+    if (++this.#elements <= this.elementsMax) return;
+    throw new RangeError(`its repeated fields have more than ${this.elementsMax} elements; send less at once`);
   }
   static create(bytes) {
     return new _Reader(bytes);
@@ -1088,6 +906,7 @@ var SlotRun = {
           if (tag !== 42) {
             break;
           }
+          reader.countElement();
           message.isr.push(NodeRef.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -1106,6 +925,7 @@ var SlotRun = {
           if (tag !== 90) {
             break;
           }
+          reader.countElement();
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
           continue;
       }
@@ -1270,12 +1090,14 @@ var ForcedOwner = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
             continue;
           }
           if (tag === 10) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -1606,6 +1428,7 @@ var User = {
           if (tag !== 34) {
             break;
           }
+          reader.countElement();
           message.rules.push(Rule.decode(reader, reader.uint32()));
           continue;
       }
@@ -1651,6 +1474,7 @@ function createBaseRing() {
     previousNonce: "",
     standbys: [],
     copies: 0,
+    replicas: void 0,
     promiseMs: 0,
     assigned: [],
     forced: [],
@@ -1690,6 +1514,9 @@ var Ring = {
     }
     if (message.copies !== 0) {
       writer.uint32(128).uint32(message.copies);
+    }
+    if (message.replicas !== void 0) {
+      writer.uint32(80).uint32(message.replicas);
     }
     if (message.promiseMs !== 0) {
       writer.uint32(88).uint32(message.promiseMs);
@@ -1740,12 +1567,14 @@ var Ring = {
           if (tag !== 34) {
             break;
           }
+          reader.countElement();
           message.nodes.push(RingNode.decode(reader, reader.uint32()));
           continue;
         case 5:
           if (tag !== 42) {
             break;
           }
+          reader.countElement();
           message.slots.push(SlotRun.decode(reader, reader.uint32()));
           continue;
         case 6:
@@ -1770,6 +1599,7 @@ var Ring = {
           if (tag !== 74) {
             break;
           }
+          reader.countElement();
           message.standbys.push(RingStandby.decode(reader, reader.uint32()));
           continue;
         case 16:
@@ -1777,6 +1607,12 @@ var Ring = {
             break;
           }
           message.copies = reader.uint32();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.replicas = reader.uint32();
           continue;
         case 11:
           if (tag !== 88) {
@@ -1788,18 +1624,21 @@ var Ring = {
           if (tag !== 114) {
             break;
           }
+          reader.countElement();
           message.assigned.push(AssignedRun.decode(reader, reader.uint32()));
           continue;
         case 15:
           if (tag !== 122) {
             break;
           }
+          reader.countElement();
           message.forced.push(ForcedOwner.decode(reader, reader.uint32()));
           continue;
         case 17:
           if (tag !== 138) {
             break;
           }
+          reader.countElement();
           message.users.push(User.decode(reader, reader.uint32()));
           continue;
         case 18:
@@ -1832,6 +1671,7 @@ var Ring = {
       previousNonce: isSet(object.previousNonce) ? globalThis.String(object.previousNonce) : "",
       standbys: globalThis.Array.isArray(object?.standbys) ? object.standbys.map((e) => RingStandby.fromJSON(e)) : [],
       copies: isSet(object.copies) ? globalThis.Number(object.copies) : 0,
+      replicas: isSet(object.replicas) ? globalThis.Number(object.replicas) : void 0,
       promiseMs: isSet(object.promiseMs) ? globalThis.Number(object.promiseMs) : 0,
       assigned: globalThis.Array.isArray(object?.assigned) ? object.assigned.map((e) => AssignedRun.fromJSON(e)) : [],
       forced: globalThis.Array.isArray(object?.forced) ? object.forced.map((e) => ForcedOwner.fromJSON(e)) : [],
@@ -1871,6 +1711,9 @@ var Ring = {
     }
     if (message.copies !== 0) {
       obj.copies = Math.round(message.copies);
+    }
+    if (message.replicas !== void 0) {
+      obj.replicas = Math.round(message.replicas);
     }
     if (message.promiseMs !== 0) {
       obj.promiseMs = Math.round(message.promiseMs);
@@ -2039,12 +1882,14 @@ var CopiesRequest = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.slots.push(reader.uint32());
             continue;
           }
           if (tag === 18) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -2081,6 +1926,7 @@ var CopiesReply = {
           if (tag !== 10) {
             break;
           }
+          reader.countElement();
           message.copies.push(CopyState.decode(reader, reader.uint32()));
           continue;
       }
@@ -2269,6 +2115,7 @@ var SalvageReport = {
           if (tag !== 50) {
             break;
           }
+          reader.countElement();
           message.lost.push(reader.bytes());
           continue;
         case 7:
@@ -2323,6 +2170,7 @@ var ForceOwnerRequest = {
           if (tag !== 10) {
             break;
           }
+          reader.countElement();
           message.slots.push(ForcedSlot.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -2559,7 +2407,7 @@ var AdminDefinition = {
   name: "Admin",
   fullName: "kv.v1.Admin",
   methods: {
-    /** To a data node or standby: leave the cluster in order, then end. Answered when it has begun. */
+    /** To a data node or standby: hand over its slots, leave the cluster, then exit. Replies once the drain has begun. */
     drain: {
       name: "Drain",
       requestType: DrainRequest,
@@ -2568,7 +2416,7 @@ var AdminDefinition = {
       responseStream: false,
       options: {}
     },
-    /** To the active master: even out how many slots the data nodes own; answered with the ring that assigns them. */
+    /** To the active master: balance the number of slots per data node. Replies with the ring that assigns them. */
     rebalance: {
       name: "Rebalance",
       requestType: RebalanceRequest,
@@ -2577,7 +2425,7 @@ var AdminDefinition = {
       responseStream: false,
       options: {}
     },
-    /** To a data node or standby: what it has of these slots. */
+    /** To a data node or standby: the state of its replicas of these slots. */
     copies: {
       name: "Copies",
       requestType: CopiesRequest,
@@ -2587,8 +2435,8 @@ var AdminDefinition = {
       options: {}
     },
     /**
-     * To the active master: slots of which no complete copy is alive go to a node that may lack acknowledged writes; or a
-     * damaged copy that is the only one is used without what cannot be read of it. Answered with the ring that says so.
+     * To the active master: give slots without a complete live replica to a node that may lack acknowledged writes, or
+     * salvage the readable part of a corrupt last replica. Replies with the new ring.
      */
     forceOwner: {
       name: "ForceOwner",
@@ -2598,10 +2446,7 @@ var AdminDefinition = {
       responseStream: false,
       options: {}
     },
-    /**
-     * To the master that writes nothing because the coordinator's ring is not the one that the nodes know: the nodes' is to
-     * be the cluster's.
-     */
+    /** To a master that has halted because the coordinator's ring differs from the nodes': adopt the nodes' ring. */
     acceptRing: {
       name: "AcceptRing",
       requestType: AcceptRingRequest,
@@ -2610,7 +2455,7 @@ var AdminDefinition = {
       responseStream: false,
       options: {}
     },
-    /** To the active master: add a user, remove it, or change what it may do. Answered with the ring that says so. */
+    /** To the active master: add a user, remove one, or change a user's rights. Replies with the new ring. */
     changeUser: {
       name: "ChangeUser",
       requestType: ChangeUserRequest,
@@ -2620,14 +2465,483 @@ var AdminDefinition = {
       options: {}
     },
     /**
-     * To the active master: all writes get higher versions from now on. Clients of a cluster that was lost may know higher
-     * ones than its backup has, and no other write may get them.
+     * To the active master: give all later writes higher versions. Clients of a lost cluster may have seen versions above
+     * those in its backup, and these must not be issued again.
      */
     raiseVersions: {
       name: "RaiseVersions",
       requestType: RaiseVersionsRequest,
       requestStream: false,
       responseType: Ring,
+      responseStream: false,
+      options: {}
+    }
+  }
+};
+
+// proto/gen/kv/v1/databases.ts
+function createBaseScanRequest() {
+  return {
+    slots: [],
+    position: 0,
+    db: 0,
+    count: 0,
+    pattern: void 0,
+    type: void 0,
+    flush: false
+  };
+}
+var ScanRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.position !== 0) {
+      writer.uint32(16).uint32(message.position);
+    }
+    if (message.db !== 0) {
+      writer.uint32(24).uint32(message.db);
+    }
+    if (message.count !== 0) {
+      writer.uint32(32).uint32(message.count);
+    }
+    if (message.pattern !== void 0) {
+      writer.uint32(42).bytes(message.pattern);
+    }
+    if (message.type !== void 0) {
+      writer.uint32(50).string(message.type);
+    }
+    if (message.flush !== false) {
+      writer.uint32(56).bool(message.flush);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScanRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.position = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.db = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.count = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.pattern = reader.bytes();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.type = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.flush = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseScanReply() {
+  return {
+    keys: [],
+    visited: 0,
+    slotsDone: 0,
+    position: 0
+  };
+}
+var ScanReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.keys) {
+      writer.uint32(10).bytes(v);
+    }
+    if (message.visited !== 0) {
+      writer.uint32(16).uint32(message.visited);
+    }
+    if (message.slotsDone !== 0) {
+      writer.uint32(24).uint32(message.slotsDone);
+    }
+    if (message.position !== 0) {
+      writer.uint32(32).uint32(message.position);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScanReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.keys.push(reader.bytes());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.visited = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slotsDone = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.position = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSizesRequest() {
+  return {
+    slots: [],
+    estimate: false,
+    flush: false
+  };
+}
+var SizesRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.estimate !== false) {
+      writer.uint32(16).bool(message.estimate);
+    }
+    if (message.flush !== false) {
+      writer.uint32(24).bool(message.flush);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSizesRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.estimate = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.flush = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSizesReply() {
+  return {
+    keys: [],
+    expiring: [],
+    slotsDone: 0
+  };
+}
+var SizesReply = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.keys) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.expiring) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    if (message.slotsDone !== 0) {
+      writer.uint32(24).uint32(message.slotsDone);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSizesReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.keys.push(reader.uint64());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.keys.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.expiring.push(reader.uint64());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.expiring.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slotsDone = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFillRequest() {
+  return {
+    rows: []
+  };
+}
+var FillRequest = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.rows) {
+      FilledRow.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.rows.push(FilledRow.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFilledRow() {
+  return {
+    space: 0,
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    ttlMs: 0
+  };
+}
+var FilledRow = {
+  encode(message, writer = Writer.create()) {
+    if (message.space !== 0) {
+      writer.uint32(8).uint32(message.space);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(26).bytes(message.value);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFilledRow();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.space = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFillReply() {
+  return {
+    written: 0
+  };
+}
+var FillReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.written !== 0) {
+      writer.uint32(8).uint32(message.written);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.written = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+var DatabasesDefinition = {
+  name: "Databases",
+  fullName: "kv.v1.Databases",
+  methods: {
+    /** One page of keys. It leaves out expired keys, and those that the caller may not read. */
+    scan: {
+      name: "Scan",
+      requestType: ScanRequest,
+      requestStream: false,
+      responseType: ScanReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Counts keys, including expired ones that are not deleted yet. It needs the right to read all keys. */
+    sizes: {
+      name: "Sizes",
+      requestType: SizesRequest,
+      requestStream: false,
+      responseType: SizesReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Atomically writes those of the rows that do not exist. Send it to the owner of the first row's slot. */
+    fill: {
+      name: "Fill",
+      requestType: FillRequest,
+      requestStream: false,
+      responseType: FillReply,
       responseStream: false,
       options: {}
     }
@@ -2645,6 +2959,7 @@ var ErrorCode = /* @__PURE__ */ function(ErrorCode2) {
   ErrorCode2[ErrorCode2["CLIENT_FORGOTTEN"] = 6] = "CLIENT_FORGOTTEN";
   ErrorCode2[ErrorCode2["DISK_FULL"] = 7] = "DISK_FULL";
   ErrorCode2[ErrorCode2["DAMAGED"] = 8] = "DAMAGED";
+  ErrorCode2[ErrorCode2["NOT_AUTHORISED"] = 9] = "NOT_AUTHORISED";
   ErrorCode2[ErrorCode2["REFUSED"] = 10] = "REFUSED";
   ErrorCode2[ErrorCode2["INTERNAL"] = 11] = "INTERNAL";
   ErrorCode2[ErrorCode2["UNREACHABLE"] = 12] = "UNREACHABLE";
@@ -2652,12 +2967,26 @@ var ErrorCode = /* @__PURE__ */ function(ErrorCode2) {
   ErrorCode2[ErrorCode2["FORBIDDEN"] = 14] = "FORBIDDEN";
   return ErrorCode2;
 }({});
+var Outcome = /* @__PURE__ */ function(Outcome2) {
+  Outcome2[Outcome2["OUTCOME_UNSPECIFIED"] = 0] = "OUTCOME_UNSPECIFIED";
+  Outcome2[Outcome2["CREATED"] = 1] = "CREATED";
+  Outcome2[Outcome2["UPDATED"] = 2] = "UPDATED";
+  Outcome2[Outcome2["DELETED"] = 3] = "DELETED";
+  Outcome2[Outcome2["NOT_FOUND"] = 4] = "NOT_FOUND";
+  Outcome2[Outcome2["CONDITION_FAILED"] = 5] = "CONDITION_FAILED";
+  Outcome2[Outcome2["ADDED"] = 6] = "ADDED";
+  Outcome2[Outcome2["EXPIRED"] = 7] = "EXPIRED";
+  Outcome2[Outcome2["DONE"] = 8] = "DONE";
+  return Outcome2;
+}({});
 var OperationKind = /* @__PURE__ */ function(OperationKind2) {
   OperationKind2[OperationKind2["OPERATION_KIND_UNSPECIFIED"] = 0] = "OPERATION_KIND_UNSPECIFIED";
   OperationKind2[OperationKind2["GET"] = 1] = "GET";
   OperationKind2[OperationKind2["PUT"] = 2] = "PUT";
   OperationKind2[OperationKind2["DELETE"] = 3] = "DELETE";
   OperationKind2[OperationKind2["ADD_NUMBER"] = 4] = "ADD_NUMBER";
+  OperationKind2[OperationKind2["TRANSACTION"] = 5] = "TRANSACTION";
+  OperationKind2[OperationKind2["READ_TRANSACTION"] = 6] = "READ_TRANSACTION";
   return OperationKind2;
 }({});
 function createBaseErrorDetail() {
@@ -3235,6 +3564,321 @@ var AddReply = {
     return message;
   }
 };
+function createBaseTxnRequest() {
+  return {
+    conditions: [],
+    writes: [],
+    reads: [],
+    writeId: void 0,
+    age: 0,
+    reserve: false,
+    atMostOnce: void 0,
+    passedOn: void 0
+  };
+}
+var TxnRequest = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.conditions) {
+      KeyCondition.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    for (const v of message.writes) {
+      TxnWrite.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    for (const v of message.reads) {
+      writer.uint32(26).bytes(v);
+    }
+    if (message.writeId !== void 0) {
+      WriteId.encode(message.writeId, writer.uint32(34).fork()).ldelim();
+    }
+    if (message.age !== 0) {
+      writer.uint32(40).uint64(message.age);
+    }
+    if (message.reserve !== false) {
+      writer.uint32(48).bool(message.reserve);
+    }
+    if (message.atMostOnce !== void 0) {
+      writer.uint32(72).bool(message.atMostOnce);
+    }
+    if (message.passedOn !== void 0) {
+      writer.uint32(80).bool(message.passedOn);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.conditions.push(KeyCondition.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.writes.push(TxnWrite.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.reads.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.writeId = WriteId.decode(reader, reader.uint32(), message.writeId);
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.age = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.reserve = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.atMostOnce = reader.bool();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.passedOn = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseKeyCondition() {
+  return {
+    key: EMPTY_BYTES,
+    condition: void 0
+  };
+}
+var KeyCondition = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.condition !== void 0) {
+      Condition.encode(message.condition, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKeyCondition();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.condition = Condition.decode(reader, reader.uint32(), message.condition);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTxnWrite() {
+  return {
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    ttlMs: 0,
+    delete: false
+  };
+}
+var TxnWrite = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(24).uint64(message.ttlMs);
+    }
+    if (message.delete !== false) {
+      writer.uint32(32).bool(message.delete);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnWrite();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.delete = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseTxnReply() {
+  return {
+    outcome: 0,
+    failed: [],
+    values: [],
+    age: 0
+  };
+}
+var TxnReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.outcome !== 0) {
+      writer.uint32(8).int32(message.outcome);
+    }
+    for (const v of message.failed) {
+      FailedCondition.encode(v, writer.uint32(18).fork()).ldelim();
+    }
+    for (const v of message.values) {
+      GetReply.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.age !== 0) {
+      writer.uint32(32).uint64(message.age);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseTxnReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.outcome = reader.int32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          reader.countElement();
+          message.failed.push(FailedCondition.decode(reader, reader.uint32()));
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.values.push(GetReply.decode(reader, reader.uint32()));
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.age = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFailedCondition() {
+  return {
+    index: 0,
+    version: 0
+  };
+}
+var FailedCondition = {
+  encode(message, writer = Writer.create()) {
+    if (message.index !== 0) {
+      writer.uint32(8).uint32(message.index);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFailedCondition();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.index = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseWriteReply() {
   return {
     outcome: 0,
@@ -3440,6 +4084,7 @@ var OperationBatch = {
           if (tag !== 10) {
             break;
           }
+          reader.countElement();
           message.operations.push(Operation.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -3590,6 +4235,7 @@ var ReplyBatch = {
           if (tag !== 10) {
             break;
           }
+          reader.countElement();
           message.replies.push(Reply.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -3611,7 +4257,9 @@ function createBaseListRequest() {
     from: EMPTY_BYTES,
     until: EMPTY_BYTES,
     limit: 0,
-    keysOnly: false
+    keysOnly: false,
+    types: void 0,
+    withoutWaiters: void 0
   };
 }
 var ListRequest = {
@@ -3633,6 +4281,12 @@ var ListRequest = {
     if (message.keysOnly !== false) {
       writer.uint32(40).bool(message.keysOnly);
     }
+    if (message.types !== void 0) {
+      writer.uint32(48).bool(message.types);
+    }
+    if (message.withoutWaiters !== void 0) {
+      writer.uint32(56).bool(message.withoutWaiters);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -3644,12 +4298,14 @@ var ListRequest = {
       switch (tag >>> 3) {
         case 1:
           if (tag === 8) {
+            reader.countElement();
             message.slots.push(reader.uint32());
             continue;
           }
           if (tag === 10) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.slots.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -3680,6 +4336,18 @@ var ListRequest = {
           }
           message.keysOnly = reader.bool();
           continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.types = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.withoutWaiters = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -3692,7 +4360,9 @@ function createBaseListedEntry() {
     key: EMPTY_BYTES,
     value: EMPTY_BYTES,
     version: 0,
-    ttlMs: 0
+    ttlMs: 0,
+    type: void 0,
+    space: void 0
   };
 }
 var ListedEntry = {
@@ -3708,6 +4378,12 @@ var ListedEntry = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(32).uint64(message.ttlMs);
+    }
+    if (message.type !== void 0) {
+      writer.uint32(42).string(message.type);
+    }
+    if (message.space !== void 0) {
+      writer.uint32(48).uint32(message.space);
     }
     return writer;
   },
@@ -3741,6 +4417,18 @@ var ListedEntry = {
             break;
           }
           message.ttlMs = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.type = reader.string();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.space = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -3780,6 +4468,7 @@ var ListReply = {
           if (tag !== 10) {
             break;
           }
+          reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
           continue;
         case 2:
@@ -3792,6 +4481,7 @@ var ListReply = {
           if (tag !== 26) {
             break;
           }
+          reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
@@ -3834,6 +4524,7 @@ var CountReply = {
           if (tag !== 18) {
             break;
           }
+          reader.countElement();
           message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
           continue;
       }
@@ -3849,7 +4540,9 @@ function createBaseWatchRequest() {
     until: EMPTY_BYTES,
     places: [],
     taken: 0,
-    anyOrder: false
+    anyOrder: false,
+    types: void 0,
+    rows: void 0
   };
 }
 var WatchRequest = {
@@ -3868,6 +4561,12 @@ var WatchRequest = {
     }
     if (message.anyOrder !== false) {
       writer.uint32(40).bool(message.anyOrder);
+    }
+    if (message.types !== void 0) {
+      writer.uint32(48).bool(message.types);
+    }
+    if (message.rows !== void 0) {
+      writer.uint32(56).bool(message.rows);
     }
     return writer;
   },
@@ -3894,6 +4593,7 @@ var WatchRequest = {
           if (tag !== 26) {
             break;
           }
+          reader.countElement();
           message.places.push(WatchPlace.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -3907,6 +4607,18 @@ var WatchRequest = {
             break;
           }
           message.anyOrder = reader.bool();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.types = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.rows = reader.bool();
           continue;
       }
       reader.skip(tag);
@@ -4010,6 +4722,7 @@ var WatchReply = {
           if (tag !== 18) {
             break;
           }
+          reader.countElement();
           message.news.push(SlotNews.decode(reader, reader.uint32()));
           continue;
       }
@@ -4060,6 +4773,7 @@ var SlotNews = {
           if (tag !== 18) {
             break;
           }
+          reader.countElement();
           message.changes.push(Change.decode(reader, reader.uint32()));
           continue;
         case 3:
@@ -4088,7 +4802,9 @@ function createBaseChange() {
     version: 0,
     deleted: false,
     expired: false,
-    ttlMs: 0
+    ttlMs: 0,
+    type: void 0,
+    space: void 0
   };
 }
 var Change = {
@@ -4110,6 +4826,12 @@ var Change = {
     }
     if (message.ttlMs !== 0) {
       writer.uint32(48).uint64(message.ttlMs);
+    }
+    if (message.type !== void 0) {
+      writer.uint32(58).string(message.type);
+    }
+    if (message.space !== void 0) {
+      writer.uint32(64).uint32(message.space);
     }
     return writer;
   },
@@ -4155,6 +4877,18 @@ var Change = {
             break;
           }
           message.ttlMs = reader.uint64();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.type = reader.string();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.space = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -4206,7 +4940,157 @@ var Stretch = {
           if (tag !== 26) {
             break;
           }
+          reader.countElement();
           message.entries.push(ListedEntry.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDumpRequest() {
+  return {
+    slots: [],
+    keysOnly: false
+  };
+}
+var DumpRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.keysOnly !== false) {
+      writer.uint32(16).bool(message.keysOnly);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.keysOnly = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDumpEntry() {
+  return {
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    version: 0,
+    slot: 0
+  };
+}
+var DumpEntry = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.version !== 0) {
+      writer.uint32(24).uint64(message.version);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(32).uint32(message.slot);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpEntry();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.slot = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDumpPage() {
+  return {
+    entries: []
+  };
+}
+var DumpPage = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.entries) {
+      DumpEntry.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDumpPage();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.entries.push(DumpEntry.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);
@@ -4455,6 +5339,69 @@ var PingReply = {
     return message;
   }
 };
+function createBaseIdentifyRequest() {
+  return {};
+}
+var IdentifyRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIdentifyRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseIdentity() {
+  return {
+    user: "",
+    admin: false
+  };
+}
+var Identity = {
+  encode(message, writer = Writer.create()) {
+    if (message.user !== "") {
+      writer.uint32(10).string(message.user);
+    }
+    if (message.admin !== false) {
+      writer.uint32(16).bool(message.admin);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseIdentity();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.user = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.admin = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseStatusRequest() {
   return {};
 }
@@ -4486,7 +5433,9 @@ function createBaseSlotStatus() {
     bytes: 0,
     serving: false,
     reason: "",
-    damaged: false
+    damaged: false,
+    otherKeys: void 0,
+    functionRows: void 0
   };
 }
 var SlotStatus = {
@@ -4517,6 +5466,12 @@ var SlotStatus = {
     }
     if (message.damaged !== false) {
       writer.uint32(96).bool(message.damaged);
+    }
+    if (message.otherKeys !== void 0) {
+      writer.uint32(104).uint64(message.otherKeys);
+    }
+    if (message.functionRows !== void 0) {
+      writer.uint32(112).uint64(message.functionRows);
     }
     return writer;
   },
@@ -4580,6 +5535,18 @@ var SlotStatus = {
             break;
           }
           message.damaged = reader.bool();
+          continue;
+        case 13:
+          if (tag !== 104) {
+            break;
+          }
+          message.otherKeys = reader.uint64();
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+          message.functionRows = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -4779,6 +5746,7 @@ var MismatchStatus = {
           if (tag !== 26) {
             break;
           }
+          reader.countElement();
           message.wrong.push(NodeRef.decode(reader, reader.uint32()));
           continue;
         case 4:
@@ -4817,7 +5785,8 @@ function createBaseStatusReply() {
     longestPauseMs: 0,
     traffic: void 0,
     keyBytesMax: void 0,
-    valueBytesMax: void 0
+    valueBytesMax: void 0,
+    waiting: void 0
   };
 }
 var StatusReply = {
@@ -4890,6 +5859,9 @@ var StatusReply = {
     if (message.valueBytesMax !== void 0) {
       writer.uint32(248).uint32(message.valueBytesMax);
     }
+    if (message.waiting !== void 0) {
+      WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -4939,6 +5911,7 @@ var StatusReply = {
           if (tag !== 58) {
             break;
           }
+          reader.countElement();
           message.slots.push(SlotStatus.decode(reader, reader.uint32()));
           continue;
         case 8:
@@ -4963,6 +5936,7 @@ var StatusReply = {
           if (tag !== 90) {
             break;
           }
+          reader.countElement();
           message.followers.push(FollowerStatus.decode(reader, reader.uint32()));
           continue;
         case 12:
@@ -4981,12 +5955,14 @@ var StatusReply = {
           if (tag !== 114) {
             break;
           }
+          reader.countElement();
           message.masters.push(reader.string());
           continue;
         case 15:
           if (tag !== 122) {
             break;
           }
+          reader.countElement();
           message.mismatches.push(MismatchStatus.decode(reader, reader.uint32()));
           continue;
         case 16:
@@ -4997,12 +5973,14 @@ var StatusReply = {
           continue;
         case 17:
           if (tag === 136) {
+            reader.countElement();
             message.aside.push(reader.uint32());
             continue;
           }
           if (tag === 138) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.aside.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -5038,6 +6016,161 @@ var StatusReply = {
             break;
           }
           message.valueBytesMax = reader.uint32();
+          continue;
+        case 32:
+          if (tag !== 258) {
+            break;
+          }
+          message.waiting = WaitingKeys.decode(reader, reader.uint32(), message.waiting);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWaitingKeys() {
+  return {
+    count: 0,
+    slots: [],
+    holders: [],
+    named: []
+  };
+}
+var WaitingKeys = {
+  encode(message, writer = Writer.create()) {
+    if (message.count !== 0) {
+      writer.uint32(8).uint32(message.count);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(26).fork();
+    for (const v of message.holders) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    for (const v of message.named) {
+      WaitingKey.encode(v, writer.uint32(34).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWaitingKeys();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.count = reader.uint32();
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag === 24) {
+            reader.countElement();
+            message.holders.push(reader.uint32());
+            continue;
+          }
+          if (tag === 26) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.holders.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          reader.countElement();
+          message.named.push(WaitingKey.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseWaitingKey() {
+  return {
+    key: EMPTY_BYTES,
+    isPrefix: false,
+    database: 0,
+    waitedMs: 0
+  };
+}
+var WaitingKey = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.isPrefix !== false) {
+      writer.uint32(16).bool(message.isPrefix);
+    }
+    if (message.database !== 0) {
+      writer.uint32(24).uint32(message.database);
+    }
+    if (message.waitedMs !== 0) {
+      writer.uint32(33).double(message.waitedMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseWaitingKey();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.isPrefix = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.database = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+          message.waitedMs = reader.double();
           continue;
       }
       reader.skip(tag);
@@ -5091,12 +6224,14 @@ var Traffic = {
           continue;
         case 2:
           if (tag === 16) {
+            reader.countElement();
             message.reads.push(reader.uint32());
             continue;
           }
           if (tag === 18) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.reads.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -5105,12 +6240,14 @@ var Traffic = {
           break;
         case 3:
           if (tag === 24) {
+            reader.countElement();
             message.writes.push(reader.uint32());
             continue;
           }
           if (tag === 26) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.writes.push(reader.uint32());
             }
             reader.expectEnd(end22);
@@ -5119,12 +6256,14 @@ var Traffic = {
           break;
         case 4:
           if (tag === 33) {
+            reader.countElement();
             message.slowMs.push(reader.double());
             continue;
           }
           if (tag === 34) {
             const end22 = reader.uint32() + reader.pos;
             while (reader.pos < end22) {
+              reader.countElement();
               message.slowMs.push(reader.double());
             }
             reader.expectEnd(end22);
@@ -5166,7 +6305,7 @@ var KVDefinition = {
       responseStream: false,
       options: {}
     },
-    /** Adds to a decimal number in one step. Without a value the key counts as 0. */
+    /** Adds to a decimal integer atomically. A missing key counts as 0. */
     add: {
       name: "Add",
       requestType: AddRequest,
@@ -5175,9 +6314,18 @@ var KVDefinition = {
       responseStream: false,
       options: {}
     },
+    /** Checks conditions, and then writes or reads, atomically, over any keys of all nodes. */
+    txn: {
+      name: "Txn",
+      requestType: TxnRequest,
+      requestStream: false,
+      responseType: TxnReply,
+      responseStream: false,
+      options: {}
+    },
     /**
-     * Many operations on one stream, answered in any order, each reply naming the id of its request. This is the fast
-     * way: put as many requests as are at hand into one message.
+     * Many operations on one stream. Replies come in any order, each with the id of its request. This is the fast path:
+     * batch all available requests into one message.
      */
     operate: {
       name: "Operate",
@@ -5188,8 +6336,8 @@ var KVDefinition = {
       options: {}
     },
     /**
-     * Keys of the slots that this node owns, in the order of their bytes, page by page. A list has no common moment. What is
-     * there all the time is in it once.
+     * Lists the keys of the slots that this node owns, in byte order, page by page. A list is not a snapshot, but a key
+     * that exists throughout appears exactly once.
      */
     list: {
       name: "List",
@@ -5207,12 +6355,25 @@ var KVDefinition = {
       responseStream: false,
       options: {}
     },
-    /** Tells what some keys are, and then each committed change of them, in the order of the changes of each key. */
+    /** Sends the current entries of a key range, and then every committed change, in order for each key. */
     watch: {
       name: "Watch",
       requestType: WatchRequest,
       requestStream: true,
       responseType: WatchReply,
+      responseStream: true,
+      options: {}
+    },
+    /**
+     * The entries of the slots that this node owns, slot by slot, each slot as it was at one moment. It leaves out the
+     * keys that the caller may not read. A slot that moves before its turn ends the stream with WRONG_OWNER. A client so
+     * slow that compaction removes a value that it still needs gets UNAVAILABLE. List can resume; Dump cannot.
+     */
+    dump: {
+      name: "Dump",
+      requestType: DumpRequest,
+      requestStream: false,
+      responseType: DumpPage,
       responseStream: true,
       options: {}
     }
@@ -5230,7 +6391,7 @@ var RoutingDefinition = {
       responseStream: false,
       options: {}
     },
-    /** The ring now, and each newer one. Each 10 s comes an empty message, with version 0: the server lives. */
+    /** Sends the current ring and each newer one. An empty message with version 0 comes every 10 s as a keepalive. */
     watchRing: {
       name: "WatchRing",
       requestType: WatchRingRequest,
@@ -5263,22 +6424,33 @@ var RoutingDefinition = {
       responseType: StatusReply,
       responseStream: false,
       options: {}
+    },
+    /** Whose certificate or token the caller has. */
+    identify: {
+      name: "Identify",
+      requestType: IdentifyRequest,
+      requestStream: false,
+      responseType: Identity,
+      responseStream: false,
+      options: {}
     }
   }
 };
 
 // core/rpc/messages.ts
+var REQUEST_ELEMENTS_MAX = 1e5;
 var kv = methodsOf(KVDefinition);
 var routing = methodsOf(RoutingDefinition);
+var databases = methodsOf(DatabasesDefinition);
 var admin = methodsOf(AdminDefinition);
-function methodsOf(service) {
+function methodsOf(service, elementsMax = REQUEST_ELEMENTS_MAX) {
   const methods = Object.entries(service.methods).map(([key, definition]) => {
     const { requestType: request, responseType: reply } = definition;
     const method = {
       path: `/${service.fullName}/${definition.name}`,
       requestStream: definition.requestStream,
       encodeRequest: (message) => request.encode(message).finish(),
-      decodeRequest: (bytes) => request.decode(bytes),
+      decodeRequest: (bytes) => request.decode(new Reader(bytes, elementsMax)),
       encodeReply: (message) => reply.encode(message).finish(),
       decodeReply: (bytes) => reply.decode(bytes)
     };
@@ -5306,21 +6478,322 @@ function asBytes(buffer) {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength);
 }
 
+// core/client/arguments.ts
+var MESSAGE_OVERHEAD_BYTES = 1024;
+function checkSizes(key, value, what = "the key with its value") {
+  if (key.length === 0) throw new KvError("invalid", "the key is empty: a key has at least 1 byte");
+  const bytes = key.length + value.length;
+  const bytesMax = MESSAGE_BYTES_MAX - MESSAGE_OVERHEAD_BYTES;
+  if (bytes <= bytesMax) return;
+  const message = `${what} has ${bytes} bytes: at most ${bytesMax} are allowed`;
+  throw new KvError("too-large", message);
+}
+function bytesOf(data) {
+  if (typeof data === "string") return bytesFromText(data);
+  if (ArrayBuffer.isView(data) && data.BYTES_PER_ELEMENT === 1) return copyOf(data);
+  throw new KvError("invalid", "a key or value must be a string or a Uint8Array");
+}
+function checkedTtlMs(ttlMs) {
+  if (ttlMs === void 0) return 0;
+  if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
+  throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
+}
+
+// core/client/bulk.ts
+var BATCH_KEYS = 256;
+var ABORT_GRACE_MS = 500;
+var PartialFailure = class extends KvError {
+  count;
+  failure;
+  constructor(count2, failure, message) {
+    super("outcome-unknown", message, failure.fields, {
+      cause: failure
+    }), this.count = count2, this.failure = failure;
+  }
+};
+var Tally = class {
+  applied = 0;
+  #unknown = 0;
+  /** Waits for all writes, and then rejects if one of them failed. */
+  async add(writes) {
+    for (const each of await Promise.allSettled(writes)) {
+      if (each.status === "rejected") {
+        if (each.reason instanceof KvError && each.reason.code === "outcome-unknown") this.#unknown++;
+      } else if (each.value.outcome !== "not-found" && each.value.outcome !== "condition-failed") {
+        this.applied++;
+      }
+    }
+    return await Promise.all(writes);
+  }
+  /** The error of the whole call. It stays as it is only if the call had no effect. */
+  failure(error, verb) {
+    if (!(error instanceof KvError) || this.applied + this.#unknown === 0) return error;
+    const keys = `${this.applied} ${this.applied === 1 ? "key" : "keys"}`;
+    const more = this.#unknown === 0 ? "" : ` and possibly ${this.#unknown} more`;
+    return new PartialFailure(this.applied, error, `stopped after ${verb} ${keys}${more}: ${error.message}`);
+  }
+};
+async function putAll(writes) {
+  const tally = new Tally();
+  try {
+    return await tally.add(writes);
+  } catch (error) {
+    throw tally.failure(error, "writing");
+  }
+}
+async function deleteAll(entries, deleteKey, clock, signal) {
+  const tally = new Tally();
+  const inFlight = new AbortController();
+  let cancelGrace = () => {
+  };
+  const unsubscribe = onAbort(signal, () => {
+    cancelGrace = clock.after(ABORT_GRACE_MS, () => inFlight.abort());
+  });
+  const batch = [];
+  const flush = () => {
+    signal.throwIfAborted();
+    return tally.add(batch.splice(0).map((key) => deleteKey(key, inFlight.signal)));
+  };
+  try {
+    for await (const { key } of entries) {
+      if (batch.push(key) === BATCH_KEYS) await flush();
+    }
+    await flush();
+    return tally.applied;
+  } catch (error) {
+    throw tally.failure(error, "deleting");
+  } finally {
+    unsubscribe();
+    cancelGrace();
+  }
+}
+
+// core/platform/number_map.ts
+var CELLS_MIN = 8;
+var NumberMap = class {
+  /** Pairs of a key and its value, which is undefined in a free cell. A power of two of them, at most half taken. */
+  #cells = new Array(2 * CELLS_MIN).fill(void 0);
+  #size = 0;
+  get size() {
+    return this.#size;
+  }
+  get(key) {
+    return this.#cells[this.#find(key) + 1];
+  }
+  set(key, value) {
+    const cells = this.#cells;
+    const at = this.#find(key);
+    if (cells[at + 1] === void 0) this.#size++;
+    cells[at] = key;
+    cells[at + 1] = value;
+    if (4 * this.#size > cells.length) this.#grow();
+  }
+  /** Removes the entry, and returns its value. Later entries close the gap (Knuth, TAOCP vol. 3, 6.4, algorithm R). */
+  take(key) {
+    const cells = this.#cells;
+    const mask = cells.length - 1;
+    let gap = this.#find(key);
+    const value = cells[gap + 1];
+    if (value === void 0) return void 0;
+    for (let at = gap + 2 & mask; cells[at + 1] !== void 0; at = at + 2 & mask) {
+      if ((at - firstCell(cells[at], mask) & mask) < (at - gap & mask)) continue;
+      cells[gap] = cells[at];
+      cells[gap + 1] = cells[at + 1];
+      gap = at;
+    }
+    cells[gap + 1] = void 0;
+    this.#size--;
+    return value;
+  }
+  /** The entries as they are now, in the order of their keys. */
+  entries() {
+    return this.#unordered().sort((a, b) => a[0] - b[0]);
+  }
+  /** The values, in the order of their keys. */
+  values() {
+    return this.entries().map((entry) => entry[1]);
+  }
+  /** The cell of the key, or the free one where it belongs. */
+  #find(key) {
+    const cells = this.#cells;
+    const mask = cells.length - 1;
+    let at = firstCell(key, mask);
+    while (cells[at + 1] !== void 0 && cells[at] !== key) at = at + 2 & mask;
+    return at;
+  }
+  #unordered() {
+    const cells = this.#cells;
+    const entries = [];
+    for (let at = 0; entries.length < this.#size; at += 2) {
+      if (cells[at + 1] !== void 0) entries.push([
+        cells[at],
+        cells[at + 1]
+      ]);
+    }
+    return entries;
+  }
+  #grow() {
+    const entries = this.#unordered();
+    this.#cells = new Array(2 * this.#cells.length).fill(void 0);
+    this.#size = 0;
+    for (const [key, value] of entries) this.set(key, value);
+  }
+};
+function firstCell(key, mask) {
+  const mixed = Math.imul(key, 2654435761);
+  return (mixed ^ mixed >>> 15) << 1 & mask;
+}
+
+// core/platform/text.ts
+var EXCERPT_CHARACTERS = 80;
+var strict = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+function utf8(bytes) {
+  try {
+    return strict.decode(bytes);
+  } catch {
+    return void 0;
+  }
+}
+var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+function printable(text, kept = "") {
+  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+function excerpt(text) {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
+}
+
+// core/platform/system.ts
+var TIMER_MS_MAX = 2 ** 31 - 1;
+var systemClock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, Math.ceil(delayMs));
+  return () => clearTimeout(timer);
+});
+var shortLivedClock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+function clockWith(setTimer) {
+  const after = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
+  const repeated = /* @__PURE__ */ new Set();
+  let timer;
+  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
+  const wakeAt = (expiresAtMs) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
+    timer = expiresAtMs === Infinity ? void 0 : {
+      expiresAtMs,
+      cancel: after(delayMs, () => tick(expiresAtMs))
+    };
+  };
+  const tick = (expiresAtMs) => {
+    const nowMs = Math.max(expiresAtMs, performance.now());
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.expiresAtMs <= nowMs) {
+        due.push(each);
+        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.expiresAtMs);
+    }
+    wakeAt(firstMs);
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  return {
+    monotonicMs: () => performance.now(),
+    wallMs: () => Date.now(),
+    after,
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    every(periodMs, fire) {
+      const added = {
+        periodMs,
+        fire,
+        expiresAtMs: nextDueMs(periodMs, performance.now())
+      };
+      repeated.add(added);
+      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    }
+  };
+}
+var systemRandom = {
+  number: () => Math.random(),
+  below: (bound) => Math.floor(Math.random() * bound),
+  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
+  uuid: () => crypto.randomUUID()
+};
+function uuidV7(clock, random, leastMs = 0) {
+  const bytes = random.bytes(16);
+  let ms = Math.max(clock.wallMs(), leastMs);
+  for (let i = 5; i >= 0; i--) {
+    bytes[i] = ms % 256;
+    ms = Math.floor(ms / 256);
+  }
+  bytes[6] = 112 | bytes[6] & 15;
+  bytes[8] = 128 | bytes[8] & 63;
+  return bytes;
+}
+function environment(name) {
+  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+  return value?.trim() || void 0;
+}
+var ORDER = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+function stderrLog(least, name) {
+  return (level, message, fields = {}) => {
+    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
+    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
+    try {
+      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
+    } catch {
+    }
+  };
+}
+function formatValue(value) {
+  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
+  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+}
+var FIRST_MS = 20;
+var MOST_MS = 250;
+function backoffMs(failures, random) {
+  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return fullMs * (0.5 + 0.5 * random.number());
+}
+
 // core/client/connection.ts
 var BATCH_BYTES_MAX = 1024 * 1024;
 var BATCH_OPERATIONS_MAX = 128;
-var UNANSWERED_MAX = 1024;
-var GATHER_MS = 1;
+var IN_FLIGHT_MAX = 1024;
+var LINGER_MS = 1;
 var SILENCE_MS = 500;
 var PING_TIMEOUT_MS = 1e3;
-var SENDING_ID_MAX = 2 ** 30 - 1;
+var ATTEMPT_ID_MAX = 2 ** 30 - 1;
 var NO_CLIENT_ID = new Uint8Array(0);
 var Connection = class {
   node;
   ports;
   listener;
   #phase;
-  /** Rises with each stream that is opened or left, so that late callbacks of an earlier one are recognised. */
+  /** Increases whenever a stream is opened or left, so that late callbacks of an earlier one are recognized. */
   #generation;
   #queue;
   #flushScheduled;
@@ -5328,13 +6801,13 @@ var Connection = class {
   #stream;
   /** The transport has asked to wait for `drained`. */
   #blocked;
-  /** Sendings on this stream without an answer, by their ids. */
-  #unanswered;
-  #lastSendingId;
-  #gathering;
+  /** The attempts on this stream that have no reply yet, by ID. */
+  #inFlight;
+  #lastAttemptId;
+  #linger;
   #heard;
   #probe;
-  #rest;
+  #backoff;
   #failures;
   #lastError;
   constructor(node, ports, listener) {
@@ -5347,12 +6820,12 @@ var Connection = class {
     this.#flushScheduled = false;
     this.#stream = void 0;
     this.#blocked = false;
-    this.#unanswered = new NumberMap();
-    this.#lastSendingId = 0;
-    this.#gathering = void 0;
+    this.#inFlight = new NumberMap();
+    this.#lastAttemptId = 0;
+    this.#linger = void 0;
     this.#heard = false;
     this.#probe = void 0;
-    this.#rest = void 0;
+    this.#backoff = void 0;
     this.#failures = 0;
     this.#lastError = void 0;
     this.#flush = () => {
@@ -5360,9 +6833,9 @@ var Connection = class {
       if (this.#queue.length === 0) return;
       if (this.#phase === "idle") this.#open();
       if (this.#phase !== "open") return;
-      if (2 * this.#queue.length >= this.#unanswered.size) return this.#send();
-      this.#gathering ??= this.ports.clock.after(GATHER_MS, () => {
-        this.#gathering = void 0;
+      if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
+      this.#linger ??= this.ports.clock.after(LINGER_MS, () => {
+        this.#linger = void 0;
         this.#send();
       });
     };
@@ -5383,7 +6856,7 @@ var Connection = class {
     this.#flushScheduled = true;
     queueMicrotask(this.#flush);
   }
-  /** Does nothing to its operations: the caller has given them to others, or ends them. */
+  /** Leaves the operations alone: the caller has rerouted them, or ends them. */
   close() {
     this.#leaveStream();
     this.#enter("closed");
@@ -5400,7 +6873,7 @@ var Connection = class {
     if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
   }
   get #maySend() {
-    return !this.#blocked && this.#unanswered.size < UNANSWERED_MAX;
+    return !this.#blocked && this.#inFlight.size < IN_FLIGHT_MAX;
   }
   /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
   #sendBatch(stream, queue, from) {
@@ -5417,12 +6890,12 @@ var Connection = class {
       if (operations.length === BATCH_OPERATIONS_MAX) break;
       if (operation.ids !== void 0 && operation.ids !== (ids ??= operation.ids)) break;
       bytes += operation.bytes;
-      const id = this.#takeSendingId();
-      this.#unanswered.set(id, operation);
-      operations.push(operation.sending(id, nowMs));
+      const id = this.#takeAttemptId();
+      this.#inFlight.set(id, operation);
+      operations.push(operation.attempt(id, nowMs));
     }
     if (operations.length === 0) return next;
-    this.#watch();
+    this.#startProbe();
     const clientId = ids?.clientId ?? NO_CLIENT_ID;
     const lowestUnfinished = ids?.lowestUnfinished ?? 0;
     if (!stream.send({
@@ -5432,11 +6905,11 @@ var Connection = class {
     })) this.#blocked = this.#stream === stream;
     return next;
   }
-  #takeSendingId() {
+  #takeAttemptId() {
     do {
-      this.#lastSendingId = this.#lastSendingId === SENDING_ID_MAX ? 1 : this.#lastSendingId + 1;
-    } while (this.#unanswered.get(this.#lastSendingId) !== void 0);
-    return this.#lastSendingId;
+      this.#lastAttemptId = this.#lastAttemptId === ATTEMPT_ID_MAX ? 1 : this.#lastAttemptId + 1;
+    } while (this.#inFlight.get(this.#lastAttemptId) !== void 0);
+    return this.#lastAttemptId;
   }
   #open() {
     const generation = this.#enter("opening");
@@ -5446,21 +6919,23 @@ var Connection = class {
     const stream = this.ports.transport.stream(this.node.address, kv.operate, {
       message: (batch) => whileOpen(() => this.#receive(batch)),
       drained: () => whileOpen(() => this.#drained()),
+      // Nodes of older releases do not begin with their ID, so a ping checks it.
+      fellBack: () => this.#ping().then(() => whileOpen(() => this.#phase === "opening" && this.#opened(this.node.ref.id)), (error) => whileOpen(() => this.#phase === "opening" && this.#failed(error))),
       closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection")))
     });
     if (generation !== this.#generation) return stream.cancel();
     this.#stream = stream;
   }
-  /** The node has told its name: operations may be sent. */
+  /** The node has sent its ID, so operations may be sent. */
   #opened(nodeId) {
-    const fault = this.#faultOf(nodeId);
+    const fault = this.#checkId(nodeId);
     if (fault !== void 0) return this.#failed(fault);
     this.#phase = "open";
     this.#lastError = void 0;
     this.#flush();
   }
   /** Another node may have taken over the port. */
-  #faultOf(nodeId) {
+  #checkId(nodeId) {
     const { address, ref } = this.node;
     if (nodeId === ref.id) return void 0;
     return new UnreachableError(`${address} does not answer (another node has its address now)`);
@@ -5468,7 +6943,7 @@ var Connection = class {
   /** Rejects unless the node that is meant answers. */
   async #ping() {
     const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
-    const fault = node && this.#faultOf(node.id);
+    const fault = node && this.#checkId(node.id);
     if (fault !== void 0) throw fault;
   }
   #receive({ replies, nodeId }) {
@@ -5477,7 +6952,7 @@ var Connection = class {
     this.#failures = 0;
     this.#lastError = void 0;
     for (const reply of replies) {
-      const operation = this.#unanswered.take(reply.id);
+      const operation = this.#inFlight.take(reply.id);
       if (operation === void 0) continue;
       this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
     }
@@ -5487,59 +6962,59 @@ var Connection = class {
     this.#blocked = false;
     this.#flush();
   }
-  #isLatest(operation, sendingId) {
-    return operation.state === "sent" && operation.carrier === this && operation.sendingId === sendingId;
+  #isLatest(operation, attemptId) {
+    return operation.state === "sent" && operation.carrier === this && operation.attemptId === attemptId;
   }
-  /** The stream broke, or could not be opened: rests for a moment, then tries again if there is work. */
+  /** The stream broke, or could not be opened. Backs off, then tries again if there is work. */
   #failed(cause) {
     const { address } = this.node;
     const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
       cause
     });
     this.#lastError = error;
-    const unanswered = this.#leaveStream();
-    this.#enter("resting");
+    const inFlight = this.#leaveStream();
+    this.#enter("backoff");
     this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
-    this.#rest = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+    this.#backoff = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
       this.#enter("idle");
       this.#flush();
     });
-    const hopeless = error.code === "forbidden" ? this.#queue.splice(0) : [];
-    for (const operation of hopeless) this.listener.lost(operation, error);
-    for (const [id, operation] of unanswered.entries()) {
+    const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
+    for (const operation of refused) this.listener.lost(operation, error);
+    for (const [id, operation] of inFlight.entries()) {
       if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
     }
   }
-  /** Cancels what belongs to the present phase; returns the sendings that will not be answered any more. */
+  /** Cancels the stream and timers of the current phase. Returns the attempts that will get no reply. */
   #leaveStream() {
-    const unanswered = this.#unanswered;
+    const inFlight = this.#inFlight;
     const stream = this.#stream;
-    this.#unanswered = new NumberMap();
+    this.#inFlight = new NumberMap();
     this.#stream = void 0;
     this.#blocked = false;
     this.#generation++;
-    this.#gathering?.();
-    this.#gathering = void 0;
+    this.#linger?.();
+    this.#linger = void 0;
     this.#probe?.();
     this.#probe = void 0;
-    this.#rest?.();
-    this.#rest = void 0;
+    this.#backoff?.();
+    this.#backoff = void 0;
     stream?.cancel();
-    return unanswered;
+    return inFlight;
   }
   #enter(phase) {
     assert(this.#stream === void 0, "a phase begins without a stream");
     this.#phase = phase;
     return ++this.#generation;
   }
-  /** While answers are owed, looks every now and then whether any came, and pings the node if none did. */
-  #watch() {
+  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
+  #startProbe() {
     if (this.#probe !== void 0) return;
     this.#heard = false;
     this.#probe = this.ports.clock.after(SILENCE_MS, () => {
-      if (this.#heard || this.#unanswered.size === 0) {
+      if (this.#heard || this.#inFlight.size === 0) {
         this.#probe = void 0;
-        if (this.#unanswered.size > 0) this.#watch();
+        if (this.#inFlight.size > 0) this.#startProbe();
         return;
       }
       void this.#probeNode();
@@ -5554,60 +7029,9 @@ var Connection = class {
     }
     if (generation !== this.#generation) return;
     this.#probe = void 0;
-    this.#watch();
+    this.#startProbe();
   }
 };
-
-// core/platform/bytes.ts
-var BYTE_BY_BYTE_MAX = 64;
-var ASCII_MAX = 127;
-function readBinary(bytes, from = 0, to = bytes.length) {
-  if (from === to) return "";
-  if (to - from > BYTE_BY_BYTE_MAX) {
-    return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
-  }
-  const codes = new Array(to - from);
-  for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
-  return String.fromCharCode.apply(null, codes);
-}
-function writeBinary(text, into, at) {
-  for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
-}
-function bytesFromBinary(text) {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
-  const bytes = newBytes(text.length);
-  writeBinary(text, bytes, 0);
-  return bytes;
-}
-var SLAB_BYTES = 16 * 1024;
-var SHARED_BYTES_MAX = 1024;
-var slab = new Uint8Array(SLAB_BYTES);
-var used2 = 0;
-function newBytes(length) {
-  assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
-  if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
-  if (used2 + length > SLAB_BYTES) {
-    slab = new Uint8Array(SLAB_BYTES);
-    used2 = 0;
-  }
-  used2 += length;
-  return slab.subarray(used2 - length, used2);
-}
-function copyOf(bytes) {
-  const copy = newBytes(bytes.length);
-  copy.set(bytes);
-  return copy;
-}
-function bytesFromText(text) {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "utf8");
-  const bytes = newBytes(text.length);
-  for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i);
-    if (code > ASCII_MAX) return Buffer.from(text, "utf8");
-    bytes[i] = code;
-  }
-  return bytes;
-}
 
 // core/ring/keys.ts
 var OFFSET_BASIS = 2166136261;
@@ -5728,6 +7152,7 @@ var Status = {
           if (tag !== 26) {
             break;
           }
+          reader.countElement();
           message.details.push(Any.decode(reader, reader.uint32()));
           continue;
       }
@@ -5882,8 +7307,12 @@ var ABSENCES = [
     "its certificate is not signed by the CA in ca.crt"
   ],
   [
-    /Last error: Failed to connect|TLS alert/,
-    "it closes the connection. If it uses TLS, set KV_TLS to your certificate directory"
+    /TLS alert/,
+    "it closes the connection because it uses TLS: set KV_TLS to your certificate directory"
+  ],
+  [
+    /Last error: Failed to connect/,
+    "it closes the connection: it is an HTTP port, such as that of the status page, or it needs KV_TLS"
   ]
 ];
 function absenceIn(details) {
@@ -5900,7 +7329,7 @@ function detailIn(packed) {
 }
 
 // core/client/operation.ts
-var PASSING = /* @__PURE__ */ new Set([
+var TRANSIENT = /* @__PURE__ */ new Set([
   "unavailable",
   "unreachable",
   "outcome-unknown",
@@ -5919,7 +7348,9 @@ var NAMES = [
   "get",
   "put",
   "delete",
-  "add"
+  "add",
+  "transaction",
+  "transaction"
 ];
 var OVERHEAD_BYTES = 64;
 var Operation2 = class {
@@ -5933,23 +7364,23 @@ var Operation2 = class {
   ids;
   resolve;
   reject;
-  /** Counts the operations of a client in the order of their start. */
+  /** Numbers the operations of a client in the order of their start. */
   number;
   state;
   /** Defined <=> state is "queued" or "sent". */
   carrier;
-  /** The id of the latest sending on its carrier's stream. */
-  sendingId;
-  /** Sendings that no answer has settled, see above. Those of gets are not counted. */
+  /** The id of the latest attempt on its carrier's stream. */
+  attemptId;
+  /** The number of attempts that no reply has settled, see above. Always 0 for a get. */
   unsettled;
-  /** Error replies of the same carrier in a row. After a change of owner it starts anew: the new one may serve soon. */
+  /** Consecutive error replies from the same carrier. A new owner restarts the backoff: it may be about to serve. */
   failures;
   #refusedBy;
-  /** While waiting: sent again at this time ... */
+  /** While waiting: the operation is retried at this time ... */
   resendAtMs;
   /** ... or as soon as there is a ring of this version. */
   ringVersionMin;
-  /** The last thing that went wrong. */
+  /** The most recent error. */
   lastError;
   hash;
   /** 0 for gets. */
@@ -5968,7 +7399,7 @@ var Operation2 = class {
     this.number = 0;
     this.state = "waiting";
     this.carrier = void 0;
-    this.sendingId = 0;
+    this.attemptId = 0;
     this.unsettled = 0;
     this.failures = 0;
     this.#refusedBy = void 0;
@@ -5994,17 +7425,17 @@ var Operation2 = class {
     this.state = "queued";
     this.carrier = carrier;
   }
-  /** The next sending, under `sendingId`. From here on it counts as handed to the transport. */
-  sending(sendingId, nowMs) {
+  /** Builds the next attempt. From here on it counts as sent. */
+  attempt(attemptId, nowMs) {
     assert(this.state === "queued", "an operation is queued before it is sent");
     const retry = this.unsettled > 0;
     this.state = "sent";
-    this.sendingId = sendingId;
+    this.attemptId = attemptId;
     if (this.ids !== void 0) this.unsettled++;
     const { kind, key, value, condition, sequence, ttlMs } = this;
     const timeLeftMs = Math.ceil(this.deadlineMs - nowMs);
     return {
-      id: sendingId,
+      id: attemptId,
       kind,
       key,
       value,
@@ -6015,7 +7446,7 @@ var Operation2 = class {
       ttlMs
     };
   }
-  /** Takes notice of an error reply to one sending, and tells the step that it calls for. */
+  /** Records an error reply to one attempt, and returns the next step. */
   refused(error) {
     this.failures = this.carrier === this.#refusedBy ? this.failures + 1 : 1;
     this.#refusedBy = this.carrier;
@@ -6023,29 +7454,29 @@ var Operation2 = class {
     const { code } = error;
     if (this.ids !== void 0 && saysNothingWasDone(code)) this.settle();
     if (code === "wrong-owner") return "ring";
-    if (PASSING.has(code)) return "backoff";
+    if (TRANSIENT.has(code)) return "backoff";
     const isIdUseless = code === "client-forgotten" || error.fields.clientIdAboveMs !== void 0;
     if (isIdUseless && this.ids !== void 0 && this.unsettled === 0) return "new-id";
     return "fail";
   }
-  /** The answer to one sending says that it changed nothing. */
+  /** The reply to one attempt says that it changed nothing. */
   settle() {
-    assert(this.unsettled > 0, "an answer settles a sending that was unsettled");
+    assert(this.unsettled > 0, "a reply settles an attempt that was unsettled");
     this.unsettled--;
   }
-  /** Nothing was done under the present id, and nothing will be: the write goes on under another one. */
+  /** Nothing was done under the current ID, and nothing will be. The write continues under another one. */
   renewId(ids) {
     this.ids?.finish(this.sequence);
     this.ids = ids;
     this.sequence = ids.take();
   }
-  /** It has its answer, or is given up. */
+  /** The operation has its result, or has failed. */
   end() {
     this.state = "done";
     this.carrier = void 0;
     this.ids?.finish(this.sequence);
   }
-  /** Whether it must be said that the write may have taken effect. */
+  /** Whether the write may have taken effect. */
   get outcomeUnknown() {
     return this.unsettled > 0;
   }
@@ -6071,18 +7502,23 @@ var OUTCOMES = [
 ];
 function answerOf(operation, reply) {
   if (reply.error !== void 0) return errorFromDetail(reply.error);
+  if (operation.kind === OperationKind.TRANSACTION || operation.kind === OperationKind.READ_TRANSACTION) {
+    return TxnReply.decode(ownBytes(reply.value));
+  }
   const { version, epoch, ttlMs } = reply;
-  const stay = ttlMs === 0 ? void 0 : {
+  const ttl = ttlMs === 0 ? void 0 : {
     ttlMs
   };
   const found = reply.found ? {
     value: ownBytes(reply.value),
     version,
-    ...stay
+    ...ttl
   } : void 0;
   if (operation.kind === OperationKind.GET || operation.kind === OperationKind.ADD_NUMBER) return found;
   const outcome = OUTCOMES[reply.outcome];
-  if (outcome === void 0) return new KvError("internal", `outcome ${reply.outcome} is not known here`);
+  if (outcome === void 0) {
+    return new KvError("internal", `outcome ${reply.outcome} is unknown to this client: upgrade it`);
+  }
   return found === void 0 ? {
     outcome,
     version,
@@ -6094,8 +7530,8 @@ function answerOf(operation, reply) {
     present: found
   };
 }
-function changedNothing(answer) {
-  return answer !== void 0 && "outcome" in answer && (answer.outcome === "not-found" || answer.outcome === "condition-failed");
+function changedNothing(operation, { outcome }) {
+  return operation.ids !== void 0 && (outcome === Outcome.NOT_FOUND || outcome === Outcome.CONDITION_FAILED);
 }
 function ownBytes(view) {
   return 2 * view.length >= view.buffer.byteLength ? view : copyOf(view);
@@ -6117,7 +7553,7 @@ var WriteIds = class {
   take() {
     return this.#next++;
   }
-  /** Nobody waits for this write any more; it is never sent again. */
+  /** The write has ended, and is never retried. */
   finish(sequence) {
     if (sequence !== this.#lowestUnfinished) {
       this.#finished.set(sequence, true);
@@ -6132,34 +7568,8 @@ var WriteIds = class {
   }
 };
 
-// core/platform/limits.ts
-var MSN_MIN = 13;
-var MSN_MAX = 1021;
-var LEVELS_MAX = 4;
-var KEY_BYTES_MAX = 2 ** 12;
-var VALUE_BYTES_MAX = 2 ** 21;
-var TTL_MS_MAX = 100 * 366 * 24 * 36e5;
-var PROMISE_MS_MIN = 100;
-var UNTAKEN_MAX = 16;
-function isPrime(value) {
-  if (!Number.isSafeInteger(value) || value < 2) return false;
-  for (let divisor = 2; divisor * divisor <= value; divisor++) {
-    if (value % divisor === 0) return false;
-  }
-  return true;
-}
-function primesNear(value) {
-  const primes = Array.from({
-    length: MSN_MAX - MSN_MIN + 1
-  }, (_, i) => MSN_MIN + i).filter(isPrime);
-  const near = [
-    primes.findLast((prime) => prime < value),
-    primes.find((prime) => prime > value)
-  ];
-  return near.filter((prime) => prime !== void 0);
-}
-
 // core/ring/ring.ts
+var TRANSACTIONS_LEVEL = 3;
 var SKIPPED_LSNS = 10 ** 9;
 var SKIP_STEP = 10 ** 6;
 var RAISED_VERSION_MAX = 2 ** 52;
@@ -6218,6 +7628,10 @@ function checkSettings({ msn, hash, levels }) {
     throw new KvError("invalid", `levels ${levels} is not an integer from 1 to ${LEVELS_MAX}`);
   }
 }
+function upgradeFirst() {
+  const message = "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
+  return new KvError("refused", message);
+}
 
 // core/client/dispatcher.ts
 var SWEEP_PERIOD_MS = 20;
@@ -6227,19 +7641,19 @@ var RING_WAIT_MS = 250;
 var Dispatcher = class {
   ports;
   source;
-  /** All that are not done, by their numbers. */
+  /** All operations that are not done, by number. */
   #operations;
-  /** Sum over them. */
+  /** The sum of their sizes. */
   #bytes;
   #started;
   /** The operations in state "waiting". */
   #waiting;
-  /** No operation's deadline lies before; so most sweeps need not look at each of them. */
+  /** No deadline is earlier than this, so most sweeps need not scan the operations. */
   #nextDeadlineMs;
   #sweeper;
-  /** By slot the way to its owner; undefined where the ring names none. Empty before the first ring. */
+  /** The connection to each slot's owner; undefined where the ring names none. Empty before the first ring. */
   #owners;
-  /** Every process of the ring has one. So do standbys: any of them may become an owner. */
+  /** One for each data node and standby of the ring: any of them may become an owner. */
   #connections;
   #ids;
   constructor(ports, source) {
@@ -6270,11 +7684,11 @@ var Dispatcher = class {
     this.#sweeper ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
     this.#route(operation);
   }
-  /** An operation cannot be done with the present ring, as it seems. */
+  /** Whether some operation seems to be stuck with the current ring. */
   get needsRing() {
     return this.#waiting.size > 0 || this.#operations.values().some((operation) => this.#ownerOf(operation)?.lastError !== void 0);
   }
-  /** Operations on their way to a node that is no longer the owner go to the new owner at once. */
+  /** Operations in flight to a former owner go to the new owner at once. */
   ringChanged(ring) {
     const before = this.#connections;
     this.#connections = new Map(membersOf(ring).map((node) => {
@@ -6302,7 +7716,7 @@ var Dispatcher = class {
     if (operation.state === "done") return;
     const answer = answerOf(operation, reply);
     if (!(answer instanceof KvError)) {
-      if (!latest && changedNothing(answer)) return operation.settle();
+      if (!latest && changedNothing(operation, reply)) return operation.settle();
       this.#end(operation);
       operation.resolve(answer);
       return;
@@ -6339,8 +7753,8 @@ var Dispatcher = class {
     this.#sweeper?.();
     this.#sweeper = void 0;
   }
-  /** Opens the ways to the other copies of the slot. One of them takes over, unless the owner is back soon. */
-  #openHeirs({ hash }) {
+  /** Connects to the slot's other in-sync replicas. One of them takes over, unless the owner is back soon. */
+  #openSuccessors({ hash }) {
     const slots = this.source.current?.slots ?? [];
     for (const ref of slots[hash % slots.length]?.isr ?? []) this.#connections.get(keyOf(ref))?.open();
   }
@@ -6351,7 +7765,7 @@ var Dispatcher = class {
   #route(operation) {
     const connection = this.#ownerOf(operation);
     if (connection === void 0) return this.#wait(operation, Infinity, 0);
-    if (connection.lastError !== void 0) this.#openHeirs(operation);
+    if (connection.lastError !== void 0) this.#openSuccessors(operation);
     if (operation.state === "waiting") this.#waiting.delete(operation);
     connection.add(operation);
   }
@@ -6371,7 +7785,7 @@ var Dispatcher = class {
     void this.source.ask();
     void this.source.ask(refusedBy);
   }
-  /** Our clock may be behind those of the clients that were forgotten. */
+  /** This client's clock may be behind those of the clients that the server has forgotten. */
   #renewId(operation, aboveMs) {
     if (operation.ids === this.#ids) this.#ids = this.#newIds(aboveMs + 1);
     operation.renewId(this.#ids);
@@ -6404,12 +7818,12 @@ var Dispatcher = class {
   #expire(nowMs) {
     let next = Infinity;
     for (const operation of this.#operations.values()) {
-      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#tooLate(operation));
+      if (operation.deadlineMs <= nowMs) this.#fail(operation, this.#timeoutError(operation));
       else if (operation.deadlineMs < next) next = operation.deadlineMs;
     }
     this.#nextDeadlineMs = next;
   }
-  #tooLate(operation) {
+  #timeoutError(operation) {
     const ring = this.source.current;
     if (ring === void 0) return new KvError("unavailable", this.source.trouble);
     const undone = operation.ids !== void 0 && !operation.outcomeUnknown ? ". Nothing was written" : "";
@@ -6423,7 +7837,7 @@ var Dispatcher = class {
       slot,
       ringVersion: ring.version
     };
-    return new KvError(code, `${what}${this.source.stranger}${undone}`, fields);
+    return new KvError(code, `${what}${this.source.otherCluster}${undone}`, fields);
   }
 };
 
@@ -6522,7 +7936,8 @@ async function count(context, range) {
   const query = {
     ...range,
     limit: 0,
-    keysOnly: true
+    keysOnly: true,
+    withoutWaiters: true
   };
   const { parts, failure } = await askOwners(context, kv.count, query, [
     ...ring.slots.keys()
@@ -6586,7 +8001,8 @@ async function askOwners(context, method, query, slots, deadlineMs) {
 function timeoutError(missing, reasons) {
   const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
   const why = reason?.message ?? "they have no owner yet, see kv status";
-  return new KvError(reason?.code ?? "unavailable", `slots ${slotRuns(missing)} could not be read: ${why}`);
+  const code = reason === void 0 || reason.code === "wrong-owner" ? "unavailable" : reason.code;
+  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`);
 }
 async function callOwner(context, address, method, request, timeoutMs) {
   const { clock, signal, source, transport } = context;
@@ -6636,6 +8052,43 @@ async function pause({ clock, signal }, delayMs) {
   ];
   await promise;
   for (const cancel of cancels) cancel();
+}
+
+// core/client/fill.ts
+var ATTEMPT_SHARE = 0.5;
+async function fill(context, saved) {
+  const { clock, random, signal, source, timeoutMs, transport } = context;
+  const rows = saved.map(({ space = 0, key, value, ttlMs = 0 }) => ({
+    space,
+    key,
+    value,
+    ttlMs
+  }));
+  if (rows[0] === void 0) return 0;
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  for (let failures = 1; ; failures++) {
+    const ring = await abortable(source.wait(timeoutMs), signal);
+    const { owner } = ring.slots[slotOf(fnv1a32(rows[0].key), ring.slots.length)];
+    const address = owner && addressOf(ring, owner);
+    try {
+      if (address === void 0) throw new Error("its slot has no owner");
+      return (await transport.call(address, databases.fill, {
+        rows
+      }, Math.ceil(ATTEMPT_SHARE * timeoutMs))).written;
+    } catch (cause) {
+      if (isPermanent(cause) || cause instanceof KvError && cause.code === "disk-full") throw cause;
+      if (clock.monotonicMs() >= untilMs) {
+        throw new KvError("outcome-unknown", messageOf(cause), {}, {
+          cause
+        });
+      }
+    }
+    signal.throwIfAborted();
+    await Promise.all([
+      source.ask(),
+      pause(context, backoffMs(failures, random))
+    ]);
+  }
 }
 
 // core/client/lock/held.ts
@@ -6765,18 +8218,20 @@ async function ownVersion({ store }, { name, holder, timeoutMs }, { version, pre
   return current !== void 0 && readBinary(current.value) === holder ? current.version : void 0;
 }
 
+// core/ring/tickets.ts
+var TICKET_MARKER = "\xFFwaiter\xFF";
+var TICKET_SUFFIX_BYTES = 20;
+var TICKET_EXTRA_BYTES = TICKET_MARKER.length + TICKET_SUFFIX_BYTES;
+function isTicket(key) {
+  const at = key.length - TICKET_EXTRA_BYTES;
+  return at > 0 && key[at] === 255 && readBinary(key, at, at + TICKET_MARKER.length) === TICKET_MARKER;
+}
+
 // core/client/lock/ticket.ts
-var MARKER = "\xFFwaiter\xFF";
-var SUFFIX_BYTES = 20;
-var TICKET_EXTRA_BYTES = MARKER.length + SUFFIX_BYTES;
 var TTL_MS = {
   min: 1e3,
   max: 5e3
 };
-function isTicket(key) {
-  const at = key.length - TICKET_EXTRA_BYTES;
-  return at > 0 && key[at] === 255 && readBinary(key, at, at + MARKER.length) === MARKER;
-}
 var Ticket = class {
   context;
   claim;
@@ -6795,7 +8250,7 @@ var Ticket = class {
     this.#left = new AbortController();
     this.#cancelRenewal = () => {
     };
-    this.#prefix = readBinary(bytesFromText(claim.name)) + MARKER;
+    this.#prefix = readBinary(bytesFromText(claim.name)) + TICKET_MARKER;
     this.#ttlMs = Math.min(Math.max(claim.ttlMs, TTL_MS.min), TTL_MS.max);
   }
   /** Joins the queue. `failed` is called if the ticket can never be renewed again. */
@@ -6804,7 +8259,7 @@ var Ticket = class {
     const { timeoutMs } = this.claim;
     const { slot, msn } = await this.#slot(signal);
     const id = Array.from(random.bytes(7), (byte) => byte.toString(16).padStart(2, "0")).join("");
-    const candidate = (i2) => this.#prefix + id + i2.toString(16).padStart(SUFFIX_BYTES - id.length, "0");
+    const candidate = (i2) => this.#prefix + id + i2.toString(16).padStart(TICKET_SUFFIX_BYTES - id.length, "0");
     let i = 0;
     while (slotOf(fnv1a32Binary(candidate(i)), msn) !== slot) i++;
     const key = this.#key = bytesFromBinary(candidate(i));
@@ -6846,7 +8301,7 @@ var Ticket = class {
       signal
     });
     return {
-      slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -MARKER.length)), msn),
+      slot: slotOf(fnv1a32Binary(this.#prefix.slice(0, -TICKET_MARKER.length)), msn),
       msn
     };
   }
@@ -7044,12 +8499,25 @@ var Waiter = class {
   }
 };
 
+// core/platform/timing.ts
+var RPC_TIMEOUT_MS = 1e3;
+var HEARTBEATS_PER_LEASE = 4;
+var CLOCK_DRIFT = 0.1;
+var LEASE_SHARE = 0.8;
+var HOLD_MS = 100;
+var SUCCESSOR_WAIT_MS = 80;
+var UNSERVED_WAIT_MS = 250;
+assert(LEASE_SHARE * (1 + CLOCK_DRIFT) <= 1 - CLOCK_DRIFT, "an owner's lease ends before its follower's");
+assert(LEASE_SHARE * HEARTBEATS_PER_LEASE > 2, "a lease survives a lost heartbeat");
+assert(SUCCESSOR_WAIT_MS < HOLD_MS, "the holds of a round outlast its wait for successors");
+assert(HOLD_MS < UNSERVED_WAIT_MS, "an operation outwaits a hand-over");
+
 // core/ring/document.ts
 function refuse(what) {
   throw new KvError("invalid", `ring: ${what}`);
 }
 function ringFromMessage(message) {
-  const { settings, forced, users, versionsAbove, ...others } = message;
+  const { settings, forced, users, versionsAbove, replicas: _, ...others } = message;
   if (settings === void 0) return refuse("settings are missing");
   checkSettings(settings);
   const nodes = message.nodes.map(({ ref, address, label, leaving, standIn, zone }, i) => {
@@ -7098,7 +8566,7 @@ function ringFromMessage(message) {
   return ring;
 }
 function forcedFromMessage({ from, to, ...others }, i) {
-  if (from === void 0 || to === void 0) refuse(`forced[${i}] does not say from whom and to whom`);
+  if (from === void 0 || to === void 0) refuse(`forced[${i}] lacks its old or new owner`);
   return {
     ...others,
     from,
@@ -7235,16 +8703,15 @@ var INCARNATION = Number.MAX_SAFE_INTEGER;
 
 // core/client/ring_source.ts
 var PING_PERIOD_MS = 300;
-var CALL_TIMEOUT_MS = 1e3;
 var SILENT_MS = 25e3;
-var SILENT_MS_IN_NEED = 1e3;
-var CHECKS_PER_LOOK = 4;
+var SILENT_MS_WHEN_STUCK = 1e3;
+var CHECKS_PER_SEARCH = 4;
 var Followed = class {
   address;
   stream;
   /** When it last sent or answered something. */
   heardMs;
-  /** Undefined: it has not been asked yet, because a command that ends soon need not know. */
+  /** Undefined until the first check, which a short command never reaches. */
   isMaster;
   checks;
   checking;
@@ -7261,14 +8728,14 @@ var RingSource = class {
   options;
   #current;
   #followed;
-  /** Servers in a row that failed before they proved to be of use. */
+  /** Consecutive servers that failed before they sent a valid ring. */
   #failures;
-  /** Counts the latest of these failures in a row for which nothing listened at the address. */
+  /** How many of the latest of these failures were at addresses where nothing listened. */
   #absent;
   #lastError;
-  /** For messages: the cluster was replaced by another one, as it seems. */
-  stranger;
-  #pause;
+  /** A suffix for error messages: an address leads to another cluster. Empty otherwise. */
+  otherCluster;
+  #backoff;
   #asking;
   #closed;
   #checks;
@@ -7284,8 +8751,8 @@ var RingSource = class {
     this.#failures = 0;
     this.#absent = 0;
     this.#lastError = void 0;
-    this.stranger = "";
-    this.#pause = void 0;
+    this.otherCluster = "";
+    this.#backoff = void 0;
     this.#asking = /* @__PURE__ */ new Map();
     this.#closed = false;
     this.#checks = void 0;
@@ -7301,14 +8768,14 @@ var RingSource = class {
     this.#checks = clock.every(pingPeriodMs, () => void this.#check());
     this.#follow(this.options.masters[0]);
   }
-  /** Its version never falls. */
+  /** Its version never decreases. */
   get current() {
     return this.#current;
   }
   /** Defined while no server of the client's cluster answers, and a server of another cluster does. */
   get replacement() {
-    if (this.stranger === "" || this.#failures <= this.#servers().length) return void 0;
-    return new KvError("unavailable", `no server of the cluster answers${this.stranger}`);
+    if (this.otherCluster === "" || this.#failures <= this.#servers().length) return void 0;
+    return new KvError("unavailable", `no server of the cluster answers${this.otherCluster}`);
   }
   /** For messages: why there is no ring. */
   get trouble() {
@@ -7318,7 +8785,7 @@ var RingSource = class {
     const reason = this.#absent > 0 && error instanceof UnreachableError ? ` (${error.absence})` : "";
     return `no server answers at ${names}${reason}. Start a cluster with kv up, or give another address`;
   }
-  /** The newest ring, or the first to come. Rejects with `unavailable` when the time limit passes. */
+  /** The newest ring, or the first to arrive. Rejects with `unavailable` at the timeout. */
   async wait(timeoutMs) {
     if (this.#current !== void 0) return this.#current;
     if (this.#closed) throw closedError();
@@ -7342,7 +8809,7 @@ var RingSource = class {
       end2();
     }
   }
-  /** The newest ring, or else the first that any given address tells; undefined if none does. One that hangs delays nobody. */
+  /** The newest ring, or else the first that any given address returns, or undefined. A frozen server causes no delay. */
   async find(timeoutMs) {
     if (this.#current !== void 0) return this.#current;
     const asked = Promise.all(this.options.masters.map((address) => this.ask(address, timeoutMs)));
@@ -7352,8 +8819,8 @@ var RingSource = class {
       asked.then(() => this.#current)
     ]);
   }
-  /** Fetches the ring from `address`, or from the server that is followed. Never rejects; the listener is told. */
-  async ask(address = this.#followed?.address, timeoutMs = CALL_TIMEOUT_MS) {
+  /** Fetches the ring from `address`, or from the followed server, and notifies the listener. Never rejects. */
+  async ask(address = this.#followed?.address, timeoutMs = RPC_TIMEOUT_MS) {
     if (address === void 0 || this.#closed) return;
     const asking = this.#asking.get(address) ?? this.#fetch(address, timeoutMs);
     this.#asking.set(address, asking);
@@ -7379,6 +8846,10 @@ var RingSource = class {
   }
   #offer(message, from) {
     if (this.#closed || message.version === 0) return;
+    if (message.copies === 0) {
+      const advice = "upgrade the servers first, or use the client of their version";
+      throw new KvError("refused", `${from} runs an older version of kv than this client supports: ${advice}`);
+    }
     const before = this.#current;
     const mayChange = before === void 0 || isBlank(before) && this.options.masters.includes(from);
     if (before?.clusterId !== message.clusterId && !mayChange) this.#refuse(message, from);
@@ -7389,8 +8860,8 @@ var RingSource = class {
   }
   #refuse({ clusterId }, from) {
     const what = `${from} belongs to another cluster, ${clusterId}. To use that, connect again`;
-    if (this.stranger === "") this.options.log("warn", what);
-    this.stranger = `. ${what}`;
+    if (this.otherCluster === "") this.options.log("warn", what);
+    this.otherCluster = `. ${what}`;
     throw new KvError("refused", what);
   }
   #rejectAll(error) {
@@ -7405,7 +8876,7 @@ var RingSource = class {
     };
     const stream = this.options.transport.stream(address, routing.watchRing, {
       message: (message) => ifFollowed(() => this.#receive(followed, message)),
-      closed: (error) => ifFollowed(() => this.#failed(error ?? new Error(`${address} sends no more rings`)))
+      closed: (error) => ifFollowed(() => this.#failed(error ?? new Error(`${address} ended the stream of rings`)))
     });
     if (this.#followed !== followed) return stream.cancel();
     followed.stream = stream;
@@ -7418,21 +8889,21 @@ var RingSource = class {
     try {
       this.#offer(message, followed.address);
       this.#failures = 0;
-      this.stranger = "";
+      this.otherCluster = "";
     } catch (error) {
       this.#failed(error);
     }
   }
-  /** Pings the server if it is silent. While it is no master, looks for one now and then. */
+  /** Pings the followed server if it is silent. If it is not a master, periodically searches for one. */
   async #check() {
     const followed = this.#followed;
     if (followed === void 0 || followed.checking) return;
     followed.checking = true;
     try {
       if (followed.isMaster === void 0 || this.#isTooSilent(followed)) await this.#ping(followed);
-      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_IN_NEED) void this.#askAnother();
-      const looks = !followed.isMaster && ++followed.checks % CHECKS_PER_LOOK === 0;
-      if (looks && this.#followed === followed) await this.#lookForMaster(followed);
+      if (this.options.clock.monotonicMs() - this.#neededMs >= SILENT_MS_WHEN_STUCK) void this.#askAnother();
+      const searches = !followed.isMaster && ++followed.checks % CHECKS_PER_SEARCH === 0;
+      if (searches && this.#followed === followed) await this.#findMaster(followed);
     } catch (error) {
       if (this.#followed === followed) this.#failed(error);
     } finally {
@@ -7442,30 +8913,30 @@ var RingSource = class {
   #isTooSilent({ heardMs }) {
     const nowMs = this.options.clock.monotonicMs();
     this.#neededMs = this.#listener?.needsRing ? Math.min(this.#neededMs, nowMs) : Infinity;
-    return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_IN_NEED;
+    return nowMs - heardMs >= SILENT_MS || nowMs - Math.max(heardMs, this.#neededMs) >= SILENT_MS_WHEN_STUCK;
   }
-  /** A server that lives may be cut off from the others, and know no newer ring itself. */
+  /** The followed server may be alive but partitioned, and so have no newer ring itself. */
   async #askAnother() {
     const { transport, random } = this.options;
     const servers = this.#servers();
     const address = servers[random.below(servers.length)];
-    const reply = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS).catch(() => void 0);
+    const reply = await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0);
     if ((reply?.ringVersion ?? 0) > (this.#current?.version ?? 0)) await this.ask(address);
   }
   async #ping(followed) {
     const { clock, transport } = this.options;
     const { address } = followed;
-    const { role, ringVersion } = await transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS);
+    const { role, ringVersion } = await transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS);
     followed.heardMs = clock.monotonicMs();
     followed.isMaster = role === "master";
     if (ringVersion === 0 || ringVersion === this.#current?.version || this.#followed !== followed) return;
-    this.#offer(await transport.call(address, routing.getRing, {}, CALL_TIMEOUT_MS), address);
+    this.#offer(await transport.call(address, routing.getRing, {}, RPC_TIMEOUT_MS), address);
   }
   /** Goes back to the first given address where a master answers. */
-  async #lookForMaster(followed) {
+  async #findMaster(followed) {
     for (const address of this.options.masters) {
       if (address === followed.address) continue;
-      const reply = await this.options.transport.call(address, routing.ping, {}, CALL_TIMEOUT_MS).catch(() => void 0);
+      const reply = await this.options.transport.call(address, routing.ping, {}, RPC_TIMEOUT_MS).catch(() => void 0);
       if (this.#followed !== followed) return;
       if (reply?.role !== "master") continue;
       this.options.log("debug", "a master answers again", {
@@ -7474,7 +8945,7 @@ var RingSource = class {
       return this.#follow(address);
     }
   }
-  /** Changes over to the next server; after each of them has failed, with a pause. */
+  /** Switches to the next server. When all of them have failed, it backs off first. */
   #failed(error) {
     const failed = known(this.#followed, "the server that has failed").address;
     this.#leave();
@@ -7484,15 +8955,15 @@ var RingSource = class {
     const servers = this.#servers();
     const next = servers[(servers.indexOf(failed) + 1) % servers.length];
     if (this.#failures <= 1 && next !== failed) {
-      this.options.log("debug", "changing over", {
+      this.options.log("debug", "following another server", {
         from: failed,
         to: next,
         error: messageOf(error)
       });
     }
     const rounds = Math.floor(this.#failures / servers.length);
-    const pauseMs = this.#failures % servers.length === 0 ? backoffMs(rounds, this.options.random) : 0;
-    this.#pause = this.options.clock.after(pauseMs, () => this.#follow(next));
+    const delayMs = this.#failures % servers.length === 0 ? backoffMs(rounds, this.options.random) : 0;
+    this.#backoff = this.options.clock.after(delayMs, () => this.#follow(next));
     if (this.#current !== void 0) return;
     if (error instanceof KvError && error.code === "forbidden") this.#giveUp(error);
     else if (this.#absent >= servers.length) this.#giveUp(new KvError("unavailable", this.trouble));
@@ -7513,8 +8984,8 @@ var RingSource = class {
   #leave() {
     const stream = this.#followed?.stream;
     this.#followed = void 0;
-    this.#pause?.();
-    this.#pause = void 0;
+    this.#backoff?.();
+    this.#backoff = void 0;
     stream?.cancel();
   }
 };
@@ -7541,17 +9012,22 @@ var Servers = class {
       this.#ask(given.map(unlisted)),
       this.#ask(members)
     ]);
-    const told = new Set([
+    const reported = new Set([
       ...masters,
       ...nodes
     ].flatMap(({ reply }) => reply?.masters ?? []));
     const others = [
-      ...told
+      ...reported
     ].filter((address) => !given.includes(address)).map(unlisted);
+    const listed = /* @__PURE__ */ new Set([
+      ...reported,
+      ...members.map(({ address }) => address)
+    ]);
+    const distinct = masters.filter(({ address, reply }) => reply === void 0 || reply.address === address || !listed.has(reply.address));
     return {
       ring,
       servers: [
-        ...masters,
+        ...distinct,
         ...await this.#ask(others),
         ...nodes
       ]
@@ -7621,8 +9097,8 @@ var Servers = class {
     }));
   }
   /**
-   * Asks for a change. A server that does not answer may have made it all the same. So may a master that lost its
-   * coordinator over it, which answers "unavailable".
+   * Requests a change. A server that does not answer may still have made it. So may a master that lost its coordinator
+   * meanwhile, and replies "unavailable".
    */
   async #change(address, method, request) {
     try {
@@ -7631,7 +9107,7 @@ var Servers = class {
       if (!(error instanceof KvError) || error.code !== "unreachable" && error.code !== "unavailable") {
         throw error;
       }
-      throw new KvError("outcome-unknown", `it is not known whether the change was made: ${error.message}. Look at kv status, and ask again if it was not`, error.fields, {
+      throw new KvError("outcome-unknown", `it is not known whether the change was made: ${error.message}. Check kv status, and repeat the command if it was not`, error.fields, {
         cause: error
       });
     }
@@ -7639,7 +9115,7 @@ var Servers = class {
   async #activeMaster() {
     return await this.#master(({ active }) => active) ?? raise("unavailable", "no active master answers. Start one with kv master, or name the others with --addr");
   }
-  /** The first one of this kind: the master that wrote the ring, or one of the given addresses. */
+  /** The first master that matches: the one that wrote the ring, or one at the given addresses. */
   async #master(is) {
     const { writer } = await this.source.wait(this.timeoutMs);
     for (const address of /* @__PURE__ */ new Set([
@@ -7652,7 +9128,7 @@ var Servers = class {
     return void 0;
   }
   async #addressOf(ref) {
-    return addressOf(await this.source.wait(this.timeoutMs), ref) ?? raise("invalid", "the node has left the cluster or was started again meanwhile: see kv status");
+    return addressOf(await this.source.wait(this.timeoutMs), ref) ?? raise("invalid", "the node has left the cluster or has restarted meanwhile: see kv status");
   }
 };
 function raise(code, message) {
@@ -7672,12 +9148,10 @@ function membersWithSync(ring) {
       sync: syncSummary(ring, node.ref)
     })),
     ...ring.standbys.map(({ address, ref }) => ({
-      ...{
-        address,
-        node: void 0,
-        standby: true,
-        sync: syncSummary(ring, ref)
-      }
+      address,
+      node: void 0,
+      standby: true,
+      sync: syncSummary(ring, ref)
     }))
   ];
 }
@@ -7693,11 +9167,12 @@ function syncSummary({ slots }, self) {
 }
 
 // core/client/snapshot.ts
-var LOOK_PERIOD_MS = 100;
+var CHECK_PERIOD_MS = 100;
 var EMPTY = new Uint8Array(0);
 var ALL_KEYS = {
   ...rangeOf(EMPTY),
-  anyOrder: true
+  anyOrder: true,
+  rows: true
 };
 var Snapshot = class {
   context;
@@ -7734,8 +9209,8 @@ var Snapshot = class {
     return [
       ...this.#found.keys()
     ].sort().map((name) => {
-      const { key, value, version, ttlMs } = this.#found.get(name);
-      return ttlMs === 0 ? {
+      const { key, value, version, ttlMs, space, type } = this.#found.get(name);
+      const row = ttlMs === 0 ? {
         key,
         value,
         version
@@ -7744,6 +9219,11 @@ var Snapshot = class {
         value,
         version,
         ttlMs
+      };
+      return space === void 0 && type === void 0 ? row : {
+        ...row,
+        space,
+        type
       };
     });
   }
@@ -7755,7 +9235,7 @@ var Snapshot = class {
   get #isSilent() {
     return this.context.clock.monotonicMs() - this.#heardMs >= this.context.timeoutMs;
   }
-  /** Resolves with the reason why not all was told; undefined: all was. */
+  /** Resolves with undefined when the snapshot is complete, and otherwise with the reason. */
   async #watch(address) {
     const { clock, signal, transport } = this.context;
     const { promise: ended, resolve: end2 } = deferred();
@@ -7789,32 +9269,291 @@ var Snapshot = class {
       ],
       taken: 0
     });
-    const stopLooking = clock.every(LOOK_PERIOD_MS, () => {
+    const stopChecking = clock.every(CHECK_PERIOD_MS, () => {
       if (this.#owner !== address) end2(new Error("it has another owner now"));
       else if (signal.aborted || this.#isSilent) end2(new Error(`${address} does not answer`));
     });
     const failure = await ended;
     isOver = true;
-    stopLooking();
+    stopChecking();
     stream.cancel();
     return failure;
   }
-  /** Returns whether all was told now. */
+  /** Returns whether the snapshot is now complete. */
   #take({ changes, stretch }) {
     this.#heardMs = this.context.clock.monotonicMs();
     for (const change of changes) {
-      if (change.deleted) this.#found.delete(readBinary(change.key));
-      else this.#found.set(readBinary(change.key), change);
+      if (change.deleted) this.#found.delete(nameOf(change));
+      else this.#found.set(nameOf(change), change);
     }
     if (stretch === void 0) return false;
     if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
-    for (const entry of stretch.entries) this.#found.set(readBinary(entry.key), entry);
+    for (const entry of stretch.entries) this.#found.set(nameOf(entry), entry);
     return stretch.until.length === 0;
   }
 };
+function nameOf({ space = 0, key }) {
+  return String.fromCharCode(space) + readBinary(key);
+}
+
+// core/client/transaction.ts
+var READ_GRACE_MS = 20;
+var NO_VALUE = new Uint8Array(0);
+var NO_REQUEST = {
+  conditions: [],
+  writes: [],
+  reads: [],
+  writeId: void 0,
+  age: 0,
+  reserve: false
+};
+var TransactionRunner = class {
+  context;
+  #deadlineMs;
+  #conflicts;
+  /** From the first conflict on: its age, and a key of its slot. Reservations and commits meet at that slot. */
+  #age;
+  #home;
+  constructor(context) {
+    this.context = context;
+    this.#conflicts = 0;
+    this.#age = 0;
+    this.#deadlineMs = context.clock.monotonicMs() + context.timeoutMs;
+  }
+  async run(work) {
+    let snapshot = /* @__PURE__ */ new Map();
+    for (let isReserved = false; ; ) {
+      const attempt = new Attempt((key) => this.#get(key), snapshot);
+      const result = await this.#perform(work, attempt);
+      const writes = result.status === "fulfilled" ? [
+        ...attempt.writes.values()
+      ] : [];
+      const isConsistent = result.status === "fulfilled" && writes.length === 0 && !isReserved && [
+        ...attempt.reads.keys()
+      ].every((name) => snapshot.has(name));
+      if (isConsistent || await this.#commit(attempt.reads, writes)) {
+        if (result.status === "rejected") throw result.reason;
+        return result.value;
+      }
+      isReserved = ++this.#conflicts > 1 || writes.length > 0;
+      snapshot = await this.#prefetch([
+        ...attempt.reads.values()
+      ].map(({ key }) => key), isReserved);
+    }
+  }
+  /** Runs the function. Rejects if the call must end whatever the function has read. */
+  async #perform(work, attempt) {
+    const { clock, signal } = this.context;
+    const { timeoutMs } = this.#options();
+    let cancelTimer = () => {
+    };
+    const timedOut = new Promise((_, reject) => {
+      const check = () => {
+        if (attempt.isReading) cancelTimer = clock.after(READ_GRACE_MS, check);
+        else reject(attempt.failure ?? this.#timeoutError("its function has not returned"));
+      };
+      cancelTimer = clock.after(timeoutMs, check);
+    });
+    try {
+      const settled = Promise.allSettled([
+        (async () => await work(attempt))()
+      ]);
+      const [result] = await abortable(Promise.race([
+        settled,
+        timedOut
+      ]), signal);
+      const { failure } = attempt;
+      if (failure === void 0) return result;
+      if (failure.code !== "refused") throw failure;
+      return result.status === "rejected" ? result : {
+        status: "rejected",
+        reason: failure
+      };
+    } finally {
+      cancelTimer();
+      attempt.end();
+    }
+  }
+  /** Returns false if a key has changed since it was read. Then nothing was written. */
+  async #commit(reads, writes) {
+    const conditions = [
+      ...reads.values()
+    ].map(conditionOf);
+    const at = this.#home ?? (writes[0] ?? conditions[0])?.key;
+    if (at === void 0 || conditions.length + writes.length === 0) return true;
+    const { outcome, age } = await this.#send(at, {
+      conditions,
+      writes
+    });
+    if (outcome === Outcome.DONE) return true;
+    this.#age ||= age;
+    this.#home = at;
+    return false;
+  }
+  /** Reads the keys at one moment. If they cannot be read together, the function reads those that it still needs. */
+  async #prefetch(keys, reserve) {
+    try {
+      const { values } = await this.#send(this.#home, {
+        reads: keys,
+        reserve
+      });
+      return new Map(keys.map((key, i) => [
+        readBinary(key),
+        {
+          key,
+          found: versionedOf(values[i])
+        }
+      ]));
+    } catch (error) {
+      if (isPermanent(error) || error instanceof KvError && error.code === "refused") return /* @__PURE__ */ new Map();
+      throw error;
+    }
+  }
+  async #get(key) {
+    if (this.#home === void 0) return await this.context.store.get(key, this.#options());
+    return versionedOf((await this.#send(this.#home, {
+      reads: [
+        key
+      ],
+      reserve: true
+    })).values[0]);
+  }
+  #send(at, request) {
+    return this.context.store.send(at, {
+      ...NO_REQUEST,
+      ...request,
+      age: this.#age
+    }, this.#options());
+  }
+  /** The options of the next operation. Throws if the call has ended. */
+  #options() {
+    const { clock, signal } = this.context;
+    if (signal.aborted) throw abortedError(signal);
+    const timeoutMs = this.#deadlineMs - clock.monotonicMs();
+    if (timeoutMs <= 0) throw this.#timeoutError("it was not ready to commit");
+    return {
+      signal,
+      timeoutMs
+    };
+  }
+  #timeoutError(why) {
+    const conflicts = this.#conflicts > 0 ? ` (conflicts with other writes: ${this.#conflicts})` : "";
+    const what = `gave up on the transaction after ${this.context.timeoutMs} ms: ${why}${conflicts}`;
+    return new KvError("unavailable", `${what}. Nothing was written`);
+  }
+};
+var Attempt = class {
+  fetch;
+  snapshot;
+  /** The reads that returned before the end, by key. */
+  reads;
+  /** The last write of each key. */
+  writes;
+  /** The first read that failed. The commit could not validate it, so there is none, even if the function goes on. */
+  failure;
+  #requested;
+  #readsInFlight;
+  #isEnded;
+  constructor(fetch, snapshot) {
+    this.fetch = fetch;
+    this.snapshot = snapshot;
+    this.reads = /* @__PURE__ */ new Map();
+    this.writes = /* @__PURE__ */ new Map();
+    this.#requested = /* @__PURE__ */ new Map();
+    this.#readsInFlight = 0;
+    this.#isEnded = false;
+  }
+  get isReading() {
+    return this.#readsInFlight > 0;
+  }
+  async get(given) {
+    const key = this.#checked(given, NO_VALUE);
+    const name = readBinary(key);
+    const written = this.writes.get(name);
+    if (written !== void 0) return versionedOf({
+      ...written,
+      found: !written.delete,
+      version: 0
+    });
+    if (!this.#requested.has(name)) this.#requested.set(name, this.#read(name, key));
+    return await this.#requested.get(name);
+  }
+  put(given, data, options) {
+    const value = bytesOf(data);
+    const key = this.#checked(given, value);
+    this.writes.set(readBinary(key), {
+      key,
+      value,
+      ttlMs: checkedTtlMs(options?.ttlMs),
+      delete: false
+    });
+  }
+  delete(given) {
+    const key = this.#checked(given, NO_VALUE);
+    this.writes.set(readBinary(key), {
+      key,
+      value: NO_VALUE,
+      ttlMs: 0,
+      delete: true
+    });
+  }
+  end() {
+    this.#isEnded = true;
+  }
+  async #read(name, key) {
+    this.#readsInFlight++;
+    try {
+      const read = this.snapshot.get(name) ?? {
+        key,
+        found: await this.fetch(key)
+      };
+      if (!this.#isEnded) this.reads.set(name, read);
+      return read.found;
+    } catch (error) {
+      if (error instanceof KvError && !isPermanent(error)) this.failure ??= error;
+      throw error;
+    } finally {
+      this.#readsInFlight--;
+    }
+  }
+  #checked(given, value) {
+    if (this.#isEnded) {
+      throw new KvError("invalid", "the transaction has ended: use tx only until its function returns");
+    }
+    const key = bytesOf(given);
+    checkSizes(key, value);
+    return key;
+  }
+};
+function conditionOf({ key, found }) {
+  const kind = found === void 0 ? {
+    $case: "absent",
+    absent: true
+  } : {
+    $case: "version",
+    version: found.version
+  };
+  return {
+    key,
+    condition: {
+      kind
+    }
+  };
+}
+function versionedOf({ found, value, version, ttlMs }) {
+  if (!found) return void 0;
+  return ttlMs === 0 ? {
+    value,
+    version
+  } : {
+    value,
+    version,
+    ttlMs
+  };
+}
 
 // core/client/watch.ts
-var CHECK_PERIOD_MS = 100;
+var CHECK_PERIOD_MS2 = 100;
 var OUTAGES = [
   "unavailable",
   "unreachable",
@@ -7943,7 +9682,7 @@ var Watch = class {
           }
         ];
       }));
-      this.#cleanups.push(clock.every(CHECK_PERIOD_MS, () => this.#check()));
+      this.#cleanups.push(clock.every(CHECK_PERIOD_MS2, () => this.#check()));
       this.#check();
     }, (error) => this.#fail(error));
   }
@@ -8169,9 +9908,8 @@ var Watch = class {
 // core/client/client.ts
 var TIMEOUT_MS = 5e3;
 var TIMEOUT_MS_MAX = 2 ** 31 - 1;
-var MESSAGE_OVERHEAD_BYTES = 1024;
 var WATCH_WARNING_PERIOD_MS = 6e4;
-var NO_VALUE = new Uint8Array(0);
+var NO_VALUE2 = new Uint8Array(0);
 var ZERO = new Uint8Array(1);
 var OVERLOADED = new KvError("overloaded", "too many requests in flight (limit: 10,000 or 64 MiB per client). Wait for replies before you send more. Nothing was done");
 function createClient(options) {
@@ -8206,13 +9944,13 @@ var KvClient = class {
   }
   get(key, options) {
     if (options?.ring !== void 0) return this.#getByOldRing(key, options.ring);
-    return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE, options));
+    return this.#unlessFull(() => this.#run(OperationKind.GET, key, NO_VALUE2, options));
   }
   put(key, value, options) {
     return this.#unlessFull(() => this.#run(OperationKind.PUT, key, value, options));
   }
   delete(key, options) {
-    return this.#unlessFull(() => this.#run(OperationKind.DELETE, key, NO_VALUE, options));
+    return this.#unlessFull(() => this.#run(OperationKind.DELETE, key, NO_VALUE2, options));
   }
   async add(key, by = 1, options) {
     if (!Number.isSafeInteger(by)) {
@@ -8225,8 +9963,28 @@ var KvClient = class {
       version
     };
   }
+  transact(work, options) {
+    const run = async ({ clock, signal, timeoutMs }) => {
+      const runner = new TransactionRunner({
+        store: this.#transactionStore(),
+        clock,
+        signal,
+        timeoutMs
+      });
+      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if ((await this.ring({
+        signal,
+        timeoutMs
+      })).level < TRANSACTIONS_LEVEL) {
+        await abortable(this.#source.ask(void 0, timeoutMs), signal);
+        if (this.#source.current.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
+      }
+      return await runner.run(work);
+    };
+    return this.#unlessFull(() => this.#scoped(options, run));
+  }
   getMany(keys, options) {
-    const get = (key) => this.#run(OperationKind.GET, key, NO_VALUE, options);
+    const get = (key) => this.#run(OperationKind.GET, key, NO_VALUE2, options);
     return this.#unlessFull(() => allSettled(keys.map(get)));
   }
   putMany(entries, options) {
@@ -8263,7 +10021,7 @@ var KvClient = class {
         timeoutMs,
         keysOnly: true
       });
-      const deleteKey = (key, signal2) => this.#run(OperationKind.DELETE, key, NO_VALUE, {
+      const deleteKey = (key, signal2) => this.#run(OperationKind.DELETE, key, NO_VALUE2, {
         signal: signal2,
         timeoutMs
       });
@@ -8273,7 +10031,10 @@ var KvClient = class {
   }
   async snapshot(slot, options) {
     const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
-    return entries.filter(({ key }) => !isTicket(key));
+    return entries.filter(({ space, key }) => space !== void 0 || !isTicket(key));
+  }
+  fill(rows, options) {
+    return this.#scoped(options, (context) => fill(context, rows));
   }
   watch(what, options) {
     const context = {
@@ -8289,7 +10050,7 @@ var KvClient = class {
       }, options?.signal);
     }
     const key = boundOf(what, "the key");
-    checkSizes(key, NO_VALUE);
+    checkSizes(key, NO_VALUE2);
     const range = {
       from: key,
       until: Buffer.concat([
@@ -8307,7 +10068,7 @@ var KvClient = class {
     }, options?.signal);
   }
   async lock(name, options = {}) {
-    checkSizes(bytesOf(name), NO_VALUE);
+    checkSizes(bytesOf(name), NO_VALUE2);
     checkedTtlMs(options.ttlMs);
     if (Number.isNaN(options.waitMs)) {
       throw new KvError("invalid", "waitMs NaN is not a number of milliseconds");
@@ -8331,12 +10092,24 @@ var KvClient = class {
     this.#dispatcher.close();
     this.options.closed?.();
   }
+  /** A transaction that was admitted is not refused halfway: it would have loaded the cluster for nothing. */
+  #transactionStore() {
+    return {
+      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE2, options),
+      send: (at, request, options) => {
+        const kind = request.writes.length > 0 ? OperationKind.TRANSACTION : OperationKind.READ_TRANSACTION;
+        const encoded = TxnRequest.encode(request).finish();
+        checkSizes(at, encoded, "the transaction");
+        return this.#run(kind, at, encoded, options);
+      }
+    };
+  }
   /** A lock's operations bypass the in-flight limit: a busy client must still renew and release. */
   #lockStore() {
     return {
-      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE, options),
+      get: (key, options) => this.#run(OperationKind.GET, key, NO_VALUE2, options),
       put: (key, value, options) => this.#run(OperationKind.PUT, key, value, options),
-      delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE, options),
+      delete: (key, options) => this.#run(OperationKind.DELETE, key, NO_VALUE2, options),
       watch: (what, options) => this.watch(what, options),
       ring: (options) => this.ring(options),
       listSlot: async (prefix, slot, options) => {
@@ -8417,13 +10190,14 @@ var KvClient = class {
       if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
       if (signal?.aborted) throw abortedError(signal);
       const keyBytes = bytesOf(key);
-      const bytes = value === NO_VALUE ? NO_VALUE : bytesOf(value);
+      const bytes = value === NO_VALUE2 ? NO_VALUE2 : bytesOf(value);
       checkSizes(keyBytes, bytes);
       const timeoutMs = this.#timeoutOf(options);
-      const condition = options && conditionOf(options);
+      const condition = options && conditionOf2(options);
       const ttlMs = checkedTtlMs(options?.ttlMs);
       const deadlineMs = this.options.clock.monotonicMs() + timeoutMs;
-      const ids = kind === OperationKind.GET ? void 0 : this.#dispatcher.ids;
+      const isRead = kind === OperationKind.GET || kind === OperationKind.READ_TRANSACTION;
+      const ids = isRead ? void 0 : this.#dispatcher.ids;
       operation = new Operation2(kind, keyBytes, bytes, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject);
       this.#dispatcher.start(operation);
     });
@@ -8434,19 +10208,6 @@ var KvClient = class {
     return options?.timeoutMs === void 0 ? this.#timeoutMs : checkedTimeoutMs(options.timeoutMs);
   }
 };
-function checkSizes(key, value) {
-  if (key.length === 0) throw new KvError("invalid", "the key is empty: a key has at least 1 byte");
-  const bytes = key.length + value.length;
-  const bytesMax = MESSAGE_BYTES_MAX - MESSAGE_OVERHEAD_BYTES;
-  if (bytes <= bytesMax) return;
-  const what = `the key with its value has ${bytes} bytes: at most ${bytesMax} are allowed`;
-  throw new KvError("too-large", what);
-}
-function bytesOf(data) {
-  if (typeof data === "string") return bytesFromText(data);
-  if (ArrayBuffer.isView(data) && data.BYTES_PER_ELEMENT === 1) return copyOf(data);
-  throw new KvError("invalid", "a key or value must be a string or a Uint8Array");
-}
 function boundOf(key, what) {
   const bytes = bytesOf(key);
   if (bytes.length <= KEY_BYTES_MAX) return bytes;
@@ -8459,12 +10220,7 @@ function checkedTimeoutMs(timeoutMs) {
   if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
   throw new KvError("invalid", `timeoutMs ${timeoutMs} is not a finite number of milliseconds above 0`);
 }
-function checkedTtlMs(ttlMs) {
-  if (ttlMs === void 0) return 0;
-  if (ttlMs > 0 && ttlMs <= TTL_MS_MAX) return Math.ceil(ttlMs);
-  throw new KvError("invalid", `ttlMs ${ttlMs} is not a number of milliseconds above 0, up to 100 years`);
-}
-function conditionOf({ ifAbsent, ifVersion }) {
+function conditionOf2({ ifAbsent, ifVersion }) {
   if (ifVersion === void 0) return ifAbsent ? {
     kind: {
       $case: "absent",
@@ -8596,7 +10352,7 @@ function invalid(text, what) {
 function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), ...others }, transportWith) {
   const token = given === void 0 ? void 0 : parseToken(given);
   if (token !== void 0 && certificates === void 0) {
-    throw new KvError("invalid", "a token needs encryption: name the folder of ca.crt in KV_TLS, or leave KV_TOKEN out");
+    throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
   const transport = transportWith({
     clock,
@@ -9149,12 +10905,12 @@ function textOf2(line) {
 // core/platform/listeners.ts
 var Listeners = class {
   #all = /* @__PURE__ */ new Set();
-  /** Can be handed out by itself, so that others can listen and not tell. */
+  /** Bound, so that it can be handed out alone: its holder can subscribe, but not emit. */
   add = (listener) => {
     this.#all.add(listener);
     return () => this.#all.delete(listener);
   };
-  tell(...what) {
+  emit(...what) {
     for (const listener of [
       ...this.#all
     ]) listener(...what);
@@ -9259,6 +11015,21 @@ var Certificates = class {
   onChange(listener) {
     return this.#changed.add(listener);
   }
+  /** Only the trusted CAs, for a client that must be known by its token alone. Closing it leaves this object open. */
+  withoutIdentity() {
+    const cancels = [], ca = () => this.pems.ca;
+    return {
+      get pems() {
+        return {
+          ca: ca(),
+          cert: "",
+          key: ""
+        };
+      },
+      onChange: (listener) => cancels[cancels.push(this.onChange(listener)) - 1],
+      close: () => cancels.forEach((cancel) => cancel())
+    };
+  }
   close() {
     this.#stop();
   }
@@ -9288,9 +11059,9 @@ var Certificates = class {
     }
     this.#current = next;
     this.world.log("info", "new certificates are used", {
-      folder: this.directory
+      directory: this.directory
     });
-    this.#changed.tell();
+    this.#changed.emit();
   }
   #warnOfExpiry() {
     const nowMs = this.world.clock.wallMs();
@@ -9420,7 +11191,6 @@ var import_node_tls = __toESM(require("node:tls"));
 
 // core/rpc/credentials.ts
 var import_grpc_js = require("@grpc/grpc-js");
-var import_node_process = __toESM(require("node:process"));
 
 // core/rpc/defer_close.ts
 function deferClose(session) {
@@ -9465,12 +11235,16 @@ async function connectGuarded(connector, socket) {
     cancel = systemClock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => reject(new Error(problem)));
     connector.connect(socket).then(resolve, reject);
   }).finally(() => cancel());
-  import_node_process.default.nextTick(() => guardSession(result.socket));
+  const guardOnce = () => {
+    const session = sessionOf(result.socket);
+    if (session === void 0) return;
+    result.socket.off("newListener", guardOnce);
+    guardSession(session);
+  };
+  result.socket.on("newListener", guardOnce);
   return result;
 }
-function guardSession(socket) {
-  const session = sessionOf(socket);
-  if (session === void 0) return;
+function guardSession(session) {
   const cancel = systemClock.after(HTTP2_HANDSHAKE_TIMEOUT_MS, () => {
     session.destroy(new Error(`connected, but no reply within ${HTTP2_HANDSHAKE_TIMEOUT_MS} ms`));
   });
@@ -9483,7 +11257,8 @@ function sessionOf(socket) {
 // core/rpc/frames.ts
 var DIRECT_PATHS = /* @__PURE__ */ new Set([
   "/kv.v1.KV/Operate",
-  "/kv.v1.Cluster/Replicate"
+  "/kv.v1.Cluster/Replicate",
+  "/kv.v1.Redis/Run"
 ]);
 var Frame = {
   Open: 241,
@@ -9824,12 +11599,14 @@ var Channel = class {
   clock;
   /** When the oldest request since the last reply was sent; undefined if there is none. */
   #waitingSinceMs;
+  #repliedAtMs;
   /** The channel closes when its last call ends. */
   #closing;
   constructor(address, options) {
     this.address = address;
     this.#calls = /* @__PURE__ */ new Set();
     this.#metadata = new import_grpc_js2.Metadata();
+    this.#repliedAtMs = -Infinity;
     this.#closing = false;
     const { clock, keepalive = SLOW_KEEPALIVE, certificates, token } = options;
     this.#options = options;
@@ -9845,6 +11622,10 @@ var Channel = class {
   get isStuck() {
     return this.clock.monotonicMs() - (this.#waitingSinceMs ?? Infinity) >= OPEN_TIMEOUT_MS;
   }
+  /** Whether a stream of this method may merely be queued: the server has recently replied on its connection. */
+  mayBeQueued(path) {
+    return !DIRECT_PATHS.has(path) && this.clock.monotonicMs() - this.#repliedAtMs < OPEN_TIMEOUT_MS;
+  }
   call(path, request, timeoutMs) {
     const options = {
       deadline: this.clock.wallMs() + timeoutMs
@@ -9853,7 +11634,8 @@ var Channel = class {
     return new Promise((resolve, reject) => {
       const call = this.#client.makeUnaryRequest(path, same, same, request, this.#metadata, options, (error, reply) => {
         this.#ended(call);
-        if (error?.code !== Status2.DEADLINE_EXCEEDED) this.#waitingSinceMs = void 0;
+        if (!error) this.#replied();
+        else if (error.code !== Status2.DEADLINE_EXCEEDED) this.#waitingSinceMs = void 0;
         if (error) reject(errorOf(error, this.address));
         else resolve(known(reply, "the reply to a call that succeeded"));
       });
@@ -9889,12 +11671,17 @@ var Channel = class {
     return wire;
   }
   closeWhenIdle() {
+    if (this.#closing) return;
     this.#closing = true;
     if (this.#calls.size === 0) this.#client.close();
   }
   close() {
     for (const call of this.#calls) call.cancel(transportClosed());
     this.closeWhenIdle();
+  }
+  #replied() {
+    this.#waitingSinceMs = void 0;
+    this.#repliedAtMs = this.clock.monotonicMs();
   }
   #probe() {
     return this.call(routing.ping.path, Buffer.alloc(0), OPEN_TIMEOUT_MS).then(() => true, (error) => !(error instanceof UnreachableError));
@@ -9904,7 +11691,7 @@ var Channel = class {
     const call = this.#client.makeBidiStreamRequest(path, same, same, this.#metadata);
     this.#waitingSinceMs ??= this.clock.monotonicMs();
     call.on("metadata", () => {
-      this.#waitingSinceMs = void 0;
+      this.#replied();
       listener.accepted();
     });
     call.on("data", (bytes) => listener.message(asBytes(bytes)));
@@ -9972,6 +11759,12 @@ function grpcTarget(address) {
 }
 
 // core/rpc/client.ts
+var FORWARDED_PATHS = new Set([
+  kv.get,
+  kv.put,
+  kv.delete,
+  kv.add
+].map(({ path }) => path));
 function clientTransport(options) {
   const client = new RpcClient(options);
   return {
@@ -9986,6 +11779,7 @@ function clientTransport(options) {
 }
 var RpcClient = class {
   options;
+  /** By address, with a suffix for forwarded calls. */
   #channels;
   #closed;
   constructor(options) {
@@ -9998,7 +11792,7 @@ var RpcClient = class {
     });
   }
   async call(to, method, request, timeoutMs) {
-    const channel = this.#channelTo(to);
+    const channel = this.#channelTo(to, method.path);
     const bytes = asBuffer(encodeMessage(method.encodeRequest, request));
     const reply = await channel.call(method.path, bytes, timeoutMs).catch((error) => {
       this.#dropIfStuck(channel);
@@ -10012,7 +11806,7 @@ var RpcClient = class {
   }
   stream(to, method, replies) {
     try {
-      const channel = this.#channelTo(to);
+      const channel = this.#channelTo(to, method.path);
       return new ClientStream(channel, method, replies, () => this.#dropIfStuck(channel));
     } catch (error) {
       queueMicrotask(() => replies.closed(asKvError(error)));
@@ -10030,10 +11824,11 @@ var RpcClient = class {
     for (const channel of this.#channels.values()) channel.close();
     this.#channels.clear();
   }
-  #channelTo(address) {
+  #channelTo(address, path) {
     if (this.#closed) throw transportClosed();
-    let channel = this.#channels.get(address);
-    if (channel === void 0) this.#channels.set(address, channel = new Channel(address, this.options));
+    const name = FORWARDED_PATHS.has(path) ? `${address} forwarded` : address;
+    let channel = this.#channels.get(name);
+    if (channel === void 0) this.#channels.set(name, channel = new Channel(address, this.options));
     return channel;
   }
   /**
@@ -10041,8 +11836,8 @@ var RpcClient = class {
    * A new connection notices sooner that the network works again.
    */
   #dropIfStuck(channel) {
-    if (!channel.isStuck || this.#channels.get(channel.address) !== channel) return;
-    this.#channels.delete(channel.address);
+    if (!channel.isStuck) return;
+    for (const [name, each] of this.#channels) if (each === channel) this.#channels.delete(name);
     channel.closeWhenIdle();
   }
 };
@@ -10070,10 +11865,15 @@ var ClientStream = class {
         replies.closed(this.#reason ?? error);
       }
     }, () => this.#guard(() => replies.fellBack?.()));
-    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, () => {
+    const checkOpen = () => {
+      if (channel.mayBeQueued(method.path)) {
+        this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);
+        return;
+      }
       this.cancel(new UnreachableError(`${channel.address} did not answer within ${OPEN_TIMEOUT_MS} ms`));
       timedOut();
-    });
+    };
+    this.#cancelOpenTimer = channel.clock.after(OPEN_TIMEOUT_MS, checkOpen);
   }
   send(message) {
     if (!this.#open || this.#ended) return false;
@@ -10170,7 +11970,7 @@ function bytesOfName(name) {
   ];
   return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
 }
-function nameOf(key) {
+function nameOf2(key) {
   const text = decoder2.decode(key);
   if (!text.includes("\uFFFD")) return text;
   let name = "";
@@ -10188,11 +11988,16 @@ function checkedKey(key, what) {
   if (typeof key === "string") {
     if (key.isWellFormed()) return key;
     const bytes = bytesOfName(key);
-    if (nameOf(bytes) === key) return bytes;
+    if (nameOf2(bytes) === key) return bytes;
     throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   }
   if (ArrayBuffer.isView(key) && tagOf(key) === "Uint8Array") return new Uint8Array(viewOf(key, what));
   throw invalid3(`${what} must be a string or a Uint8Array, not ${describe(key)}`);
+}
+function checkNoTicket(full) {
+  if (typeof full !== "string" && isTicket(full)) {
+    throw invalid3("this key is reserved for the queue of a lock");
+  }
 }
 function checkedText(text, what) {
   if (typeof text !== "string") throw invalid3(`${what} must be a string, not ${describe(text)}`);
@@ -10223,9 +12028,17 @@ var Namespace = class {
     full.set(key, this.#bytes.length);
     return full;
   }
+  /** Checks a key. Returns it as the caller names it, and as the cluster does. */
+  key(key) {
+    const checked = checkedKey(key, "the key");
+    return {
+      name: typeof checked === "string" ? checked : nameOf2(checked),
+      full: this.full(checked)
+    };
+  }
   /** The caller's name for a key of the cluster. */
   nameOf(full) {
-    return nameOf(full.subarray(this.#bytes.length));
+    return nameOf2(full.subarray(this.#bytes.length));
   }
 };
 
@@ -10374,6 +12187,12 @@ var ACCEPTED = {
     "ttlMs",
     ...CALL
   ],
+  transact: CALL,
+  "tx.get": [],
+  "tx.put": [
+    "ttlMs"
+  ],
+  "tx.delete": [],
   list: [
     "after",
     "limit",
@@ -10394,13 +12213,14 @@ var ACCEPTED = {
 };
 var READS = [
   "get",
+  "tx.get",
   "getMany",
   "list",
   "count",
   "watch"
 ];
-var LIKE_TTL = /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|lifetime|lifespan)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
-var LIKE_CONDITION = /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|replace|upsert|when|where)$/;
+var LIKE_TTL = /\bttl|ttl(ms|s|secs?|seconds)?$|expir|\b(lease|life(time|span|\b)|retention|(delete|remove|evict) ?(after|at|in)\b)|max ?age|time ?to ?live|\b(valid|keep|live) ?(for|until)|^(e|p)x( ?at)?$|^(exp|until|duration|seconds|ephemeral)\b/;
+var LIKE_CONDITION = /^(if|unless|only ?if)( |$|absent|version|match|none|not|exist|present|missing|value|eq|ne)|^(prev|expect|compare|check|cas\b)|\b(if|unless)\b|condition|overwrite|exist|absent|^(create|update|insert) ?only$|^(nx|xx|gt|lt|etag|e tag|version|versionstamp|rev|(mod )?revision|create|exclusive|replace|upsert|when|where)$/;
 var warned = /* @__PURE__ */ new Set();
 var WARNINGS_MAX = 100;
 var NAME_LENGTH_MAX = 60;
@@ -10428,7 +12248,7 @@ function reportUnknown(method, name, log) {
   const short = name.slice(0, NAME_LENGTH_MAX);
   const words = short.replace(/([a-z])([A-Z])/g, "$1 $2").replace(/[\W_]+/g, " ").trim().toLowerCase();
   const what = `${method} has no option ${JSON.stringify(short)}`;
-  const known2 = `Its options are ${ACCEPTED[method].join(", ")}`;
+  const known2 = ACCEPTED[method].length === 0 ? "It takes none" : `Its options are ${ACCEPTED[method].join(", ")}`;
   const isHarmless = READS.includes(method) && Object.hasOwn(TYPES, name);
   const kind = LIKE_TTL.test(words) ? "a TTL" : LIKE_CONDITION.test(words) ? "a condition" : void 0;
   if (kind !== void 0 && !isHarmless) throw invalid3(`${what}, and will not ignore ${kind}. ${known2}`);
@@ -10471,7 +12291,7 @@ function encodeValue(value) {
   }
 }
 function isBinary(value) {
-  return ArrayBuffer.isView(value) || /^(Shared)?ArrayBuffer$/.test(tagOf(value));
+  return ArrayBuffer.isView(value) || /^(Shared)?ArrayBuffer$/.test(tagOf(value)) && "byteLength" in value;
 }
 function refuseLoss() {
   let visited = 0;
@@ -10499,8 +12319,40 @@ function lossOf(value, isElement) {
     return Object.keys(value).length > value.length ? "an array with named properties" : void 0;
   }
   const prototype = Object.getPrototypeOf(value);
-  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null;
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0;
   return isPlain || Object.keys(value).length > 0 ? void 0 : "an instance without public fields or toJSON";
+}
+
+// core/client/package/transaction.ts
+function publicTransaction(tx, namespace, log, signal) {
+  const translating = (call) => {
+    try {
+      call();
+    } catch (error) {
+      throw publicError(error, signal);
+    }
+  };
+  return {
+    async get(key, given) {
+      const { name, full } = namespace.key(key);
+      checkedOptions("tx.get", given, log);
+      const found = await tx.get(full).catch((error) => Promise.reject(publicError(error, signal)));
+      return found && new Entry(name, found);
+    },
+    put(key, value, given) {
+      const [{ full }, options] = [
+        namespace.key(key),
+        checkedOptions("tx.put", given, log)
+      ];
+      checkNoTicket(full);
+      translating(() => tx.put(full, encodeValue(value), options));
+    },
+    delete(key, given) {
+      const { full } = namespace.key(key);
+      checkedOptions("tx.delete", given, log);
+      translating(() => tx.delete(full));
+    }
+  };
 }
 
 // core/client/package/kv.ts
@@ -10527,7 +12379,7 @@ var ConnectedKv = class {
   }
   async get(key, given) {
     const [{ name, full }, options] = [
-      this.#key(key),
+      this.#namespace.key(key),
       this.#options("get", given)
     ];
     const found = await this.#call(options, (client) => client.get(full, options));
@@ -10536,7 +12388,7 @@ var ConnectedKv = class {
   async getMany(keys, given) {
     if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe(keys)}`);
     const [all, options] = [
-      Array.from(keys, (key) => this.#key(key)),
+      Array.from(keys, (key) => this.#namespace.key(key)),
       this.#options("getMany", given)
     ];
     const found = await this.#call(options, (client) => client.getMany(all.map(({ full }) => full), options));
@@ -10544,29 +12396,32 @@ var ConnectedKv = class {
   }
   async put(key, value, given) {
     const [{ name, full }, options] = [
-      this.#key(key),
+      this.#namespace.key(key),
       withCondition(this.#options("put", given))
     ];
-    if (typeof full !== "string" && isTicket(full)) {
-      throw invalid3("this key is reserved for the queue of a lock");
-    }
+    checkNoTicket(full);
     const encoded = encodeValue(value);
     return await this.#write(name, full, options, (client) => client.put(full, encoded, options));
   }
   async delete(key, given) {
     const [{ name, full }, options] = [
-      this.#key(key),
+      this.#namespace.key(key),
       withCondition(this.#options("delete", given))
     ];
     return await this.#write(name, full, options, (client) => client.delete(full, options));
   }
   async add(key, by = 1, given) {
     const [{ full }, options] = [
-      this.#key(key),
+      this.#namespace.key(key),
       this.#options("add", given)
     ];
     if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
+  }
+  async transact(work, given) {
+    if (typeof work !== "function") throw invalid3(`transact takes a function, not ${describe(work)}`);
+    const options = this.#options("transact", given);
+    return await this.#call(options, (client) => client.transact((tx) => work(publicTransaction(tx, this.#namespace, this.#ports.log, options.signal)), options));
   }
   list(prefix, given) {
     const checked = deferErrors(() => {
@@ -10618,7 +12473,7 @@ var ConnectedKv = class {
       const isPrefix = tagOf(what) === "Object" && "prefix" in what;
       const target = isPrefix ? {
         prefix: this.#full(what.prefix, "the prefix")
-      } : this.#key(what).full;
+      } : this.#namespace.key(what).full;
       return {
         target,
         signal: this.#options("watch", given).signal
@@ -10705,14 +12560,6 @@ var ConnectedKv = class {
   }
   #full(key, what) {
     return this.#namespace.full(checkedKey(key, what));
-  }
-  /** The key as the caller names it, and as the cluster does. */
-  #key(key) {
-    const checked = checkedKey(key, "the key");
-    return {
-      name: typeof checked === "string" ? checked : nameOf(checked),
-      full: this.#namespace.full(checked)
-    };
   }
   async #call({ signal }, work) {
     const { client, end: end2 } = this.#use(signal);
@@ -10828,4 +12675,5 @@ function addressList(addresses) {
   }
   return all.join(",");
 }
+if (lendsRequire) delete globalThis.require;
 0 && (module.exports = { KvError, connect });

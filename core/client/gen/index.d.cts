@@ -128,6 +128,19 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+/** The argument of a transaction's function. It is valid until the function returns; after that every method throws. */
+export interface Transaction {
+  /**
+   * Sees the writes of this transaction: such an entry has the version 0. Any other key is read once, so a second `get`
+   * gives the same. If a read fails for want of a server, the transaction fails, even if you catch the error.
+   */
+  get(key: Key): Promise<Entry | undefined>;
+  /** Takes effect at the commit, and needs no `await`. It throws at once if an argument is invalid. */
+  put(key: Key, value: Value, options?: Pick<Put, "ttlMs">): void;
+  /** As `put`. Deleting a key that has no value does nothing. */
+  delete(key: Key): void;
+}
+
 /** Each operation on a key is linearizable. A write is applied at most once, however often the client retries it. */
 export interface Kv extends AsyncDisposable {
   /** Resolves with undefined if the key has no value. */
@@ -143,6 +156,25 @@ export interface Kv extends AsyncDisposable {
    * the first add.
    */
   add(key: Key, by?: number, options?: Call & Pick<Put, "ttlMs">): Promise<number>;
+
+  /**
+   * Runs the function as one transaction over any keys, and resolves with its result. All of its writes are applied, once, or
+   * none. Transactions are strictly serializable, with each other and with all other calls.
+   *
+   * If another write changes a key that it has read, the function runs again, until `timeoutMs` has passed. So it must have no
+   * other effects, and a run that is repeated may have seen keys of different moments. If it throws on reads that are still
+   * current, nothing is written, and the call rejects with what it threw.
+   *
+   * @example
+   * ```ts
+   * await kv.transact(async (tx) => {
+   *   const [ann, bob] = await Promise.all([tx.get("ann"), tx.get("bob")]);
+   *   tx.put("ann", (ann?.json<number>() ?? 0) - 5);
+   *   tx.put("bob", (bob?.json<number>() ?? 0) + 5);
+   * });
+   * ```
+   */
+  transact<T>(work: (tx: Transaction) => T | PromiseLike<T>, options?: Call): Promise<T>;
 
   /** The entries whose keys start with the prefix, in byte order. They are read page by page: a list is not a snapshot. */
   list(prefix: Key, options?: List): AsyncIterable<Entry>;

@@ -250,7 +250,7 @@ Deno.test("operate: a request's timeout counts from the arrival of its message",
   const operations = {
     read: (_command: unknown, _key: Uint8Array, reader: Reader) => note(reader),
     write: () => {},
-    transact: () => {},
+    transact: () => Promise.reject(new Error("not sent")),
   };
   const clock = new TestClock();
   clock.advance(100);
@@ -264,7 +264,7 @@ Deno.test("operate: few gets may wait for unserved slots, so that gets of other 
   const operations = {
     read: (_command: unknown, _key: Uint8Array, _reader: Reader, waits = true) => void mayWait.push(waits),
     write: () => {},
-    transact: () => {},
+    transact: () => Promise.reject(new Error("not sent")),
   };
   const stream = new OperateStream(operations, new TestClock(), new Sent());
   stream.message(gets(100));
