@@ -6,9 +6,13 @@ import { PackageWorld, type Started } from "./package_world.ts";
 
 const DAY_MS = 86_400_000;
 
-/** All keys on the servers: unlike a list, a count includes tickets. */
+/** All keys on the servers, tickets included. */
 function keysLeft(world: PackageWorld): Promise<number> {
-  return world.run(world.application().kv.count(""));
+  const { kv, transport } = world.application();
+  const call = transport.call.bind(transport);
+  transport.call = (to, method, request, timeoutMs) =>
+    call(to, method, { ...request, withoutWaiters: false }, timeoutMs);
+  return world.run(kv.count(""));
 }
 
 /** Queues one waiter per application behind a holder, and lets them through. Returns the order and the operations sent. */
@@ -70,13 +74,13 @@ Deno.test("lock: a holder that asks again goes behind those who wait, however lo
   assert((await world.run(again)).token > lock.token);
 });
 
-Deno.test("lock: lists and watches do not show the queue", async () => {
+Deno.test("lock: lists, counts and watches do not show the queue", async () => {
   const world = await PackageWorld.start();
   const { kv } = world.application();
   await world.run(Promise.all([kv.lock("job"), kv.put("later", 1)]));
   void kv.lock("job");
   await world.pass(100);
-  assertEquals(await keysLeft(world), 3);
+  assertEquals([await keysLeft(world), await world.run(kv.count(""))], [3, 2]);
   assertEquals((await world.all(kv.list("", { limit: 2 }))).map(({ key }) => key), ["job", "later"]);
   const watch = kv.watch({ prefix: "job" });
   assertEquals([(await world.run(watch.next())).value?.type, (await world.run(watch.next())).value?.type], [

@@ -12,6 +12,7 @@ import { SimTransport } from "../../sim/world/transport.ts";
 /** An application with its process, and the warnings that it has logged. */
 export interface Started extends Application {
   readonly process: SimProcess;
+  readonly transport: SimTransport;
   readonly warnings: readonly string[];
 }
 
@@ -42,7 +43,11 @@ export class PackageWorld {
     const warnings: string[] = [];
     const log = (level: string, message: string) => void (level === "warn" && warnings.push(message));
     const ports = { clock, random, transport: new SimTransport(network, process), log };
-    return Object.assign(new Application(ports, workload.masters, prefix), { process, warnings });
+    return Object.assign(new Application(ports, workload.masters, prefix), {
+      process,
+      transport: ports.transport,
+      warnings,
+    });
   }
 
   /** Advances the simulation until `work` settles. */
