@@ -14,7 +14,7 @@ import type { CommitWaiter } from "../replication/appender.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { Uncommitted } from "../replication/pending.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
-import type { Waiter, WriteRequest } from "../replication/write.ts";
+import { valueFault, type Waiter, type WriteRequest } from "../replication/write.ts";
 import { fnv1a32, fnv1a32Binary } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -98,6 +98,7 @@ export class Executor {
       lowestUnfinished,
       retry,
       ttlMs,
+      valueBytesMax: this.limits.valueBytesMax,
     };
     this.#lockAndWrite(request, writer, true);
   }
@@ -115,7 +116,8 @@ export class Executor {
   /** Why the write is invalid or over a limit; undefined if it is neither. */
   writeFault(write: IncomingWrite): KvError | undefined {
     const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
-    return keyFault(write.key, keyBytesMax) ?? this.#valueFault(write.value) ?? ttlFault(write.ttlMs) ??
+    return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
+      ttlFault(write.ttlMs) ??
       this.#writeIds.fault(write);
   }
 
@@ -229,15 +231,6 @@ export class Executor {
     const nowMs = this.clock.monotonicMs();
     if (nowMs >= untilMs) throw TOO_LATE;
     return nowMs;
-  }
-
-  #valueFault(value: Uint8Array): KvError | undefined {
-    const { valueBytesMax } = this.limits;
-    if (value.length <= valueBytesMax) return undefined;
-    return new KvError(
-      "too-large",
-      `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
-    );
   }
 }
 

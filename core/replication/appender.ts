@@ -14,7 +14,7 @@ import { AppendedView } from "./appended_view.ts";
 import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.ts";
 import { Retries } from "./retries.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
-import { requestHash, type Waiter, type WriteIdentity, type WriteRequest } from "./write.ts";
+import { requestHash, valueFault, type Waiter, type WriteIdentity, type WriteRequest } from "./write.ts";
 
 /** A row in the appended state. Its expiry time goes by the slot's clock, and may have passed. */
 export interface AppendedRow {
@@ -83,6 +83,8 @@ export class Appender {
     let decision: Decision;
     try {
       decision = request.command.run(view, request);
+      const fault = valueFault(decision.value, request.valueBytesMax);
+      if (fault !== undefined) throw fault;
     } catch (error) {
       return this.#afterwards(before, waiter, () => waiter.failed(asKvError(error)));
     }

@@ -2,7 +2,7 @@
 
 import type { WriteArguments, WriteCommand } from "../keyspace/command.ts";
 import { crc32 } from "../platform/checksum.ts";
-import type { KvError } from "../platform/errors.ts";
+import { KvError } from "../platform/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 
 /** Identifies a write across its attempts; see `WriteId` in kv.proto. */
@@ -22,6 +22,14 @@ export interface WriteRequest extends WriteArguments, WriteIdentity {
   /** A binary string. */
   readonly key: string;
   readonly hash: number;
+  /** Bounds the value that the command makes, which may be longer than its argument. */
+  readonly valueBytesMax?: number;
+}
+
+/** Why the value cannot be stored; undefined if it can. */
+export function valueFault({ length }: Uint8Array, bytesMax = Infinity): KvError | undefined {
+  if (length <= bytesMax) return undefined;
+  return new KvError("too-large", `the value has ${length} bytes, over the limit of ${bytesMax}`);
 }
 
 /** Exactly one of the two is called, once. */

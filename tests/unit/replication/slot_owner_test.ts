@@ -431,3 +431,14 @@ Deno.test("slot owner: a write whose condition fails returns the current value, 
   assertEquals(answers.at(-1), `${Outcome.ConditionFailed} 3 undefined`);
   await engine.close();
 });
+
+Deno.test("slot owner: a command cannot make a value that is over the limit", async () => {
+  const { engine, owner } = await newOwner();
+  const answers: string[] = [];
+  owner.write(add(1, "99", { valueBytesMax: 2 }), collectTold(answers));
+  owner.write(add(2, "1", { valueBytesMax: 2 }), collectTold(answers));
+  await nextGroup(engine);
+  assertEquals(answers, [`${Outcome.Added} 2 99`, "too-large"]);
+  assertEquals(engine.versionOf(SLOT, "k"), 2);
+  await engine.close();
+});
