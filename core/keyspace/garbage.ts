@@ -8,7 +8,7 @@ export interface Garbage {
   readonly value: Uint8Array;
 }
 
-/** The garbage row for all pages of a key's row; undefined if it has none, or cannot be parsed. */
+/** The garbage row for all pages of a key's row; undefined if it has none. Strings have none, and commands make only strings. */
 export function garbageOf(_row: Row): Garbage | undefined {
   return undefined;
 }
