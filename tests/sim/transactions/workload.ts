@@ -26,7 +26,7 @@ const EXPECTED_CODES = [
   "damaged",
   "overloaded",
 ];
-const EXPECTED_REPLIES = new RegExp(`^(TRYAGAIN|UNKNOWN|ERR .*no space left|${CLOSED})`);
+const EXPECTED_REPLIES = new RegExp(`^(TRYAGAIN|UNKNOWN|ERR .*(no space left|is full:)|${CLOSED})`);
 
 /** Shared by all clients of a run. */
 export class TransactionLoad {

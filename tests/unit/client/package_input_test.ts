@@ -121,6 +121,39 @@ async function unlessRefused<T>(world: PackageWorld, work: Promise<T>): Promise<
   }
 }
 
+// This test comes first: a process gives a bounded number of warnings, and a long fuzz run uses them up.
+Deno.test("an unknown TTL or condition is refused; any other unknown option gets one warning", async () => {
+  const world = await PackageWorld.start();
+  const { kv, warnings } = world.application();
+  const refused =
+    "ttl TTL ttlms ttl_ms defaultTTL ttlSeconds EX px EXAT KEEPTTL expiresIn expirationTtl maxAge lease " +
+    "NX xx ifabsent if_absent ifNotExists ifMatch onlyIf version prevValue cas overwrite createOnly condition createIfMissing";
+  for (const name of refused.split(" ")) {
+    assertStringIncludes(
+      (await world.failure(kv.put("a", 1, { [name]: 1 }))).message,
+      "will not ignore",
+      name,
+    );
+  }
+  await world.failure(kv.add("a", 1, { ifVersion: 1 }));
+  await world.failure(kv.deleteAll("a", { ifVersion: 1 }));
+  await world.failure(kv.delete("a", { ttlMs: 1 }));
+  assertEquals([await world.run(kv.count("")), warnings], [0, []]);
+  const harmless = { throttle: 1, apiVersion: 1, iface: 1, settle: 1, ttl: undefined };
+  for (let i = 0; i < 3; i++) await world.run(kv.put("a", 1, harmless));
+  assertEquals(warnings.map((text) => /"(\w+)"/.exec(text)?.[1]), [
+    "throttle",
+    "apiVersion",
+    "iface",
+    "settle",
+  ]);
+  assertEquals(
+    (await world.run(kv.get("a", { ttlMs: 5 })))?.text(),
+    "1",
+    "a read may share the options of a put",
+  );
+});
+
 Deno.test("property: any key and value of a put come back exactly, or the put is refused", async () => {
   const world = await PackageWorld.start();
   const { kv } = world.application("é/");
@@ -260,38 +293,6 @@ Deno.test("a refusal names what is wrong and where", async () => {
   for (const [call, words] of cases) assertStringIncludes((await world.failure(call())).message, words);
   assertThrows(() => connect({ prefix: "a" } as never), KvError, "Options are the second argument");
   assertThrows(() => connect(":1", { ttlMs: 5 } as never), KvError, "will not ignore a TTL");
-});
-
-Deno.test("an unknown TTL or condition is refused; any other unknown option gets one warning", async () => {
-  const world = await PackageWorld.start();
-  const { kv, warnings } = world.application();
-  const refused =
-    "ttl TTL ttlms ttl_ms defaultTTL ttlSeconds EX px EXAT KEEPTTL expiresIn expirationTtl maxAge lease " +
-    "NX xx ifabsent if_absent ifNotExists ifMatch onlyIf version prevValue cas overwrite createOnly condition createIfMissing";
-  for (const name of refused.split(" ")) {
-    assertStringIncludes(
-      (await world.failure(kv.put("a", 1, { [name]: 1 }))).message,
-      "will not ignore",
-      name,
-    );
-  }
-  await world.failure(kv.add("a", 1, { ifVersion: 1 }));
-  await world.failure(kv.deleteAll("a", { ifVersion: 1 }));
-  await world.failure(kv.delete("a", { ttlMs: 1 }));
-  assertEquals([await world.run(kv.count("")), warnings], [0, []]);
-  const harmless = { throttle: 1, apiVersion: 1, iface: 1, settle: 1, ttl: undefined };
-  for (let i = 0; i < 3; i++) await world.run(kv.put("a", 1, harmless));
-  assertEquals(warnings.map((text) => /"(\w+)"/.exec(text)?.[1]), [
-    "throttle",
-    "apiVersion",
-    "iface",
-    "settle",
-  ]);
-  assertEquals(
-    (await world.run(kv.get("a", { ttlMs: 5 })))?.text(),
-    "1",
-    "a read may share the options of a put",
-  );
 });
 
 Deno.test("ifAbsent writes only where there is no value", async () => {
