@@ -606,5 +606,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "this.#ownerOf(slot).checkLease()",
     replace: "this.#ownerOf(slot)",
     why: "a deposed owner lists overwritten values",
+    // A list confirms its slots just before it reads, so a seed would need the lease to lapse within one page.
+    test: "tests/unit/node/lists_test.ts",
   },
 ];
