@@ -6,7 +6,7 @@ import { SeededRandom } from "../sim/world/random.ts";
 export type Words = readonly (string | number | bigint)[];
 
 /** The pools of keys: one for each kind of value. */
-const TYPES = ["string", "counter"] as const;
+const TYPES = ["string", "counter", "hash", "list", "set", "zset", "stream"] as const;
 /** No other family's commands get the keys of `hll`: equal HyperLogLogs need not have equal bytes. */
 export type Pool = typeof TYPES[number] | "hll";
 
@@ -39,6 +39,10 @@ const ODD_FLOATS = [
   "x",
   "",
 ];
+
+const BULK_MEMBERS = 400;
+/** Some are long, so that a few hundred make a tree of three levels. */
+const bulkMember = (n: number) => `b${n}`.padEnd(n % 3 === 0 ? 500 : 0, "_");
 
 export class Dice extends SeededRandom {
   /** A key of this pool, and now and then one that probably has another type. */
@@ -78,6 +82,18 @@ export class Dice extends SeededRandom {
     if (kind === 1) return readBinary(this.bytes(this.int(1, 12)));
     if (kind === 2) return `long${this.below(distinct)}`.padEnd(this.pick([70, 400, 1500]), ".");
     return kind < 7 ? String(this.int(-3, distinct)) : `m${this.below(distinct)}`;
+  }
+
+  /** A member or element: as {@link text}, or one of those that {@link many} adds. */
+  member(): string {
+    return this.chance(0.6) ? this.text() : bulkMember(this.below(BULK_MEMBERS));
+  }
+
+  /** A run of up to some hundred members: enough for a collection to get pages, or to lose them. */
+  many(): string[] {
+    const first = this.below(BULK_MEMBERS);
+    const length = this.int(1, this.pick([30, 100, BULK_MEMBERS]));
+    return Array.from({ length }, (_, i) => bulkMember((first + i) % BULK_MEMBERS));
   }
 
   /** The words, or none. */

@@ -10,8 +10,13 @@ export interface Case {
   readonly agree: (ours: Resp, theirs: Resp) => boolean;
 }
 
+/** Commands that are sent in a row: for one whose effect is random, on a scratch key that the last one deletes. */
+export interface Sequence {
+  readonly steps: readonly (Words | Case)[];
+}
+
 /** Makes a command whose effect is the same on both servers. It must not block for long. */
-export type Generator = (dice: Dice) => Words | Case;
+export type Generator = (dice: Dice) => Words | Case | Sequence;
 
 /** The default export of each file in `families/`. */
 export interface Family {
@@ -29,6 +34,11 @@ export function normalized(words: Words, normalize: (reply: Resp) => Resp): Case
 /** The items may come in any order, in runs of `step`: 2 for fields with their values. */
 export function unordered(words: Words, step = 1): Case {
   return normalized(words, (reply) => sorted(reply, step));
+}
+
+/** HSCAN, SSCAN or ZSCAN with a COUNT that covers the whole collection. */
+export function wholeScan(words: Words, step = 1): Case {
+  return normalized(words, (reply) => ({ ...reply, items: reply.items?.map((item) => sorted(item, step)) }));
 }
 
 /** The aggregate with its runs of `step` items in a fixed order. */

@@ -84,9 +84,11 @@ class Round {
     await this.#reset(this.seed % 2 === 0 ? "2" : "3");
     // Most rounds dwell on one family, so that its keys grow.
     const favorite = families[(this.seed >> 1) % families.length]!;
-    const draw = () =>
-      caseOf(dice.pick((dice.chance(0.7) ? favorite : dice.pick(families)).generators)(dice));
-    const several = (max: number) => Array.from({ length: dice.int(1, max) }, draw);
+    const draw = () => {
+      const made = dice.pick((dice.chance(0.7) ? favorite : dice.pick(families)).generators)(dice);
+      return ("steps" in made ? made.steps : [made]).map(caseOf);
+    };
+    const several = (max: number) => Array.from({ length: dice.int(1, max) }, draw).flat();
     while (this.history.length < ROUND_COMMANDS) {
       if (dice.chance(0.02)) await this.#expire(dice.anyKey());
       else await this.#compare(dice.chance(0.2) ? transaction(several(6)) : several(PIPELINE_MAX));
