@@ -6,5 +6,7 @@ import { networkTest } from "./harness/network.ts";
 
 networkTest("the guarantees hold under random faults", import.meta.url, async (network) => {
   const minutes = Number(Deno.env.get("KV_CHAOS_SECONDS") ?? 30) / 60;
-  assertEquals(await chaos(network, { ...DEFAULTS, minutes, seed: crypto.randomUUID().slice(0, 8) }), 0);
+  // Other tests share the cores. At the default rate the servers would be saturated before the first fault.
+  const options = { ...DEFAULTS, minutes, rate: 150, seed: crypto.randomUUID().slice(0, 8) };
+  assertEquals(await chaos(network, options), 0);
 });

@@ -54,6 +54,12 @@ export class Tally {
     }
   }
 
+  /** None has succeeded, and some may have had an effect that the history cannot show. */
+  isUnproven(way: string): boolean {
+    const counts = this.#byWay.get(way);
+    return counts?.done === 0 && counts.unknown > 0;
+  }
+
   report(anomalies: readonly Anomaly[]): Report {
     const lists = [...this.#lists.values()];
     const unread = lists.filter(({ appendedUs, readUs }) => readUs < appendedUs).length;
@@ -61,9 +67,7 @@ export class Tally {
     const doubts = [
       ...lists.some(({ appendedUs }) => appendedUs > -Infinity) ? [] : ["no write was acknowledged"],
       ...unread > 0 ? [`${unread} lists were not read at the end`] : [],
-      ...ways.flatMap(([way, { done, unknown }]) =>
-        done === 0 && unknown > 0 ? `no transaction by ${way} succeeded` : []
-      ),
+      ...ways.flatMap(([way]) => this.isUnproven(way) ? `no transaction by ${way} succeeded` : []),
     ];
     const verdict = anomalies.length > 0 ? "violated" : doubts.length > 0 ? "not shown" : "passed";
     return {

@@ -57,6 +57,7 @@ export async function checkTransactions(
       clients.map((client, i) => load.loop(`c${i + 1}`, waysOf(client, context, pool), pace)),
     );
     const last = await context.connect();
+    await load.retryUnproven(waysOf(last, context, pool));
     await load.readAll(last);
     if (!flags.boolean("keep")) await removeAll(last, prefix, { report: (line) => io.err(line) });
     return load.report();
@@ -156,6 +157,17 @@ class Load {
         nextMs + pace.everyMs,
         clock.monotonicMs() + (error === undefined ? -PAUSE_MS : PAUSE_MS),
       );
+    }
+  }
+
+  /** Under contention and faults a way may lose every attempt. Alone it must succeed, or the run says nothing about it. */
+  async retryUnproven(ways: readonly NamedWay[]): Promise<void> {
+    const untilMs = clock.monotonicMs() + LAST_READ_MS;
+    for (const [way, run] of ways) {
+      while (!this.#isStopped && this.#tally.isUnproven(way) && clock.monotonicMs() < untilMs) {
+        const { error } = await this.#ledger.run(clientName("last", way), this.#ledger.draw(random), run);
+        if (error !== undefined) await clock.sleep(PAUSE_MS);
+      }
     }
   }
 
