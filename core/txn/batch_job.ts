@@ -104,7 +104,7 @@ export class BatchJob implements Waiting {
 
   /** Logs the run, if it has effects, and replies. Returns false if it must be run again. */
   #finish(run: Run, isStuck: boolean, nowMs: number): boolean {
-    const { batch, parts: { owner, access, waiters, engine } } = this;
+    const { batch, parts: { owner, access, waiters, engine, pace } } = this;
     const effects = run.rows.overlay.bySlot();
     // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
@@ -122,20 +122,25 @@ export class BatchJob implements Waiting {
     for (const { key, slot } of run.claims) access.holder.find(slot)?.used(key, nowMs);
     if (batch.kind === "reserve") {
       const writable = run.claims.filter(({ writes }) => writes);
-      waiters.reserve(this.priority, writable, nowMs + READ_RESERVED_MS, () => {});
+      waiters.reserve(this.priority, writable, nowMs + pace.stretch(READ_RESERVED_MS), () => {});
     }
     if (run.misses.length === 0 || isStuck) return true;
     const oldest = Math.min(
       ...run.results.map(({ result }) => result?.$case === "notDone" ? result.notDone.age : Infinity),
     );
     const renew = () => run.misses.forEach((isResolved) => isResolved());
-    waiters.reserve(priorityOf(oldest, batch.slot), run.missedClaims, nowMs + RESERVED_MS, renew);
+    waiters.reserve(
+      priorityOf(oldest, batch.slot),
+      run.missedClaims,
+      nowMs + pace.stretch(RESERVED_MS),
+      renew,
+    );
     return true;
   }
 
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, effects: Map<number, Effect[]>, outcome: number): void {
-    const { batch, parts: { owner, access: { holder }, subscribers } } = this;
+    const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
     const own = effects.get(batch.slot) ?? [];
     effects.delete(batch.slot);
     if (batch.kind === "write") own.push(this.#replyRow(run.results));
@@ -146,7 +151,9 @@ export class BatchJob implements Waiting {
     const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
     const lsn = owner.appender.appendEffects(all, !run.rows.grows, stamp);
     holder.logged({ epoch: owner.epoch, number: lsn }, effects);
+    const appendedMs = clock.monotonicMs();
     const done = () => {
+      pace.committed(clock.monotonicMs() - appendedMs);
       for (const send of run.messages) send(subscribers());
       this.#reply(outcome, run.results);
     };

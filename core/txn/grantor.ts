@@ -138,14 +138,16 @@ export class Grantor {
 
   /** Applies an exchange once, and replies when it has committed. The holder repeats one that gets no reply. */
   exchange(holder: number, exchange: Exchange): void {
-    const { owner } = this.parts;
+    const { clock, owner, pace } = this.parts;
     const before = this.#grantOf(holder);
     const order = compareMarks(exchange.id, before.id);
     if (order < 0) return;
     const grant = order === 0 ? before : this.#apply(holder, before, exchange);
     if (grant === undefined) return;
     const position = { epoch: owner.epoch, number: owner.appender.pendingLsn };
+    const appendedMs = position.number > owner.committedLsn ? clock.monotonicMs() : undefined;
     const reply = () => {
+      if (appendedMs !== undefined) pace.committed(clock.monotonicMs() - appendedMs);
       this.#dropEnded();
       const { clocks } = this.parts.ownership;
       const { slot } = owner;
@@ -257,7 +259,7 @@ export class Grantor {
 
   /** The grantor never waits for a name: it recalls it, and refuses. */
   #mayGrant(name: Name, holder: number, priority: number): boolean {
-    const { clock, pins, owner } = this.parts;
+    const { clock, pace, pins, owner } = this.parts;
     const nowMs = clock.monotonicMs();
     const others = this.#rivals(name, holder);
     for (const other of others) this.recall(other, priority);
@@ -267,7 +269,7 @@ export class Grantor {
     const mayGrant = others.length === 0 && !isWished && !pins.defends(name, owner.slot, priority);
     const wish = this.#wishes.get(name);
     if (!mayGrant && (wish === undefined || !isOlder(wish))) {
-      this.#wishes.set(name, { holder, priority, untilMs: nowMs + WISH_MS, isOffered: false });
+      this.#wishes.set(name, { holder, priority, untilMs: nowMs + pace.stretch(WISH_MS), isOffered: false });
     }
     return mayGrant;
   }

@@ -172,7 +172,7 @@ export class Holding {
         ? IDLE_MS.key
         : count === 1
         ? 0
-        : IDLE_MS.unused;
+        : this.parts.pace.stretch(IDLE_MS.unused);
       if (isCrowded || nowMs - atMs >= idleMs) this.#leaveUnlessPinned(name, Infinity);
     }
     if (this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) this.hurry();

@@ -9,6 +9,7 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Subscribers } from "./batch.ts";
+import type { Pace } from "./pace.ts";
 import type { Ages, Pins } from "./pins.ts";
 import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -20,6 +21,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly ownership: Pick<Ownership, "ring" | "clocks">;
   readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax">;
   readonly ages: Ages;
+  readonly pace: Pace;
   readonly subscribers: () => Subscribers;
   /** The number of the next exchange. It counts per process, which is the only one to own a slot in its epoch. */
   readonly nextExchange: () => number;

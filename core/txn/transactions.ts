@@ -10,6 +10,7 @@ import { asKvError } from "../rpc/errors.ts";
 import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
 import type { KeyRange } from "./names.ts";
+import { Pace } from "./pace.ts";
 import { delegation, Peers } from "./peers.ts";
 import { Ages } from "./pins.ts";
 import type { NodeParts } from "./slot.ts";
@@ -60,6 +61,7 @@ export class Transactions {
     this.#node = {
       ...parts,
       ages,
+      pace: new Pace(),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
       send: (from, to, body) => this.#peers.send({ from, to, body }),

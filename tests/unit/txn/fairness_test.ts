@@ -1,13 +1,19 @@
-/** Keys that stay contended for seconds are not mistaken for keys at an unavailable slot. */
+/** On a slow network, sixteen clients of four keys all get their turn. */
 
 import { assertEquals } from "@std/assert";
 import { command, numberAt, store, world } from "./world.ts";
 
-Deno.test("fairness: on a slow network, transact gets its turn among commands on the same keys", async () => {
+Deno.test("fairness: keys that stay contended for seconds are not mistaken for unavailable ones", () =>
+  contend({ latencyMsMin: 1, latencyTailMs: 30 }));
+
+Deno.test("fairness: the oldest command keeps its keys when a round trip outlasts a reservation", () =>
+  contend({ latencyMsMin: 40, latencyTailMs: 40 }));
+
+async function contend(latency: { latencyMsMin: number; latencyTailMs: number }) {
   const { send, slotOf, stage, client } = await world({ promiseMs: 3000 });
   const { network, clients } = stage.cluster;
   const clock = clients[0]!.clock!;
-  Object.assign(network.settings, { latencyMsMin: 1, latencyTailMs: 30 });
+  Object.assign(network.settings, latency);
   const native = (keys: string[]) =>
     client.transact(async (tx) => {
       for (const key of keys) tx.put(key, String(await tx.get(key) !== undefined));
@@ -38,4 +44,4 @@ Deno.test("fairness: on a slow network, transact gets its turn among commands on
   const isOver = () => errors.length > 0 || counts.every((count) => count >= 2);
   await stage.until("every client has committed twice", isOver, 50_000);
   assertEquals(errors, []);
-});
+}
