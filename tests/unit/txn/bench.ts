@@ -15,6 +15,7 @@ import type { Engine } from "../../../core/storage/engine.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Atomic, Batch, BatchReply } from "../../../core/txn/batch.ts";
+import { Pace } from "../../../core/txn/pace.ts";
 import { Ages } from "../../../core/txn/pins.ts";
 import { SlotTransactions } from "../../../core/txn/slot_transactions.ts";
 import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
@@ -98,6 +99,7 @@ export class Node {
         ownership: { ring: undefined, clocks },
         config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20 },
         ages: this.bench.ages,
+        pace: new Pace(),
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),
         nextExchange: () => ++this.#exchanges,
         send: (from, to, body) => void this.bench.inFlight.push({ from, to, body }),

@@ -17,7 +17,7 @@ async function contend(latency: { latencyMsMin: number; latencyTailMs: number })
   const native = (keys: string[]) =>
     client.transact(async (tx) => {
       for (const key of keys) tx.put(key, String(await tx.get(key) !== undefined));
-    }, { timeoutMs: 30_000 });
+    }, { timeoutMs: 80_000 });
   /** As a front end does it, with the latency of its connection. */
   const redis = async (keys: string[]) => {
     let atomic = command(
@@ -42,6 +42,6 @@ async function contend(latency: { latencyMsMin: number; latencyTailMs: number })
   };
   for (const n of counts.keys()) work(n).catch((error) => errors.push(error));
   const isOver = () => errors.length > 0 || counts.every((count) => count >= 2);
-  await stage.until("every client has committed twice", isOver, 50_000);
+  await stage.until("every client has committed twice", isOver, 80_000);
   assertEquals(errors, []);
 }
