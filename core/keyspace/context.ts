@@ -5,8 +5,7 @@
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
-import type { Garbage } from "./garbage.ts";
-import type { Row } from "./rows.ts";
+import type { Garbage, Row } from "./rows.ts";
 
 /**
  * The rows of all slots, as if they were in one place. Here `expiresAtMs` is Unix time by the clock of the key's slot.

@@ -1,14 +1,83 @@
-/** What remains to be deleted when a collection with pages is deleted, replaced or expires. */
+/** What remains to be deleted when a collection with pages is deleted, trimmed, replaced or expires. */
 
-import type { Row } from "./rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { type Garbage, type Row, RowType } from "./rows.ts";
+import { decodeHead } from "./tree/collection.ts";
+import { type Child, DamagedCollection, decodeUint, encodeUint, NUMBER_BYTES, Page } from "./tree/page.ts";
+import { ID_BYTES, pageName } from "./tree/pages.ts";
 
-/** A row of the space `Garbage`, for the slot of the collection's key. */
-export interface Garbage {
-  readonly name: string;
-  readonly value: Uint8Array;
+export type Subtree = Pick<Child, "number" | "height">;
+
+const SUBTREE_BYTES = 1 + NUMBER_BYTES;
+
+/** The garbage row for all pages of a key's row; undefined if it has none, or is too damaged to name them. */
+export function garbageOf(row: Pick<Row, "type" | "value">): Garbage | undefined {
+  if (row.type === RowType.String) return undefined;
+  const head = unlessDamaged(() => decodeHead(row.value));
+  if (head === undefined || head.id === "") return undefined;
+  return garbageFor(head.id, head.roots.flatMap((root) => root.children()));
 }
 
-/** The garbage row for all pages of a key's row; undefined if it has none. Strings have none, and commands make only strings. */
-export function garbageOf(_row: Row): Garbage | undefined {
-  return undefined;
+/** The garbage row for some subtrees. A page becomes garbage only once, so no other row gets this name. */
+export function garbageFor(id: string, subtrees: readonly Subtree[]): Garbage {
+  return { name: pageName(id, subtrees[0]!.number), value: encodeSubtrees(subtrees) };
+}
+
+/** The subtrees of a garbage row. */
+export function subtreesOf({ value }: Garbage): Subtree[] {
+  const text = readBinary(value);
+  return Array.from({ length: Math.floor(text.length / SUBTREE_BYTES) }, (_, i) => ({
+    height: text.charCodeAt(i * SUBTREE_BYTES),
+    number: decodeUint(text, i * SUBTREE_BYTES + 1, NUMBER_BYTES),
+  }));
+}
+
+function encodeSubtrees(subtrees: readonly Subtree[]): Uint8Array {
+  return bytesFromBinary(
+    subtrees.map(({ height, number }) => String.fromCharCode(height) + encodeUint(number, NUMBER_BYTES)).join(
+      "",
+    ),
+  );
+}
+
+/** One step of collecting a garbage row. Its effects belong in one record. */
+export interface Sweep {
+  /** The names of the pages to delete. */
+  readonly pages: readonly string[];
+  /** The new value of the garbage row; undefined: it is deleted. */
+  readonly rest: Uint8Array | undefined;
+}
+
+/** The pages of a slot, as the collector sees them. */
+export interface SweptPages {
+  /** Whether the page can be read and deleted in this turn. If not, the step ends before it. */
+  isFree(name: string, mustRead: boolean): boolean;
+  read(name: string): Uint8Array | undefined;
+}
+
+/** Takes up to `pagesMax` pages off a garbage row, depth first. Only inner pages are read; a missing or malformed one has no children. */
+export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Sweep {
+  const [id, stack] = [garbage.name.slice(0, ID_BYTES), subtreesOf(garbage)];
+  const pages: string[] = [];
+  while (stack.length > 0 && pages.length < pagesMax) {
+    const { number, height } = stack.at(-1)!;
+    const name = pageName(id, number);
+    if (!from.isFree(name, height > 0)) break;
+    stack.pop();
+    pages.push(name);
+    const bytes = height > 0 ? from.read(name) : undefined;
+    if (bytes !== undefined) {
+      stack.push(...unlessDamaged(() => new Page(readBinary(bytes), height).children()) ?? []);
+    }
+  }
+  return { pages, rest: stack.length === 0 ? undefined : encodeSubtrees(stack) };
+}
+
+function unlessDamaged<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof DamagedCollection) return undefined;
+    throw error;
+  }
 }

@@ -45,6 +45,12 @@ export interface Effect {
   readonly expired: boolean;
 }
 
+/** A row of the space `Garbage`, for the slot of the collection's key. */
+export interface Garbage {
+  readonly name: string;
+  readonly value: Uint8Array;
+}
+
 /** A row's space and key as one string, for maps: one character, then the key. */
 export type RowName = string;
 

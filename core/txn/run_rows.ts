@@ -1,9 +1,10 @@
 /** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
 
 import { Abort, type ClockReading, Refusal, type Rows } from "../keyspace/context.ts";
-import { type Garbage, garbageOf } from "../keyspace/garbage.ts";
+import { garbageOf } from "../keyspace/garbage.ts";
 import {
   type Effect,
+  type Garbage,
   isKeySpace,
   type Row,
   type RowName,

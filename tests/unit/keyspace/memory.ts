@@ -1,11 +1,12 @@
 /** A keyspace in memory with a settable clock, on which unit tests run Redis commands without a cluster. */
 
 import { Abort, type Context, Refusal, type Rows } from "../../../core/keyspace/context.ts";
-import { garbageOf } from "../../../core/keyspace/garbage.ts";
+import { garbageOf, sweep } from "../../../core/keyspace/garbage.ts";
 import { type Args, Blocked, type Session } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, type Protocol, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { dispatch, openSession } from "../../../core/keyspace/redis/session.ts";
 import { type Row, type RowName, rowName, RowType } from "../../../core/keyspace/rows.ts";
+import { auditPages } from "../../../core/keyspace/tree/audit.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { fnv1a32Binary, slotOf } from "../../../core/ring/keys.ts";
 
@@ -89,6 +90,33 @@ export class MemoryKeyspace {
   /** The slot of a key. */
   slotOf(key: string): number {
     return slotOf(fnv1a32Binary(key), SLOTS);
+  }
+
+  /** What is wrong with the pages: see `auditPages`. */
+  audit(): string[] {
+    return Array.from({ length: SLOTS }, (_, slot) => {
+      const own = (rows: Map<string, Uint8Array>) =>
+        [...rows].filter(([name]) => name.charCodeAt(0) === slot).map(([name, value]) =>
+          [name.slice(1), value] as const
+        );
+      return auditPages({
+        keys: [...this.keys].filter(([name]) => this.slotOf(name.slice(1)) === slot),
+        pages: new Map(own(this.pages)),
+        garbage: own(this.garbage).map(([name, value]) => ({ name, value })),
+      });
+    }).flat();
+  }
+
+  /** Deletes the pages of the garbage rows, as the owners do, in at most this many steps of `pagesMax` pages. */
+  collect(steps = Infinity, pagesMax = 256): void {
+    for (; steps > 0 && this.garbage.size > 0; steps--) {
+      const [name, value] = this.garbage.entries().next().value!;
+      const read = (page: string) => this.pages.get(name[0] + page);
+      const { pages, rest } = sweep({ name: name.slice(1), value }, pagesMax, { isFree: () => true, read });
+      for (const page of pages) this.pages.delete(name[0] + page);
+      if (rest === undefined) this.garbage.delete(name);
+      else this.garbage.set(name, rest);
+    }
   }
 
   #reply(words: (string | number)[]): Reply {

@@ -1,0 +1,108 @@
+/** How commands open, change and save the collection at a key of the session's database. */
+
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { Refusal } from "../context.ts";
+import { garbageFor } from "../garbage.ts";
+import { type Row, RowType } from "../rows.ts";
+import { Collection, encodeHead } from "../tree/collection.ts";
+import { pageName, type PageSource } from "../tree/pages.ts";
+import { deleteKey, readTyped, replaceKey } from "./access.ts";
+import type { Session } from "./command.ts";
+
+export type CollectionType = Exclude<RowType, typeof RowType.String>;
+
+/** So that an element can be moved and returned in one record. */
+const ELEMENT_BYTES_MAX = 1 << 20;
+
+/** Redis' classes of keyspace notifications. */
+const EVENT_KINDS = {
+  [RowType.Hash]: "h",
+  [RowType.List]: "l",
+  [RowType.Set]: "s",
+  [RowType.SortedSet]: "z",
+  [RowType.Stream]: "t",
+} as const;
+
+/** The collection at a key; an empty one if the key does not exist. Throws WRONGTYPE. Open a key only once at a time. */
+export function openCollection(session: Session, key: string, type: CollectionType): StoredCollection {
+  return new StoredCollection(session, key, type, readTyped(session, key, type));
+}
+
+/** An empty collection. Saving it replaces whatever the key holds, and its TTL, as the `STORE` commands do. */
+export function newCollection(session: Session, key: string, type: CollectionType): StoredCollection {
+  return new StoredCollection(session, key, type, undefined);
+}
+
+/** Refuses an element, or a member with its value, of more than the limit. */
+export function checkElementBytes({ limits }: Session, bytes: number): void {
+  const limit = Math.min(limits.valueBytesMax, ELEMENT_BYTES_MAX);
+  if (bytes > limit) {
+    throw new Refusal("too-large", `the element has ${bytes} bytes, over the limit of ${limit}`);
+  }
+}
+
+/** The pages of the collection at a key. */
+export function pageSourceOf(session: Session, key: string): PageSource {
+  const { rows, db } = session;
+  return {
+    read: (name, upcoming) => rows.readPage(db, key, name, upcoming),
+    spend: (units) => session.spend(units),
+    random: () => session.random(),
+  };
+}
+
+/** Nothing is written before {@link save}, so an error reply before it leaves the key as it was. */
+export class StoredCollection extends Collection {
+  #row: Row | undefined;
+
+  /** @param row the key's row, of this type; undefined for a new collection */
+  constructor(
+    readonly session: Session,
+    readonly key: string,
+    readonly type: CollectionType,
+    row: Row | undefined,
+  ) {
+    super(pageSourceOf(session, key), row?.value);
+    this.#row = row;
+  }
+
+  /** Whether it was read from its key, or has been saved there. */
+  get exists(): boolean {
+    return this.#row !== undefined;
+  }
+
+  /**
+   * Writes the changes, and keeps the TTL. If `tree` is empty, the key is deleted, unless it is a stream. Call it only after
+   * a change: it counts as a write for `WATCH`.
+   *
+   * @param events notifications of the type's class. They follow `new` and precede `del`, which are sent as needed
+   */
+  save(...events: string[]): void {
+    const { session, key, type, tree, index, pages, header } = this;
+    const { rows, db } = session;
+    const former = this.#row;
+    const isGone = tree.count === 0 && type !== RowType.Stream;
+    if (isGone) index.deleteRange(0, index.count);
+    this.#savePages();
+    const { id, nextNumber } = pages;
+    this.#row = isGone ? undefined : {
+      type,
+      value: encodeHead({ id, nextNumber, header, roots: [tree.root, index.root] }),
+      expiresAtMs: former?.expiresAtMs ?? 0,
+    };
+    if (former !== undefined) rows.write(db, key, this.#row);
+    else if (this.#row !== undefined) replaceKey(session, key, this.#row);
+    else return void deleteKey(session, key);
+    for (const event of events) session.notify(EVENT_KINDS[type], event, db, key);
+    if (isGone) session.notify("g", "del", db, key);
+  }
+
+  #savePages(): void {
+    const { session: { rows, db }, key, pages } = this;
+    for (const [number, page] of pages.changed) {
+      rows.writePage(db, key, pageName(pages.id, number), page && bytesFromBinary(page.text));
+    }
+    if (pages.dropped.length > 0) rows.writeGarbage(db, key, garbageFor(pages.id, pages.dropped));
+    pages.saved();
+  }
+}

@@ -1,0 +1,57 @@
+/** Checks that the pages of a slot are whole trees, and that none has leaked. For tests and the simulation. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import { type Subtree, subtreesOf } from "../garbage.ts";
+import { type Garbage, type Row, RowType } from "../rows.ts";
+import { decodeHead } from "./collection.ts";
+import { DamagedCollection, Page } from "./page.ts";
+import { ID_BYTES, pageName } from "./pages.ts";
+
+/** The rows of one slot, at rest: no key is delegated. */
+export interface SlotRows {
+  /** Of all databases. The name is only for messages. */
+  readonly keys: Iterable<readonly [name: string, row: Pick<Row, "type" | "value">]>;
+  readonly pages: ReadonlyMap<string, Uint8Array>;
+  readonly garbage: Iterable<Garbage>;
+}
+
+/** Returns what is wrong. Counts must add up, no page may be empty, and exactly one key or garbage row must reach each. */
+export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
+  const problems: string[] = [];
+  const reached = new Set<string>();
+  const visit = (id: string, { number, height, count }: Subtree & { readonly count?: number }): void => {
+    const name = pageName(id, number);
+    const bytes = pages.get(name);
+    if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
+    if (reached.has(name)) throw new DamagedCollection(`page ${number} is reached twice`);
+    reached.add(name);
+    const page = new Page(readBinary(bytes), height);
+    if (page.length === 0 || page.count !== (count ?? page.count)) {
+      throw new DamagedCollection(`page ${number} has ${page.count} entries, and its parent counts ${count}`);
+    }
+    for (const child of page.children()) visit(id, child);
+  };
+  const check = (what: string, walk: () => void) => {
+    try {
+      walk();
+    } catch (error) {
+      if (!(error instanceof DamagedCollection)) throw error;
+      problems.push(`${what}: ${error.message}`);
+    }
+  };
+  for (const [name, { type, value }] of keys) {
+    if (type === RowType.String) continue;
+    check(`key ${JSON.stringify(name)}`, () => {
+      const { id, roots } = decodeHead(value);
+      if (roots[0].length === 0 && type !== RowType.Stream) throw new DamagedCollection("it is empty");
+      for (const child of roots.flatMap((root) => root.children())) visit(id, child);
+    });
+  }
+  for (const row of garbage) {
+    check("a garbage row", () => subtreesOf(row).forEach((each) => visit(row.name.slice(0, ID_BYTES), each)));
+  }
+  const leaked = pages.size - reached.size;
+  return leaked === 0
+    ? problems
+    : [...problems, `no key or garbage row reaches ${leaked} of ${pages.size} pages`];
+}

@@ -1,0 +1,73 @@
+/** A collection: the key's row, with a header and the roots of two trees, and the pages below them. */
+
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { Row } from "../rows.ts";
+import { DamagedCollection, decodeUint, EMPTY_PAGE, encodeEntry, NUMBER_BYTES, Page } from "./page.ts";
+import { ID_BYTES, pageName, type PageReader, Pages, type PageSource } from "./pages.ts";
+import { Tree } from "./tree.ts";
+
+/** The content of a key's row. */
+export interface Head {
+  /** Empty exactly if no root has children. */
+  readonly id: string;
+  readonly nextNumber: number;
+  readonly header: string;
+  readonly roots: readonly [Page, Page];
+}
+
+const EMPTY_HEAD: Head = { id: "", nextNumber: 1, header: "", roots: [EMPTY_PAGE, EMPTY_PAGE] };
+
+/** Throws {@link DamagedCollection} if the bytes are not the row of a collection. */
+export function decodeHead(value: Uint8Array): Head {
+  const malformed = () => new DamagedCollection("its row is malformed");
+  const row = new Page(readBinary(value), 0);
+  if (row.length < 2 || row.length > 3) throw malformed();
+  const rootAt = (index: number) => {
+    if (index === row.length) return EMPTY_PAGE;
+    const height = row.keyAt(index);
+    if (height.length !== 1 || height !== "\0" && row.valueAt(index) === "") throw malformed();
+    return new Page(row.valueAt(index), height.charCodeAt(0));
+  };
+  const [next, roots] = [row.keyAt(0), [rootAt(1), rootAt(2)] as const];
+  if (next.length !== (hasChildren(roots) ? ID_BYTES + NUMBER_BYTES : 0)) throw malformed();
+  const nextNumber = next === "" ? 1 : decodeUint(next, ID_BYTES, NUMBER_BYTES);
+  return { id: next.slice(0, ID_BYTES), nextNumber, header: row.valueAt(0), roots };
+}
+
+/** The value of the key's row. A collection without pages gives up its ID. */
+export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array {
+  const rootText = ({ height, text }: Page) => encodeEntry(String.fromCharCode(height), text);
+  return bytesFromBinary(
+    encodeEntry(hasChildren(roots) ? pageName(id, nextNumber) : "", header) + rootText(roots[0]) +
+      (roots[1].length === 0 ? "" : rootText(roots[1])),
+  );
+}
+
+function hasChildren(roots: readonly Page[]): boolean {
+  return roots.some((root) => root.height > 0);
+}
+
+/** Changes stay in this object. `StoredCollection` saves them. */
+export class Collection {
+  /** A few bytes for the type's own use. Empty in a new collection. */
+  header: string;
+  /** The members. */
+  readonly tree: Tree;
+  /** For the type's own use. It costs nothing while it is empty. */
+  readonly index: Tree;
+  protected readonly pages: Pages;
+
+  /** @param value of the key's row; undefined for a new collection */
+  constructor(source: PageSource, value: Uint8Array | undefined) {
+    const { id, nextNumber, header, roots } = value === undefined ? EMPTY_HEAD : decodeHead(value);
+    this.header = header;
+    this.pages = new Pages(source, id, nextNumber);
+    this.tree = new Tree(this.pages, roots[0]);
+    this.index = new Tree(this.pages, roots[1]);
+  }
+}
+
+/** A collection for reading outside a command, as a backup does. A scan of it keeps no pages in memory. */
+export function viewCollection(row: Pick<Row, "value">, read: PageReader): Collection {
+  return new Collection({ read, spend: () => {}, random: () => 0 }, row.value);
+}

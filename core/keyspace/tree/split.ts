@@ -1,0 +1,53 @@
+/** Where a page that has grown too long is cut. */
+
+import { encodeEntry, firstWhere, Page, PAGE_BYTES } from "./page.ts";
+
+/** Where a tree has grown. Growth at an end leaves full pages behind, as suits queues; any other halves them. */
+export type Growth = "front" | "middle" | "back";
+
+export interface Part {
+  /** Above all keys of the part before, and not above any of this one. Empty for the first part. */
+  readonly separator: string;
+  readonly page: Page;
+}
+
+/** The page itself, unless it is too long and has 2 entries, or 4 if it is an inner page. */
+export function split(page: Page, growth: Growth): Part[] {
+  if (page.text.length <= PAGE_BYTES) return [{ separator: "", page }];
+  const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
+  if (cuts.length === 0) return [{ separator: "", page }];
+  return [0, ...cuts].map((from, i) => partOf(page, from, cuts[i] ?? page.length));
+}
+
+function halve(page: Page, from: number, to: number): number[] {
+  const least = page.height === 0 ? 1 : 2;
+  const [start, end] = [page.offsetAt(from), page.offsetAt(to)];
+  if (end - start <= PAGE_BYTES || to - from < 2 * least) return [];
+  const cut = firstWhere(from + least, to - least, (index) => 2 * page.offsetAt(index) >= start + end);
+  return [...halve(page, from, cut), cut, ...halve(page, cut, to)];
+}
+
+/** Fills parts from the end that has not grown. */
+function fill(page: Page, growth: "front" | "back"): number[] {
+  const least = page.height === 0 ? 1 : 3;
+  const indexAt = (steps: number) => growth === "back" ? steps : page.length - steps;
+  const cuts: number[] = [];
+  for (let start = 0, steps = least; steps < page.length; steps++) {
+    const bytes = Math.abs(page.offsetAt(indexAt(steps + 1)) - page.offsetAt(indexAt(start)));
+    if (bytes > PAGE_BYTES && steps - start >= least) cuts.push(indexAt(start = steps));
+  }
+  return growth === "back" ? cuts : cuts.reverse();
+}
+
+function partOf(page: Page, from: number, to: number): Part {
+  if (from === 0) return { separator: "", page: new Page(page.textOf(0, to), page.height) };
+  const first = page.keyAt(from);
+  if (page.height > 0) {
+    const text = encodeEntry("", page.valueAt(from)) + page.textOf(from + 1, to);
+    return { separator: first, page: new Page(text, page.height) };
+  }
+  const last = page.keyAt(from - 1);
+  let shared = 0;
+  while (shared < last.length && last.charCodeAt(shared) === first.charCodeAt(shared)) shared++;
+  return { separator: first.slice(0, shared + 1), page: new Page(page.textOf(from, to), 0) };
+}

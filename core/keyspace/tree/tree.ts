@@ -1,0 +1,280 @@
+/**
+ * A counted B+tree of binary strings. An entry's rank is the number of entries before it; ranges of ranks are half-open.
+ *
+ * A tree is either sorted by key, or only used by rank, as a list is. Pages are never merged: an empty one is deleted.
+ */
+
+import { assert } from "../../platform/assert.ts";
+import { Refusal } from "../context.ts";
+import {
+  type Child,
+  EMPTY_PAGE,
+  encodeChild,
+  encodeEntry,
+  ENTRIES_MAX,
+  type Entry,
+  Page,
+  PAGE_BYTES,
+} from "./page.ts";
+import type { Pages } from "./pages.ts";
+import { type Growth, type Part, split } from "./split.ts";
+
+/** A scan looks ahead by at most this many entries. */
+const LOOKAHEAD_MAX = 1 << 16;
+
+/** A place in a leaf, or the entry of an inner page that leads to it. */
+interface Place {
+  readonly page: Page;
+  readonly index: number;
+  /** Of the first entry at or below `index`, in the whole tree. */
+  readonly rank: number;
+  /** Undefined in the root. */
+  readonly parent: Place | undefined;
+}
+
+/** A subtree, and the rank of its first entry. */
+interface Span extends Child {
+  readonly rank: number;
+}
+
+/** Unless it says otherwise, a method costs O(log n). Each accounts for its own work, and may throw `DamagedCollection`. */
+export class Tree {
+  /** No page below it is empty. If it is empty itself, it is a leaf. */
+  #root: Page;
+
+  constructor(private readonly pages: Pages, root: Page) {
+    this.#root = root;
+  }
+
+  /** It is stored in the key's row. With a `height` of 0 it is the whole tree. */
+  get root(): Page {
+    return this.#root;
+  }
+
+  get count(): number {
+    return this.#root.count;
+  }
+
+  get(key: string): string | undefined {
+    const place = this.#placeOfKey(key);
+    return holds(place, key) ? place.page.valueAt(place.index) : undefined;
+  }
+
+  /** The number of entries with a lesser key, and the key's value if it is there. */
+  find(key: string): { readonly rank: number; readonly value: string | undefined } {
+    const place = this.#placeOfKey(key);
+    return { rank: place.rank, value: holds(place, key) ? place.page.valueAt(place.index) : undefined };
+  }
+
+  /** The number of entries with a lesser key. The next greater key after `key` is `key + "\0"`. */
+  rankOf(key: string): number {
+    return this.#placeOfKey(key).rank;
+  }
+
+  /** Returns the former value. */
+  set(key: string, value: string): string | undefined {
+    const place = this.#placeOfKey(key);
+    const former = holds(place, key) ? place.page.valueAt(place.index) : undefined;
+    if (former !== value) this.#splice(place, former === undefined ? 0 : 1, encodeEntry(key, value));
+    return former;
+  }
+
+  /** Returns the former value. */
+  delete(key: string): string | undefined {
+    const place = this.#placeOfKey(key);
+    if (!holds(place, key)) return undefined;
+    this.#splice(place, 1, "");
+    return place.page.valueAt(place.index);
+  }
+
+  /** Undefined if there is no such rank. */
+  at(rank: number): Entry | undefined {
+    if (rank < 0 || rank >= this.count) return undefined;
+    const { page, index } = this.#placeOfRank(rank);
+    return page.entryAt(index);
+  }
+
+  /** Replaces the value of an existing entry. */
+  setAt(rank: number, value: string): void {
+    assert(rank >= 0 && rank < this.count, "the entry to replace exists");
+    const place = this.#placeOfRank(rank);
+    this.#splice(place, 1, encodeEntry(place.page.keyAt(place.index), value));
+  }
+
+  /** Inserts entries in one step, the first at `rank`. In a sorted tree, only at either end, and in order. */
+  insertAt(rank: number, entries: readonly Entry[]): void {
+    assert(rank >= 0 && rank <= this.count, "entries are inserted within the tree or at an end");
+    if (entries.length === 0) return;
+    this.pages.source.spend(entries.length >> 2);
+    this.#splice(
+      this.#placeOfRank(rank),
+      0,
+      entries.map(({ key, value }) => encodeEntry(key, value)).join(""),
+    );
+  }
+
+  /** Deletes the ranks from `from` to before `to`, as far as they exist. Whole subtrees become garbage, unread. */
+  deleteRange(from: number, to: number): void {
+    [from, to] = [Math.max(from, 0), Math.min(to, this.count)];
+    if (from < to) this.#setRoot(this.#without(this.#root, from, to), "middle");
+  }
+
+  /** The ranks of the leaf that holds this rank; of the last leaf for `count`. */
+  leafAround(rank: number): { readonly from: number; readonly to: number } {
+    const place = this.#placeOfRank(Math.max(0, Math.min(rank, this.count)));
+    const from = place.rank - place.index;
+    return { from, to: from + place.page.length };
+  }
+
+  /** The entries from `from` to before `to`, as far as they exist. Leaves are read as they are reached. Change nothing meanwhile. */
+  ascending(from = 0, to = Infinity): Generator<Entry, void> {
+    return this.#scan(Math.max(from, 0), Math.min(to, this.count), false);
+  }
+
+  /** The same entries as {@link ascending}, starting with rank `to - 1`. */
+  descending(from = 0, to = Infinity): Generator<Entry, void> {
+    return this.#scan(Math.max(from, 0), Math.min(to, this.count), true);
+  }
+
+  /** The lookahead grows with what has been consumed: a scan that stops early stays cheap, and a long one needs few fetches. */
+  *#scan(from: number, to: number, isReverse: boolean): Generator<Entry, void> {
+    const root = this.#root;
+    for (let ahead = 64; from < to; ahead = Math.min(4 * ahead, LOOKAHEAD_MAX)) {
+      const spans = isReverse
+        ? this.#leaves(Math.max(from, to - ahead), to).reverse()
+        : this.#leaves(from, Math.min(to, from + ahead));
+      for (const [i, span] of spans.entries()) {
+        const page = root.height === 0 ? root : this.pages.peek(span, () => spans.slice(i + 1));
+        const [low, high] = [Math.max(from - span.rank, 0), Math.min(to - span.rank, span.count)];
+        this.pages.source.spend(1 + ((high - low) >> 3));
+        for (let n = 0; n < high - low; n++) {
+          yield page.entryAt(isReverse ? high - 1 - n : low + n);
+          assert(this.#root === root, "a tree does not change during a scan");
+        }
+        if (isReverse) to = span.rank;
+        else from = span.rank + span.count;
+      }
+    }
+  }
+
+  /** The leaves that overlap a range. It goes level by level, so that each level can be fetched at once. */
+  #leaves(from: number, to: number): Span[] {
+    const root = this.#root;
+    let level: Span[] = [{ number: 0, height: root.height, count: root.count, rank: 0 }];
+    for (let height = root.height; height > 0; height--) {
+      const above = level;
+      level = [];
+      for (const [i, span] of above.entries()) {
+        const page = height === root.height ? root : this.pages.peek(span, () => above.slice(i + 1));
+        const last = page.indexOfRank(to - 1 - span.rank);
+        for (let index = page.indexOfRank(from - span.rank); index <= last; index++) {
+          level.push({ ...page.childAt(index), rank: span.rank + page.rankAt(index) });
+        }
+      }
+    }
+    return level;
+  }
+
+  #placeOfKey(key: string): Place {
+    this.pages.source.spend(key.length >> 10);
+    return this.#descend((page) => page.indexOfKey(key));
+  }
+
+  #placeOfRank(rank: number): Place {
+    return this.#descend((page, before) => page.indexOfRank(rank - before));
+  }
+
+  #descend(choose: (page: Page, before: number) => number): Place {
+    this.pages.source.spend(1 + (this.#root.height >> 1));
+    let place: Place | undefined;
+    for (let page = this.#root;; page = this.pages.get(page.childAt(place.index))) {
+      const before: number = place?.rank ?? 0;
+      const index = choose(page, before);
+      place = { page, index, rank: before + page.rankAt(index), parent: place };
+      if (page.height === 0) return place;
+    }
+  }
+
+  /** Replaces `deletes` entries at a place in a leaf, and carries counts and splits up to the root. */
+  #splice(leaf: Place, deletes: number, entries: string): void {
+    const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
+    let page = leaf.page.spliced(leaf.index, leaf.index + deletes, entries);
+    if (this.count + page.count - leaf.page.count > ENTRIES_MAX) {
+      throw new Refusal("too-large", `the collection would be over the limit of ${ENTRIES_MAX} entries`);
+    }
+    this.pages.source.spend(2 + 2 * this.#root.height + (page.text.length >> 10));
+    for (let place = leaf; place.parent !== undefined; place = place.parent) {
+      const { page: above, index } = place.parent;
+      const children = this.#store(above, index, page.length === 0 ? [] : split(page, growth), place.page);
+      // The count is the same, so the pages above stay as they are.
+      if (children === above.textOf(index, index + 1)) return;
+      page = above.spliced(index, index + 1, children);
+    }
+    this.#setRoot(page, growth);
+  }
+
+  /** Stores the parts in place of a child, which was `former`. Returns their entries for the page above. */
+  #store(above: Page, index: number, parts: readonly Part[], former: Page): string {
+    const { number } = above.childAt(index);
+    if (parts.length === 0) this.pages.delete(number);
+    // A part that equals the former page keeps its row, unwritten: it may be one long entry.
+    const same = parts.length > 1 ? parts.findIndex(({ page }) => page.text === former.text) : -1;
+    let children = "";
+    for (const [i, { separator, page }] of parts.entries()) {
+      const inherits = i === Math.max(same, 0);
+      if (inherits && same < 0) this.pages.set(number, page);
+      const own = inherits ? number : this.pages.add(page);
+      children += encodeChild(i === 0 ? above.keyAt(index) : separator, page.count, own);
+    }
+    return children;
+  }
+
+  /** The page without a range of its own ranks, which is not empty. */
+  #without(page: Page, from: number, to: number): Page {
+    this.pages.source.spend(3);
+    if (page.height === 0) return page.spliced(from, to, "");
+    const [first, last] = [page.indexOfRank(from), page.indexOfRank(to - 1)];
+    let kept = "";
+    for (let index = first; index <= last; index++) {
+      const [child, before] = [page.childAt(index), page.rankAt(index)];
+      const [low, high] = [Math.max(from - before, 0), Math.min(to - before, child.count)];
+      if (high - low === child.count) {
+        this.#drop(child);
+        continue;
+      }
+      const rest = this.#without(this.pages.get(child), low, high);
+      this.pages.set(child.number, rest);
+      kept += encodeChild(page.keyAt(index), rest.count, child.number);
+    }
+    return page.spliced(first, last + 1, kept);
+  }
+
+  /** A subtree of one entry is deleted here, so that a queue that is popped one by one makes no garbage rows. */
+  #drop(child: Child): void {
+    if (child.height === 0 || child.count > 1) return this.pages.drop(child);
+    this.#drop(this.pages.get(child).childAt(0));
+    this.pages.delete(child.number);
+  }
+
+  #setRoot(page: Page, growth: Growth): void {
+    for (let parts = split(page, growth); parts.length > 1; parts = split(page, growth)) {
+      const children = parts.map((part) =>
+        encodeChild(part.separator, part.page.count, this.pages.add(part.page))
+      );
+      page = new Page(children.join(""), page.height + 1);
+    }
+    while (page.height > 0 && page.length === 1) {
+      const child = page.childAt(0);
+      const only = this.pages.get(child);
+      // A long entry stays out of the key's row, which every write logs.
+      if (only.text.length > PAGE_BYTES) break;
+      this.pages.delete(child.number);
+      page = only;
+    }
+    this.#root = page.length === 0 ? EMPTY_PAGE : page;
+  }
+}
+
+function holds({ page, index }: Place, key: string): boolean {
+  return index < page.length && page.keyAt(index) === key;
+}

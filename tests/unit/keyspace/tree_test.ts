@@ -1,0 +1,83 @@
+/** The counted B+tree against a sorted array. */
+
+import { assert, assertEquals } from "@std/assert";
+import { openCollection, type StoredCollection } from "../../../core/keyspace/redis/collection.ts";
+import { RowType } from "../../../core/keyspace/rows.ts";
+import { type Entry, firstWhere } from "../../../core/keyspace/tree/page.ts";
+import type { Tree } from "../../../core/keyspace/tree/tree.ts";
+import { MemoryKeyspace } from "./memory.ts";
+
+/** Opens the key as a stream, which may be empty, and saves it. */
+function change<T>(keyspace: MemoryKeyspace, work: (collection: StoredCollection) => T): T {
+  return keyspace.atomically((session) => {
+    const collection = openCollection(session, "key", RowType.Stream);
+    const result = work(collection);
+    collection.save();
+    return result;
+  });
+}
+
+function step(
+  tree: Tree,
+  model: Entry[],
+  below: (n: number) => number,
+  grows: boolean,
+  padding: number,
+): void {
+  const id = below(3000);
+  const key = String(id).padStart(id % 97 === 0 ? 1500 : padding, "\xff");
+  const rank = firstWhere(0, model.length, (i) => model[i]!.key >= key);
+  const former = model[rank]?.key === key ? model[rank]!.value : undefined;
+  assertEquals([tree.find(key), tree.get(key), tree.at(rank)], [
+    { rank, value: former },
+    former,
+    model[rank],
+  ]);
+  const choice = below(100);
+  if (choice < (grows ? 85 : 20)) {
+    const value = String(below(10)).repeat(below(50) === 0 ? 3000 : below(40));
+    assertEquals(tree.set(key, value), former);
+    model.splice(rank, former === undefined ? 0 : 1, { key, value });
+  } else if (choice < 96) {
+    assertEquals(tree.delete(key), former);
+    if (former !== undefined) model.splice(rank, 1);
+  } else if (choice < 98) {
+    const count = below(grows ? 5 : 300);
+    tree.deleteRange(rank, rank + count);
+    model.splice(rank, count);
+  } else {
+    const to = rank + below(200);
+    assertEquals([...tree.ascending(rank, to)], model.slice(rank, to));
+    assertEquals([...tree.descending(rank, to)], model.slice(rank, to).reverse());
+  }
+  assertEquals(tree.count, model.length);
+}
+
+for (const padding of [0, 120]) {
+  Deno.test(`tree: two trees with keys of ${padding} bytes or more agree with arrays, and leak no page`, () => {
+    const keyspace = new MemoryKeyspace();
+    const below = (n: number) => Math.floor(keyspace.context.random() * n);
+    const models: [Entry[], Entry[]] = [[], []];
+    let height = 0;
+    for (const grows of [true, false, true, false]) {
+      for (let round = 0; round < 400; round++) {
+        change(keyspace, ({ tree, index }) => {
+          for (let n = below(10); n >= 0; n--) step(tree, models[0], below, grows, padding);
+          step(index, models[1], below, grows, padding);
+          height = Math.max(height, tree.root.height);
+        });
+        if (round % 7 === 0) keyspace.collect(1, 3);
+        if (round % 50 === 0) assertEquals(keyspace.audit(), []);
+      }
+      assertEquals(
+        change(keyspace, ({ tree, index }) => [[...tree.ascending()], [...index.ascending()]]),
+        models,
+      );
+    }
+    assert(height >= 2, `the tree reached a height of only ${height}`);
+    keyspace.call("DEL key");
+    assertEquals(keyspace.audit(), []);
+    keyspace.collect();
+    assertEquals(keyspace.pages.size, 0);
+  });
+}
