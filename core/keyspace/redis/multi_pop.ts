@@ -1,0 +1,28 @@
+/** Arguments that begin with a number of keys, as in `ZMPOP 2 a b MIN COUNT 5`. */
+
+import type { Args } from "./command.ts";
+import { syntaxError } from "./errors.ts";
+import { INT64_MAX, int64Of, parseIntegerIn } from "./numbers.ts";
+
+/** The keys behind their number, for `findKeys`. None if that is no number. */
+export function countedKeys(args: Args, countAt: number): Args {
+  const count = Number(int64Of(args[countAt] ?? "") ?? 0);
+  return args.slice(countAt + 1, countAt + 1 + Math.max(0, count));
+}
+
+/** `numkeys key [key ...] end [COUNT count]`, from this position on. `ends` are in lower case. */
+export function parseMultiPop<End extends string>(
+  args: Args,
+  countAt: number,
+  ends: readonly End[],
+): { keys: Args; end: End; count: number } {
+  const endAt = countAt + 1 +
+    parseIntegerIn(args[countAt]!, 1, INT64_MAX, "ERR numkeys should be greater than 0");
+  const [word, option, text, ...rest] = args.slice(endAt);
+  const end = ends.find((each) => each === word?.toLowerCase());
+  const hasCount = option?.toLowerCase() === "count" && text !== undefined;
+  if (end === undefined || option !== undefined && !hasCount) throw syntaxError();
+  const count = parseIntegerIn(text ?? "1", 1, INT64_MAX, "ERR count should be greater than 0");
+  if (rest.length > 0) throw syntaxError();
+  return { keys: args.slice(countAt + 1, endAt), end, count };
+}
