@@ -5,6 +5,8 @@ import { REFUSED_IN_SCRIPTS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
+import { HASH_COMMANDS } from "./members/hashes.ts";
+import { SET_COMMANDS } from "./members/sets.ts";
 import { OBJECT_COMMANDS } from "./object.ts";
 import { RENAME_COMMANDS } from "./rename.ts";
 import { PUBLISH_COMMANDS } from "./publish.ts";
@@ -31,6 +33,8 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   BITMAP_COMMANDS,
   BITFIELD_COMMANDS,
   HYPERLOGLOG_COMMANDS,
+  HASH_COMMANDS,
+  SET_COMMANDS,
 ];
 
 /** By name, in lower case. */

@@ -4,7 +4,7 @@ import type { CommandContext, LocalCommand } from "../command.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { DATABASE_SPECS } from "../../keyspace/redis/databases.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
-import { parseInteger } from "../../keyspace/redis/numbers.ts";
+import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { DATABASES } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
@@ -18,7 +18,6 @@ import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv
 
 /** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
 const POSITIONS = 2 ** 32;
-const DEFAULT_COUNT = 10;
 /** Keys to look at in one call, where the client has not said how many. */
 const PAGE_KEYS = 2000;
 /** RANDOMKEY chooses among about this many neighbours. */
@@ -142,26 +141,11 @@ function bytesOf(keys: readonly Uint8Array[]): number {
   return keys.reduce((sum, { length }) => sum + length + KEY_OVERHEAD_BYTES, 0);
 }
 
-function scanOptions(db: number, args: Args): { filter: Filter; count: number } {
-  const filter: Filter = { db, flush: false };
-  let count = DEFAULT_COUNT;
-  for (let i = 2; i < args.length; i += 2) {
-    const [option, value] = [args[i]!.toLowerCase(), args[i + 1]];
-    if (value === undefined) throw syntaxError();
-    if (option === "match") filter.pattern = bytesFromBinary(value);
-    else if (option === "type") filter.type = value.toLowerCase();
-    else if (option !== "count" || (count = parseInteger(value)) < 1) throw syntaxError();
-  }
-  return { filter, count };
-}
-
 async function scan(context: CommandContext, args: Args): Promise<Reply> {
-  const text = args[1]!;
-  if (!/^[+-]?\d{1,20}$|^$/.test(text) || BigInt(text) >= 2n ** 64n) {
-    throw new CommandError("ERR invalid cursor");
-  }
-  const { filter, count } = scanOptions(context.db, args);
-  const start = Number(BigInt.asUintN(64, BigInt(text)));
+  const start = parseCursor(args[1]!);
+  const { count, pattern, type } = parseScanOptions(args.slice(2), true);
+  const filter: Filter = { db: context.db, flush: false, type };
+  if (pattern !== undefined) filter.pattern = bytesFromBinary(pattern);
   const slots = [...(await ringOf(context)).slots.keys()].slice(Math.floor(start / POSITIONS));
   const cursor = { slots, position: start % POSITIONS };
   const pages: Uint8Array[][] = [];

@@ -1,0 +1,55 @@
+/** The hash or set at a key. */
+
+import { type Row, RowType } from "../../rows.ts";
+import { type Member, Members } from "../../tree/member_map.ts";
+import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
+import type { Session } from "../command.ts";
+
+type MapType = typeof RowType.Hash | typeof RowType.Set;
+
+/** Changes are written by {@link save}. */
+export class MemberMap extends Members {
+  private constructor(private readonly stored: StoredCollection) {
+    super(stored);
+  }
+
+  /** Empty if the key does not exist. Throws WRONGTYPE. */
+  static open(session: Session, key: string, type: MapType): MemberMap {
+    return new MemberMap(openCollection(session, key, type));
+  }
+
+  /** @param row the key's row: a hash or a set */
+  static of(session: Session, key: string, row: Row): MemberMap {
+    const type = row.type === RowType.Hash ? RowType.Hash : RowType.Set;
+    return new MemberMap(new StoredCollection(session, key, type, row));
+  }
+
+  /** Empty. Saving it replaces whatever the key holds. */
+  static replacing(session: Session, key: string, type: MapType): MemberMap {
+    return new MemberMap(newCollection(session, key, type));
+  }
+
+  /** Undefined if the key does not exist. */
+  unlessEmpty(): MemberMap | undefined {
+    return this.size === 0 ? undefined : this;
+  }
+
+  override get(name: string): string | undefined {
+    this.stored.session.spend(1 + (name.length >> 8));
+    return super.get(name);
+  }
+
+  override setAll(members: readonly Member[]): number {
+    const { session } = this.stored;
+    for (const { name, value } of members) {
+      checkElementBytes(session, name.length + value.length);
+      session.spend(1 + (name.length >> 8));
+    }
+    return super.setAll(members);
+  }
+
+  /** Writes the changes and sends the notification. A map without members deletes its key. */
+  save(event: string): void {
+    this.stored.save(event);
+  }
+}

@@ -1,0 +1,81 @@
+/** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. Every member is equally likely, because a draw is a rank. */
+
+import type { Args, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { INT64_MAX, parseInt64, parseIntegerIn } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { spendOnRepeat } from "./repeats.ts";
+
+export interface Ranked<M> {
+  readonly size: number;
+  at(rank: number): M;
+}
+
+/** The option that adds each member's value to the reply. */
+export interface Values<M> {
+  /** In lower case. */
+  readonly option: string;
+  of(member: M): Reply;
+}
+
+/** `count` different ranks below `size`, or all of them, in random order. */
+export function distinctRanks(session: Session, size: number, count: number): number[] {
+  const length = Math.min(size, count);
+  session.spend(length);
+  // A Fisher-Yates shuffle that stops early, and stores only the places that it has changed.
+  const moved = new Map<number, number>();
+  return Array.from({ length }, (_, i) => {
+    const drawn = i + Math.floor(session.random() * (size - i));
+    const rank = moved.get(drawn) ?? drawn;
+    moved.set(drawn, moved.get(i) ?? i);
+    return rank;
+  });
+}
+
+/** A negative count allows repeats, so only the budget bounds it. That is spent before anything is allocated. */
+function drawRanks(session: Session, size: number, count: number): number[] {
+  session.spend(Math.max(-count, Math.min(count, size)));
+  if (count >= size) return Array.from({ length: size }, (_, rank) => rank);
+  if (count >= 0) return distinctRanks(session, size, count);
+  return Array.from({ length: -count }, () => Math.floor(session.random() * size));
+}
+
+function parseArguments(args: Args, option: string | undefined): { count: number; withValues: boolean } {
+  if (option === undefined && args.length > 3) throw syntaxError();
+  const count = parseIntegerIn(args[2]!, -INT64_MAX, INT64_MAX);
+  if (args.length === 3) return { count, withValues: false };
+  if (args.length > 4 || args[3]!.toLowerCase() !== option) throw syntaxError();
+  const exact = parseInt64(args[2]!);
+  if (exact > INT64_MAX / 2n || exact < -INT64_MAX / 2n) throw new CommandError("ERR value is out of range");
+  return { count, withValues: true };
+}
+
+/**
+ * Runs `COMMAND key [count [option]]`.
+ *
+ * @param open reads the key; undefined if it does not exist
+ */
+export function randomMembers<M extends { readonly name: string }>(
+  session: Session,
+  args: Args,
+  open: () => Ranked<M> | undefined,
+  values?: Values<M>,
+): Reply {
+  if (args.length === 2) {
+    const collection = open();
+    return collection?.at(Math.floor(session.random() * collection.size)).name ?? null;
+  }
+  const { count, withValues } = parseArguments(args, values?.option);
+  const collection = open();
+  if (collection === undefined) return [];
+  const drawn = new Map<number, M>();
+  const members = drawRanks(session, collection.size, count).map((rank) => {
+    if (!drawn.has(rank)) drawn.set(rank, collection.at(rank));
+    const member = drawn.get(rank)!;
+    spendOnRepeat(session, member.name);
+    return member;
+  });
+  if (!withValues) return members.map(({ name }) => name);
+  const pairs = members.map((member) => [member.name, spendOnRepeat(session, values!.of(member))]);
+  return session.protocol === 3 ? pairs : pairs.flat();
+}

@@ -1,0 +1,10 @@
+/** A bound on replies that can hold one stored value many times. */
+
+import type { Context } from "../../context.ts";
+import type { Reply } from "../reply.ts";
+
+/** Accounts for the bytes of a bulk string, and passes it on. So the budget ends before such a reply fills the memory. */
+export function spendOnRepeat<R extends Reply>(context: Context, item: R): R {
+  if (typeof item === "string" || item instanceof Uint8Array) context.spend(item.length >> 8);
+  return item;
+}

@@ -1,0 +1,68 @@
+/** HSCAN, SSCAN and ZSCAN, and the arguments that they share with SCAN. */
+
+import type { Args, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { matchesGlob } from "../glob.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+
+const DEFAULT_COUNT = 10;
+
+export interface ScanOptions {
+  count: number;
+  pattern?: string;
+  /** In lower case. */
+  type?: string;
+}
+
+export interface Scannable<M> {
+  /** About `count` members from the cursor on, and the next cursor, which is 0 at the end. */
+  scan(cursor: number, count: number): { readonly cursor: number; readonly members: readonly M[] };
+}
+
+/** An unsigned 64-bit integer, rounded beyond 2^53. As in Redis, a negative one wraps around. */
+export function parseCursor(text: string): number {
+  if (!/^[+-]?\d{1,20}$|^$/.test(text) || BigInt(text.replace("-", "")) >= 2n ** 64n) {
+    throw new CommandError("ERR invalid cursor");
+  }
+  return Number(BigInt.asUintN(64, BigInt(text)));
+}
+
+/** The words behind the cursor. */
+export function parseScanOptions(words: Args, allowsType: boolean): ScanOptions {
+  const options: ScanOptions = { count: DEFAULT_COUNT };
+  for (let i = 0; i < words.length; i += 2) {
+    const [option, value] = [words[i]!.toLowerCase(), words[i + 1]];
+    if (value === undefined) throw syntaxError();
+    if (option === "match") options.pattern = value;
+    else if (option === "type" && allowsType) options.type = value.toLowerCase();
+    else if (option !== "count" || (options.count = parseInteger(value)) < 1) throw syntaxError();
+  }
+  return options;
+}
+
+/**
+ * Runs `COMMAND key cursor [MATCH pattern] [COUNT count]`.
+ *
+ * @param open reads the key; undefined if it does not exist
+ * @param itemsOf what a member adds to the reply
+ */
+export function scanMembers<M extends { readonly name: string }>(
+  session: Session,
+  args: Args,
+  open: () => Scannable<M> | undefined,
+  itemsOf: (member: M) => readonly Reply[],
+): Reply {
+  const from = parseCursor(args[2]!);
+  const collection = open();
+  // Redis does not look at the options then.
+  if (collection === undefined) return ["0", []];
+  const { count, pattern = "*" } = parseScanOptions(args.slice(3), false);
+  const { cursor, members } = collection.scan(from, count);
+  const matches = ({ name }: M) => {
+    session.spend(name.length * pattern.length / 256);
+    // In Redis only the plain `*` matches the empty member, not `**`.
+    return name === "" ? pattern === "" : matchesGlob(pattern, name);
+  };
+  return [String(cursor), (pattern === "*" ? members : members.filter(matches)).flatMap(itemsOf)];
+}

@@ -1,0 +1,188 @@
+/** Members with values, found by name: the content of a hash or set, and the index of a sorted set. */
+
+import type { Collection } from "./collection.ts";
+import { decodeUint, encodeUint, type Entry } from "./page.ts";
+import type { Tree } from "./tree.ts";
+
+/** Both are binary strings. A member of a set has an empty value. */
+export interface Member {
+  readonly name: string;
+  readonly value: string;
+}
+
+/** A part of a scan, and the cursor of the next part: 0 at the end. */
+export interface ScanPage {
+  readonly cursor: number;
+  readonly members: readonly Member[];
+}
+
+const HASH_BYTES = 4;
+/** Like a listpack of Redis, a map keeps the order of insertion while it has this few members, with names and values this short. */
+const LISTED_MAX = 128;
+const LISTED_BYTES_MAX = 64;
+/** The collection's header once its tree is sorted by hash. */
+const HASHED = "h";
+/** Redis scans a small collection in one call, whatever the count. */
+const WHOLE_SCAN = { members: 512, bytes: 16 << 10 };
+/** A scan stops short of its count here, well within the limit of a reply. */
+const SCAN_BYTES_MAX = 8 << 20;
+
+/** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
+function keyOf(name: string): string {
+  let hash = 0;
+  for (let i = 0; i < name.length; i++) {
+    hash = Math.imul(hash + name.charCodeAt(i), 1025);
+    hash ^= hash >>> 6;
+  }
+  hash = Math.imul(hash, 9);
+  return encodeUint(Math.imul(hash ^ hash >>> 11, 32769) >>> 0, HASH_BYTES) + name;
+}
+
+function memberOf({ key, value }: Entry): Member {
+  return { name: key.slice(HASH_BYTES), value };
+}
+
+/** A tree that is sorted by the hashes of its members. A hash is a cursor that stays valid whatever changes. */
+export class HashedMembers {
+  constructor(private readonly tree: Tree) {}
+
+  get(name: string): string | undefined {
+    return this.tree.get(keyOf(name));
+  }
+
+  /** Returns whether the member is new. */
+  set(name: string, value: string): boolean {
+    return this.tree.set(keyOf(name), value) === undefined;
+  }
+
+  /** Returns whether the member was there. */
+  delete(name: string): boolean {
+    return this.tree.delete(keyOf(name)) !== undefined;
+  }
+
+  /** Replaces all members, much faster than one by one. The names must differ. */
+  fill(members: readonly Member[]): void {
+    const entries = members.map(({ name, value }) => ({ key: keyOf(name), value }));
+    this.tree.deleteRange(0, this.tree.count);
+    this.tree.insertAt(0, entries.sort((a, b) => a.key < b.key ? -1 : 1));
+  }
+
+  /** About `count` members whose hashes are not below the cursor. Members with equal hashes come together. */
+  scan(cursor: number, count: number): ScanPage {
+    const members: Member[] = [];
+    if (cursor >= 2 ** (8 * HASH_BYTES)) return { cursor: 0, members };
+    const bytesMin = this.tree.count <= WHOLE_SCAN.members ? WHOLE_SCAN.bytes : 0;
+    let [bytes, lastHash] = [0, -1];
+    for (const entry of this.tree.ascending(this.tree.rankOf(encodeUint(cursor, HASH_BYTES)))) {
+      const hash = decodeUint(entry.key, 0, HASH_BYTES);
+      const isFull = members.length >= count && bytes >= bytesMin || bytes >= SCAN_BYTES_MAX;
+      if (isFull && hash !== lastHash) return { cursor: hash, members };
+      members.push(memberOf(entry));
+      bytes += entry.key.length + entry.value.length;
+      lastHash = hash;
+    }
+    return { cursor: 0, members };
+  }
+}
+
+/** The members of a hash or set. A small one is *listed*: its tree has the members in the order of insertion, without hashes. */
+export class Members implements Iterable<Member> {
+  readonly #tree: Tree;
+  readonly #hashed: HashedMembers;
+  /** The tree's entries, while it is listed and once they have been read. */
+  #listed: Entry[] | undefined;
+
+  constructor(private readonly content: Collection) {
+    this.#tree = content.tree;
+    this.#hashed = new HashedMembers(content.tree);
+  }
+
+  get size(): number {
+    return this.#tree.count;
+  }
+
+  get isListed(): boolean {
+    return this.content.header !== HASHED;
+  }
+
+  get(name: string): string | undefined {
+    return this.isListed ? this.#list().find(({ key }) => key === name)?.value : this.#hashed.get(name);
+  }
+
+  has(name: string): boolean {
+    return this.get(name) !== undefined;
+  }
+
+  /** Returns whether the member is new. */
+  set(name: string, value: string): boolean {
+    return this.setAll([{ name, value }]) === 1;
+  }
+
+  /** Of members with the same name, the last one counts. Returns the number of new members. */
+  setAll(members: readonly Member[]): number {
+    const before = this.size;
+    if (this.isListed) this.#setListed(members);
+    else for (const { name, value } of members) this.#hashed.set(name, value);
+    return this.size - before;
+  }
+
+  /** Returns whether the member was there. */
+  delete(name: string): boolean {
+    if (!this.isListed) return this.#hashed.delete(name);
+    const rank = this.#list().findIndex(({ key }) => key === name);
+    if (rank < 0) return false;
+    this.#list().splice(rank, 1);
+    this.#tree.deleteRange(rank, rank + 1);
+    return true;
+  }
+
+  /** Deletes all members without reading them. */
+  clear(): void {
+    this.#tree.deleteRange(0, this.size);
+    this.#listed = undefined;
+  }
+
+  /** @param rank below `size` */
+  at(rank: number): Member {
+    return this.#memberOf(this.#tree.at(rank)!);
+  }
+
+  *[Symbol.iterator](): Generator<Member, void> {
+    for (const entry of this.#tree.ascending()) yield this.#memberOf(entry);
+  }
+
+  names(): string[] {
+    return Array.from(this, ({ name }) => name);
+  }
+
+  /** A full scan returns every member that is there from its start to its end. */
+  scan(cursor: number, count: number): ScanPage {
+    return this.isListed ? { cursor: 0, members: [...this] } : this.#hashed.scan(cursor, count);
+  }
+
+  #memberOf(entry: Entry): Member {
+    return this.isListed ? { name: entry.key, value: entry.value } : memberOf(entry);
+  }
+
+  #list(): Entry[] {
+    return this.#listed ??= [...this.#tree.ascending()];
+  }
+
+  #setListed(members: readonly Member[]): void {
+    const former = this.#list();
+    const values = new Map<string, string>();
+    for (const { key, value } of former) values.set(key, value);
+    for (const { name, value } of members) values.set(name, value);
+    const isShort = ({ name, value }: Member) => Math.max(name.length, value.length) <= LISTED_BYTES_MAX;
+    if (values.size > LISTED_MAX || !members.every(isShort)) {
+      this.content.header = HASHED;
+      this.#listed = undefined;
+      return this.#hashed.fill(Array.from(values, ([name, value]) => ({ name, value })));
+    }
+    const entries = this.#listed = Array.from(values, ([key, value]) => ({ key, value }));
+    for (const [rank, { value }] of former.entries()) {
+      if (entries[rank]!.value !== value) this.#tree.setAt(rank, entries[rank]!.value);
+    }
+    this.#tree.insertAt(former.length, entries.slice(former.length));
+  }
+}
