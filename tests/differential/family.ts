@@ -38,7 +38,10 @@ export function unordered(words: Words, step = 1): Case {
 
 /** HSCAN, SSCAN or ZSCAN with a COUNT that covers the whole collection. */
 export function wholeScan(words: Words, step = 1): Case {
-  return normalized(words, (reply) => ({ ...reply, items: reply.items?.map((item) => sorted(item, step)) }));
+  return normalized(
+    words,
+    (reply) => reply.items ? { ...reply, items: reply.items.map((item) => sorted(item, step)) } : reply,
+  );
 }
 
 /** The aggregate with its runs of `step` items in a fixed order. */
