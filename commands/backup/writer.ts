@@ -66,18 +66,22 @@ export class BackupWriter implements AsyncDisposable {
     }
   }
 
+  get keys(): number {
+    return this.#keys;
+  }
+
   async header({ clusterId, slots, atMs, users }: Header): Promise<void> {
     await this.#write(jsonLine({ kvBackup: FORMAT, clusterId, slots, atMs, users: users?.map(userToJson) }));
   }
 
-  /** Slots must come in `slotOrder`, and their entries sorted by space and key. TTLs count from `atMs`. */
-  async slot(slot: number, entries: readonly SavedRow[], atMs: number): Promise<void> {
+  /** Slots must come in `slotOrder`, and their entries sorted by space and key. */
+  async slot(slot: number, entries: readonly SavedRow[]): Promise<void> {
     const hash = createHash("sha256");
     for (let next = 0; next < entries.length;) {
       await systemClock.sleep(0);
       let text = "";
       const end = Math.min(entries.length, next + STEP_LINES);
-      while (next < end && text.length < STEP_CHARS) text += lineOf(entries[next++]!, atMs);
+      while (next < end && text.length < STEP_CHARS) text += lineOf(entries[next++]!);
       hash.update(text);
       await this.#write(text);
     }
@@ -125,8 +129,7 @@ async function sync(path: string): Promise<void> {
   await file.sync();
 }
 
-function lineOf({ space, key, value, version, ttlMs }: SavedRow, atMs: number): string {
-  const expiresMs = ttlMs === undefined ? undefined : atMs + ttlMs;
-  const name = space === undefined ? jsonField("key", key) : { space, ...jsonField("row", key) };
+function lineOf({ space, key, value, version, expiresMs }: SavedRow): string {
+  const name = space === 0 ? jsonField("key", key) : { space, ...jsonField("row", key) };
   return jsonLine({ ...name, ...jsonField("value", value), version, expiresMs });
 }

@@ -82,12 +82,35 @@ export interface Listed extends Versioned {
   readonly key: Uint8Array;
 }
 
-/** A key of any Redis database, or a row of the function libraries. */
-export interface SavedRow extends Listed {
+/** A string of any Redis database, or a row of the function libraries. */
+export interface FilledRow {
   /** Undefined: database 0. */
   readonly space?: number | undefined;
-  /** Only for a collection, which comes without its content. */
-  readonly type?: string | undefined;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly ttlMs?: number | undefined;
+}
+
+/** A row as it is stored: a key of a Redis database, a page of a collection, or a row of the function libraries. */
+export interface SavedRow {
+  readonly space: number;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly version: number;
+  /** Only for the key of a collection: its type, as Redis names it. */
+  readonly type: string | undefined;
+  /** By the client's wall clock. Undefined: no TTL. */
+  readonly expiresMs: number | undefined;
+}
+
+/** Takes the rows of a snapshot. A later call overrides the earlier ones. An exception ends the snapshot. */
+export interface SnapshotSink {
+  /** Drops all rows of the slot. */
+  clear(slot: number): void;
+  put(slot: number, row: SavedRow): void;
+  delete(slot: number, space: number, key: Uint8Array): void;
+  /** So many slots have been read. */
+  progress?(slots: number): void;
 }
 
 export interface LockOptions extends CallOptions {
@@ -248,10 +271,13 @@ export interface Client {
    */
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change>;
 
-  /** A consistent snapshot of one slot, sorted by space and key. `timeoutMs` bounds the time without progress. */
-  snapshot(slot: number, options?: CallOptions): Promise<SavedRow[]>;
+  /**
+   * Leaves the sink with all rows of the cluster at one moment, for which it briefly holds all writes. Older servers
+   * cannot hold them: then each slot is of a moment of its own. `timeoutMs` bounds the time without progress.
+   */
+  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<{ readonly isOfOneMoment: boolean }>;
   /** Atomically writes those of the rows that do not exist, and resolves with their number. After a retry that may be too low. */
-  fill(rows: readonly Omit<SavedRow, "version">[], options?: CallOptions): Promise<number>;
+  fill(rows: readonly FilledRow[], options?: CallOptions): Promise<number>;
 
   /** Waits for the lock, which is the key `name`, and renews it until the release. See `lock.ts`. */
   lock(name: string, options?: LockOptions): Promise<Lock>;

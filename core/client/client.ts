@@ -7,13 +7,14 @@ import type {
   Client,
   ClientOptions,
   ClusterStatus,
+  FilledRow,
   GetOptions,
   Key,
   Listed,
   ListOptions,
   Lock,
   LockOptions,
-  SavedRow,
+  SnapshotSink,
   Sum,
   TransactionWork,
   TtlOptions,
@@ -33,7 +34,7 @@ import { isTicket } from "../ring/tickets.ts";
 import { type Answer, Operation } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
-import { Snapshot } from "./snapshot.ts";
+import { takeSnapshot } from "./snapshot.ts";
 import { TransactionRunner, type TransactionStore } from "./transaction.ts";
 import { Watch } from "./watch.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -156,12 +157,11 @@ class KvClient implements Client {
     return this.#unlessFull(() => this.#scoped(options, deleteThem));
   }
 
-  async snapshot(slot: number, options?: CallOptions): Promise<SavedRow[]> {
-    const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
-    return entries.filter(({ space, key }) => space !== undefined || !isTicket(key));
+  snapshot(sink: SnapshotSink, options?: CallOptions): Promise<{ readonly isOfOneMoment: boolean }> {
+    return this.#scoped(options, (context) => takeSnapshot(context, sink));
   }
 
-  fill(rows: readonly Omit<SavedRow, "version">[], options?: CallOptions): Promise<number> {
+  fill(rows: readonly FilledRow[], options?: CallOptions): Promise<number> {
     return this.#scoped(options, (context) => fill(context, rows));
   }
 

@@ -1,7 +1,7 @@
 /** Writes rows outside database 0, for a restore. */
 
 import { abortable } from "./abort.ts";
-import type { SavedRow } from "./api.ts";
+import type { FilledRow } from "./api.ts";
 import { type ListContext, pause } from "./lists.ts";
 import { isPermanent } from "./operation.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -16,7 +16,7 @@ const ATTEMPT_SHARE = 0.5;
 /** See `Client.fill`. */
 export async function fill(
   context: ListContext,
-  saved: readonly Omit<SavedRow, "version">[],
+  saved: readonly FilledRow[],
 ): Promise<number> {
   const { clock, random, signal, source, timeoutMs, transport } = context;
   const rows = saved.map(({ space = 0, key, value, ttlMs = 0 }) => ({ space, key, value, ttlMs }));

@@ -10,6 +10,7 @@ import { bindDump } from "./dump.ts";
 import { Executor } from "./executor.ts";
 import { Expiry } from "./expiry.ts";
 import { bindFill } from "./fill.ts";
+import { Holds } from "./holds.ts";
 import { Lists } from "./lists.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream } from "./operate_stream.ts";
@@ -238,6 +239,7 @@ export class DataNode {
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);
     bindFill(services, transactions, clock, config.msn);
+    new Holds(ownership, transactions, clock, config.msn).bind(services);
     bindDump(services, engine, ownership, settle);
     this.#slots.watches.bind(services);
     this.#slots.bind(services);

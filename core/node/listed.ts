@@ -7,12 +7,13 @@ import type { ListedEntry } from "../../proto/gen/kv/v1/kv.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** A collection shows its type instead of its value, which is an internal encoding. */
+/** A collection shows its type instead of its value, which is an internal encoding. `isRaw` shows both. */
 export function listedEntry(
   key: string,
   { type, value, version }: Omit<Entry, "expiresAtMs">,
   ttlMs: number,
+  isRaw = false,
 ): ListedEntry {
   if (type === RowType.String) return { key: bytesFromBinary(key), value, version, ttlMs };
-  return { key: bytesFromBinary(key), value: EMPTY, version, ttlMs, type: TYPE_NAMES[type] };
+  return { key: bytesFromBinary(key), value: isRaw ? value : EMPTY, version, ttlMs, type: TYPE_NAMES[type] };
 }

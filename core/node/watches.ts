@@ -110,6 +110,8 @@ class WatchStream implements Incoming<WatchRequest> {
   #anyOrder = false;
   /** The client knows of collections. */
   #types = false;
+  /** It gets collections as they are stored. */
+  #pages = false;
   /** The spaces that it watches. */
   #spaces: readonly number[] = [0];
   readonly #slots = new Map<number, SlotWatch>();
@@ -131,7 +133,7 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken, anyOrder, types, rows }: WatchRequest): void {
+  message({ from, until, places, taken, anyOrder, types, rows, pages }: WatchRequest): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
@@ -142,7 +144,12 @@ class WatchStream implements Incoming<WatchRequest> {
       if (rows && !anyOrder) {
         throw new KvError("invalid", "a watch of all databases must take its keys in any order");
       }
-      if (rows) this.#spaces = KEY_SPACES;
+      // A page does not tell whose it is, so only the right to read all keys covers it.
+      if (pages && !(rows && this.#from <= "\0" && this.#until === "")) {
+        throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
+      }
+      this.#pages = pages === true;
+      if (rows) this.#spaces = pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -350,6 +357,7 @@ class WatchStream implements Incoming<WatchRequest> {
       key,
       { type: row.type, value: row.value, version },
       owner.wireTtlMs(row.expiresAtMs),
+      this.#pages,
     );
     return Object.assign(entry, { deleted: false, expired: false, space: where });
   }
@@ -414,7 +422,7 @@ class WatchStream implements Incoming<WatchRequest> {
       }
       const [space, key] = value;
       const entry = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
-      const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs));
+      const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs), this.#pages);
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
     }

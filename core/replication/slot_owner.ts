@@ -96,6 +96,8 @@ export class SlotOwner implements Owner {
   readonly #waitUntilMs: number;
   /** Writes are held off until then, so that the slot can be handed over. */
   #heldUntilMs = 0;
+  /** See {@link holdForBackup}. */
+  #isHeldForBackup = false;
   readonly #waiting: WaitQueue;
   /** Reused, because thousands of operations may be refused at once, and an Error costs more than a write. */
   #refusal: KvError | undefined;
@@ -221,6 +223,12 @@ export class SlotOwner implements Owner {
     return this.#heldUntilMs > 0 && this.#parts.clock.monotonicMs() < this.#heldUntilMs;
   }
 
+  /** Holds off all writes but the exchanges of transactions, or lets them go on. The caller bounds the time. */
+  holdForBackup(isHeld: boolean): void {
+    this.#isHeldForBackup = isHeld;
+    this.#tryDeferred();
+  }
+
   /** Ends for good. Uncommitted records may or may not survive, so their outcome is unknown. */
   close(why: string): void {
     if (this.#state === "closed") return;
@@ -288,6 +296,11 @@ export class SlotOwner implements Owner {
   /** Why nothing may be appended now; undefined: it may. */
   writeRefusal(): KvError | undefined {
     return this.#servingRefusal() ?? this.#memoryRefusal();
+  }
+
+  /** As {@link writeRefusal}, for the record of an exchange. A backup waits for those. */
+  exchangeRefusal(): KvError | undefined {
+    return this.#appendRefusal() ?? this.#memoryRefusal();
   }
 
   /** Why nothing may be read now; undefined: it may. */
@@ -480,6 +493,11 @@ export class SlotOwner implements Owner {
   }
 
   #servingRefusal(nowMs?: number): KvError | undefined {
+    return this.#appendRefusal(nowMs) ??
+      (this.#isHeldForBackup ? this.#notNow("a backup holds its writes for a moment") : undefined);
+  }
+
+  #appendRefusal(nowMs?: number): KvError | undefined {
     if (this.#state !== "serving" || !this.#leaseHolds(nowMs)) return this.#unavailable();
     if (this.held) return this.#notNow("it is being handed over");
     const { ringMembers } = this.inSync;
@@ -536,7 +554,8 @@ export class SlotOwner implements Owner {
 
   #tryDeferred(): void {
     if (this.#waiting.length === 0 || !this.canServe) return;
-    const { held, inSync: { leaseUntilMs } } = this;
+    const { leaseUntilMs } = this.inSync;
+    const held = this.held || this.#isHeldForBackup;
     this.#waiting.release(({ beyondMs }) => beyondMs === undefined ? !held : leaseUntilMs > beyondMs);
   }
 }

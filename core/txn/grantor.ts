@@ -228,7 +228,9 @@ export class Grantor {
     mayUseReserve: boolean,
   ): Grant | undefined {
     const { owner, engine } = this.parts;
-    if (owner.writeRefusal() !== undefined || !effects.every(({ key }) => isFileFree(engine, key, "write"))) {
+    if (
+      owner.exchangeRefusal() !== undefined || !effects.every(({ key }) => isFileFree(engine, key, "write"))
+    ) {
       return undefined;
     }
     const withRow = (lsn: number): Effect[] => {

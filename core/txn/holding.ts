@@ -81,6 +81,11 @@ export class Holding {
       this.#inFlight === undefined && !this.#isWanted;
   }
 
+  /** The grantor has committed all that was written here. */
+  get isDelivered(): boolean {
+    return this.#unsent.length === 0;
+  }
+
   get isBacklogged(): boolean {
     return this.#unsentBytes > BACKLOG_BYTES_MAX;
   }

@@ -53,6 +53,11 @@ export class SlotTransactions {
     return this.#parts.access.grantor.isEmpty && this.#parts.waiters.size === 0;
   }
 
+  /** Other slots have committed all effects of this slot's records. */
+  get isDelivered(): boolean {
+    return Iterator.from(this.#parts.access.holder.holdings).every(({ isDelivered }) => isDelivered);
+  }
+
   /** The memory that rows from other nodes take. */
   get cachedBytes(): number {
     return Iterator.from(this.#parts.access.holder.holdings).reduce(

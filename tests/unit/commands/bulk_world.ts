@@ -3,7 +3,15 @@
 import { bytes, FakeClient, nameOf } from "./fake.ts";
 import type { Io } from "../../../commands/framework/io.ts";
 import { program } from "../../../commands/program.ts";
-import type { Key, Listed, TtlOptions, Value, WriteOptions, WriteResult } from "../../../core/client/api.ts";
+import type {
+  Key,
+  Listed,
+  SnapshotSink,
+  TtlOptions,
+  Value,
+  WriteOptions,
+  WriteResult,
+} from "../../../core/client/api.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
@@ -94,8 +102,12 @@ export class MemoryCluster extends FakeClient {
     if (error !== undefined) throw await Promise.resolve(error);
   }
 
-  override async snapshot(slot: number): Promise<Listed[]> {
-    return (await Array.fromAsync(this.list(""))).filter(({ key }) => slotOf(fnv1a32(key), MSN) === slot);
+  override async snapshot(sink: SnapshotSink): Promise<{ isOfOneMoment: boolean }> {
+    for await (const { key, value, version, ttlMs } of this.list("")) {
+      const expiresMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;
+      sink.put(slotOf(fnv1a32(key), MSN), { space: 0, key, value, version, type: undefined, expiresMs });
+    }
+    return { isOfOneMoment: true };
   }
 
   /** The values as text, by key. */

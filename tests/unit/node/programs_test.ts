@@ -7,10 +7,7 @@ import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom, uuidV7 } from "../../../core/platform/system.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
 import { kv } from "../../../core/rpc/messages.ts";
-import { messageWith } from "../rpc/messages.ts";
-import { Snapshot } from "../../../core/client/snapshot.ts";
-import type { Incoming } from "../../../core/platform/ports.ts";
-import { SlotNews, type Stretch, type WatchReply } from "../../../proto/gen/kv/v1/kv.ts";
+import type { Stretch } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
@@ -71,55 +68,6 @@ Deno.test("programs: a watch reports the existing keys and then each change in o
   );
   assertEquals(seen.filter((each) => !each.startsWith("a:1")), ["-a:2", "a:3=new", "-a:3"]);
   assertEquals(stage.cluster.violations, []);
-});
-
-for (const killsOwner of [false, true]) {
-  const how = killsOwner ? ", and its owner fails" : "";
-  Deno.test(`programs: a snapshot of a slot is consistent while keys are created and deleted${how}`, async () => {
-    const { stage, client, run } = await cluster();
-    const slot = stage.cluster.slotOf("key0");
-    const keys = Array.from({ length: 4000 }, (_, i) => `key${i}`)
-      .filter((key) => stage.cluster.slotOf(key) === slot).slice(0, 170);
-    const versions = new Map<string, number>();
-    const textOfAll = (all: Iterable<readonly [string, number]>) => [...all].map(String).sort().join(" ");
-    // Such a value fills a reply, so the snapshot takes many.
-    for (const key of keys.slice(0, 150)) {
-      versions.set(key, (await run(client.put(key, new Uint8Array(70_000)))).version);
-    }
-    const moments = [textOfAll(versions)];
-    let isDone = false;
-    const snapshot = client.snapshot(slot, { timeoutMs: 20_000 }).finally(() => isDone = true);
-    for (let i = 0; !isDone; i++) {
-      if (killsOwner && i === 2) stage.ownerOf("key0").kill("process");
-      // Alternates between keys already sent, keys not yet sent, and new keys.
-      const key = keys[[i, 149 - i % 150, 150 + i % 20][i % 3]! % 170]!;
-      if (i % 2 === 1) versions.set(key, (await run(client.put(key, "new"))).version);
-      else await run(client.delete(key)).then(() => versions.delete(key));
-      moments.push(textOfAll(versions));
-    }
-    const found = textOfAll((await snapshot).map(({ key, version }) => [textOf(key), version]));
-    assert(moments.includes(found), `the slot never was so: ${found}`);
-    assert(moments.indexOf(found) > 3, `only ${moments.indexOf(found)} keys changed while it was read`);
-    assertEquals(stage.cluster.violations, []);
-  });
-}
-
-Deno.test("programs: a snapshot takes all events of a reply, as an older server sends them", async () => {
-  const { stage, client, run } = await cluster();
-  const ring = await run(client.ring());
-  const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
-  const newsOf = (from: string, key: string, until: string) =>
-    messageWith(SlotNews, { stretch: { from: bytesOf(from), until: bytesOf(until), entries: [entry(key)] } });
-  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
-    send: () => incoming.message({ number: 1, news: [newsOf("\0", "a", "b"), newsOf("b", "b", "")] }),
-    cancel: () => {},
-  });
-  const context = {
-    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
-    ...{ transport: { stream }, source: { current: ring, wait: () => Promise.resolve(ring), ask: () => {} } },
-  };
-  const found = await run(new Snapshot(context as never, 0).read());
-  assertEquals(found.map(({ key }) => textOf(key)), ["a", "b"]);
 });
 
 Deno.test("programs: an unordered watch gets the keys of its range, and no others", async () => {

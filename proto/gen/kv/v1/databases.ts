@@ -68,6 +68,27 @@ export interface FillReply {
   written: number;
 }
 
+export interface HoldRequest {
+  /** A random number that names this hold. */
+  id: number;
+  slots: number[];
+  /** The hold ends by itself after this time; 1,000 at most. */
+  holdMs: number;
+}
+
+export interface HoldReply {
+}
+
+export interface ReleaseRequest {
+  id: number;
+}
+
+export interface ReleaseReply {
+  /** For each slot of the HoldRequest: its epoch, and its committed LSN at the end of the hold. */
+  epochs: number[];
+  lsns: number[];
+}
+
 function createBaseScanRequest(): ScanRequest {
   return { slots: [], position: 0, db: 0, count: 0, pattern: undefined, type: undefined, flush: false };
 }
@@ -528,8 +549,209 @@ export const FillReply = {
   },
 };
 
+function createBaseHoldRequest(): HoldRequest {
+  return { id: 0, slots: [], holdMs: 0 };
+}
+
+export const HoldRequest = {
+  encode(message: HoldRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.holdMs !== 0) {
+      writer.uint32(24).uint32(message.holdMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HoldRequest): HoldRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseHoldRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.holdMs = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseHoldReply(): HoldReply {
+  return {};
+}
+
+export const HoldReply = {
+  encode(_: HoldReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HoldReply): HoldReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseHoldReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseReleaseRequest(): ReleaseRequest {
+  return { id: 0 };
+}
+
+export const ReleaseRequest = {
+  encode(message: ReleaseRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReleaseRequest): ReleaseRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReleaseRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseReleaseReply(): ReleaseReply {
+  return { epochs: [], lsns: [] };
+}
+
+export const ReleaseReply = {
+  encode(message: ReleaseReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.epochs) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.lsns) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: ReleaseReply): ReleaseReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReleaseReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.epochs.push(reader.uint64());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.epochs.push(reader.uint64());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.lsns.push(reader.uint64());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.lsns.push(reader.uint64());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 /**
- * Calls on whole Redis databases, for front ends and `kv restore`. Served by data nodes.
+ * Calls on whole Redis databases, for front ends, `kv backup` and `kv restore`. Served by data nodes.
  * Scan and Sizes go through the slots in the order of the request. They stop before a slot that the node cannot serve, and
  * fail if that is the first one.
  */
@@ -562,6 +784,27 @@ export const DatabasesDefinition = {
       requestType: FillRequest,
       requestStream: false,
       responseType: FillReply,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * Holds the writes of slots, and replies when their logs have committed and their transactions have reached all other
+     * slots. It needs the right to read all keys. A node takes one hold at a time, for a quarter of the time at most.
+     */
+    hold: {
+      name: "Hold",
+      requestType: HoldRequest,
+      requestStream: false,
+      responseType: HoldReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Ends a hold. Fails unless the node has served and held all its slots since it replied to Hold. */
+    release: {
+      name: "Release",
+      requestType: ReleaseRequest,
+      requestStream: false,
+      responseType: ReleaseReply,
       responseStream: false,
       options: {},
     },

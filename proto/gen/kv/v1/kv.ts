@@ -340,7 +340,7 @@ export interface WatchRequest {
   taken: number;
   /**
    * Send the existing keys in any order, which is much cheaper for the owner. Read only from the first message. Such a
-   * watch cannot be resumed. A stretch then says nothing about keys that it omits: the first has the `from` of this
+   * watch can be resumed only after its last stretch. A stretch then says nothing about keys that it omits: the first has the `from` of this
    * request, and the last has an empty `until`.
    */
   anyOrder: boolean;
@@ -352,7 +352,11 @@ export interface WatchRequest {
     | boolean
     | undefined;
   /** For backups: watch all Redis databases and the function libraries. It needs `any_order`, and implies `types`. */
-  rows?: boolean | undefined;
+  rows?:
+    | boolean
+    | undefined;
+  /** With `rows` and the range of all keys: send collections as they are stored, with their pages as rows of space 16. */
+  pages?: boolean | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -2241,6 +2245,7 @@ function createBaseWatchRequest(): WatchRequest {
     anyOrder: false,
     types: undefined,
     rows: undefined,
+    pages: undefined,
   };
 }
 
@@ -2266,6 +2271,9 @@ export const WatchRequest = {
     }
     if (message.rows !== undefined) {
       writer.uint32(56).bool(message.rows);
+    }
+    if (message.pages !== undefined) {
+      writer.uint32(64).bool(message.pages);
     }
     return writer;
   },
@@ -2326,6 +2334,13 @@ export const WatchRequest = {
           }
 
           message.rows = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.pages = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,60 @@
+/**
+ * Finds a cut: one position in each slot's log, such that the cluster was in that state at some moment, with each
+ * transaction whole.
+ *
+ * 1. Each owner holds its writes, and replies when its log has committed and its outboxes are delivered.
+ * 2. When all have replied, each is asked to release them. It returns its positions if it has held them until then.
+ *
+ * So between the rounds all slots stood still at once. Positions of the first round would not do: a slot that has
+ * replied still takes the write-backs of slower ones.
+ */
+
+import type { ListContext } from "../lists.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Address } from "../../platform/ports.ts";
+import { addressOf, type Ring } from "../../ring/ring.ts";
+import { databases } from "../../rpc/messages.ts";
+
+/** A call may take this much longer than the hold. */
+const SLACK_MS = 1000;
+
+/** Undefined: the slot has no owner. */
+export function ownerAddress(ring: Ring, slot: number): Address | undefined {
+  const owner = ring.slots[slot]?.owner;
+  return owner && addressOf(ring, owner);
+}
+
+/** One attempt. Resolves with the LSNs by slot, which belong to the epochs of this ring. */
+export async function findCut(
+  { random, transport }: Pick<ListContext, "random" | "transport">,
+  ring: Ring,
+  holdMs: number,
+): Promise<number[]> {
+  const nodes = new Map<Address, number[]>();
+  for (const slot of ring.slots.keys()) {
+    const address = ownerAddress(ring, slot);
+    if (address === undefined) throw new KvError("unavailable", `slot ${slot} has no owner`, { slot });
+    nodes.set(address, [...nodes.get(address) ?? [], slot]);
+  }
+  const id = Math.floor(random.number() * Number.MAX_SAFE_INTEGER);
+  const hold = ([address, slots]: [Address, number[]]) =>
+    transport.call(address, databases.hold, { id, slots, holdMs }, holdMs + SLACK_MS);
+  const lsns: number[] = [];
+  const release = async ([address, slots]: [Address, number[]]) => {
+    const reply = await transport.call(address, databases.release, { id }, SLACK_MS);
+    for (const [i, slot] of slots.entries()) {
+      if (reply.epochs[i] !== ring.slots[slot]!.epoch) {
+        throw new KvError("unavailable", `slot ${slot} has another owner now`, { slot });
+      }
+      lsns[slot] = reply.lsns[i]!;
+    }
+  };
+  try {
+    await Promise.all([...nodes].map(hold));
+  } catch (error) {
+    await Promise.allSettled([...nodes].map(release));
+    throw error;
+  }
+  await Promise.all([...nodes].map(release));
+  return lsns;
+}

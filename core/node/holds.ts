@@ -1,0 +1,109 @@
+/** The calls `Databases.Hold` and `Databases.Release`, with which a backup finds one moment in all logs. */
+
+import { KvError } from "../platform/errors.ts";
+import type { Caller, Cancel, Clock, Services } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import { checkSlots, rangeOf } from "../ring/keys.ts";
+import { databases } from "../rpc/messages.ts";
+import type { Transactions } from "../txn/transactions.ts";
+import type { HoldRequest, ReleaseReply } from "../../proto/gen/kv/v1/databases.ts";
+
+/** No hold lasts longer, whatever becomes of its client. */
+const HOLD_MS_MAX = 1000;
+/** After a hold, writes go on for this multiple of its length. So no client can keep them waiting. */
+const REST_FACTOR = 3;
+const POLL_MS = 1;
+
+const ALL_KEYS = rangeOf(new Uint8Array(0));
+
+interface Hold {
+  readonly id: number;
+  readonly owners: readonly SlotOwner[];
+  readonly sinceMs: number;
+  readonly cancelTimeout: Cancel;
+  /** From now on the slots append only what other slots write back. */
+  isQuiet: boolean;
+}
+
+/** See `client/snapshot/cut.ts` for the protocol. */
+export class Holds {
+  #hold: Hold | undefined;
+  #restUntilMs = -Infinity;
+
+  constructor(
+    private readonly ownership: Pick<Ownership, "owners" | "refuse">,
+    private readonly transactions: Transactions,
+    private readonly clock: Clock,
+    private readonly msn: number,
+  ) {}
+
+  bind(services: Services): void {
+    services.unary(databases.hold, async (request, caller) => {
+      checkRights(caller);
+      await this.#quiet(this.#begin(request));
+      return {};
+    });
+    services.unary(databases.release, async ({ id }, caller) => {
+      checkRights(caller);
+      return await this.#release(id);
+    });
+  }
+
+  #begin({ id, slots, holdMs }: HoldRequest): Hold {
+    const { clock, ownership } = this;
+    checkSlots(slots, this.msn);
+    if (holdMs > HOLD_MS_MAX) throw new KvError("invalid", `a hold lasts ${HOLD_MS_MAX} ms at most`);
+    if (this.#hold !== undefined || clock.monotonicMs() < this.#restUntilMs) {
+      throw new KvError("unavailable", "a backup has just held this node's writes");
+    }
+    const owners = slots.map((slot) => ownership.owners.get(slot) ?? ownership.refuse(slot));
+    for (const owner of owners) owner.checkLease();
+    for (const owner of owners) owner.holdForBackup(true);
+    const cancelTimeout = clock.after(holdMs, () => this.#end());
+    return this.#hold = { id, owners, sinceMs: clock.monotonicMs(), cancelTimeout, isQuiet: false };
+  }
+
+  /** Resolves when all that the slots had appended before the hold has committed, here and in other slots. */
+  async #quiet(hold: Hold): Promise<void> {
+    let busy = hold.owners.map((owner) => ({ owner, lsn: owner.appender.pendingLsn }));
+    for (;; await this.clock.sleep(POLL_MS)) {
+      if (this.#hold !== hold) {
+        const { slot } = busy[0]!.owner;
+        throw new KvError("unavailable", `slot ${slot} has not finished its writes in time`, { slot });
+      }
+      busy = busy.filter(({ owner, lsn }) =>
+        !(owner.idle || owner.committedLsn >= lsn) || !this.transactions.of(owner)?.isDelivered
+      );
+      if (busy.length === 0) return void (hold.isQuiet = true);
+    }
+  }
+
+  async #release(id: number): Promise<ReleaseReply> {
+    const hold = this.#hold?.id === id ? this.#hold : undefined;
+    if (hold !== undefined) this.#end();
+    if (!hold?.isQuiet) throw new KvError("unavailable", "the hold has ended before all nodes were ready");
+    const { owners } = hold;
+    // An owner with a lease has no successor yet, which would take writes.
+    for (const owner of owners) owner.checkLease();
+    const reply = { epochs: owners.map(({ epoch }) => epoch), lsns: owners.map((each) => each.committedLsn) };
+    await Promise.all(
+      owners.map((owner) => new Promise<void>((done, failed) => owner.confirm({ failed }, done))),
+    );
+    return reply;
+  }
+
+  #end(): void {
+    const { owners, sinceMs, cancelTimeout } = this.#hold!;
+    const nowMs = this.clock.monotonicMs();
+    cancelTimeout();
+    this.#hold = undefined;
+    this.#restUntilMs = nowMs + REST_FACTOR * Math.min(HOLD_MS_MAX, nowMs - sinceMs);
+    for (const owner of owners) owner.holdForBackup(false);
+  }
+}
+
+function checkRights(caller: Caller): void {
+  const refusal = caller.refusalOfAll(ALL_KEYS.from, ALL_KEYS.until);
+  if (refusal !== undefined) throw refusal;
+}

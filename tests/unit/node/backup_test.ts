@@ -1,0 +1,181 @@
+/** `Client.snapshot` on a simulated cluster: it is of one moment, whatever fails, and holds writes only briefly. */
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import type { SavedRow, SnapshotSink } from "../../../core/client/api.ts";
+import { takeSnapshot } from "../../../core/client/snapshot.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Incoming } from "../../../core/platform/ports.ts";
+import { rangeOf } from "../../../core/ring/keys.ts";
+import { databases, kv } from "../../../core/rpc/messages.ts";
+import { SlotNews, type WatchReply, type WatchRequest } from "../../../proto/gen/kv/v1/kv.ts";
+import { messageWith } from "../rpc/messages.ts";
+import { bytesOf, seeded, textOf } from "../storage/world.ts";
+import { command, numberAt, store, world } from "../txn/world.ts";
+import { cluster } from "./cluster.ts";
+
+type World = Awaited<ReturnType<typeof world>>;
+
+class MemorySink implements SnapshotSink {
+  readonly #slots = new Map<number, Map<string, SavedRow>>();
+  progress = (_slots: number) => {};
+
+  get rows(): SavedRow[] {
+    return [...this.#slots.values()].flatMap((rows) => [...rows.values()]);
+  }
+
+  clear(slot: number): void {
+    this.#slots.set(slot, new Map());
+  }
+
+  put(slot: number, row: SavedRow): void {
+    this.#slots.get(slot)!.set(`${row.space} ${row.key}`, row);
+  }
+
+  delete(slot: number, space: number, key: Uint8Array): void {
+    this.#slots.get(slot)!.delete(`${space} ${key}`);
+  }
+}
+
+const ACCOUNTS = Array.from({ length: 24 }, (_, i) => `account${i}`);
+
+/** Moves money between random accounts without a pause, so that the sum stays 0. Each transfer also counts itself. */
+function startTransfers({ complete, slotOf, stage }: World) {
+  const [random, clock] = [seeded(3), stage.cluster.clients[0]!.clock!];
+  const state = { acknowledged: 0, isOver: false };
+  const draw = () => ACCOUNTS[Math.floor(random.number() * ACCOUNTS.length)]!;
+  const work = async (counter: string) => {
+    while (!state.isOver) {
+      const [from, to, amount] = [draw(), draw(), 1 + Math.floor(random.number() * 1e6)];
+      const transfer = command([from, to, counter], (context) => {
+        store(context, from, numberAt(context, from) - amount);
+        store(context, to, numberAt(context, to) + amount);
+        store(context, counter, numberAt(context, counter) + 1);
+      });
+      // A transfer never completes if its owner dies.
+      await Promise.race([
+        complete(slotOf(from), transfer).then(() => state.acknowledged++),
+        clock.sleep(2000),
+      ]);
+    }
+  };
+  for (let i = 0; i < 6; i++) void work(`count${i}`);
+  return state;
+}
+
+async function assertWhole(
+  { client, run }: World,
+  transfers: { acknowledged: number },
+  sink = new MemorySink(),
+) {
+  const before = transfers.acknowledged;
+  assertEquals(await run(client.snapshot(sink)), { isOfOneMoment: true });
+  const sum = (prefix: string) =>
+    sink.rows.reduce((sum, { key, value }) => sum + (textOf(key).startsWith(prefix) ? +textOf(value) : 0), 0);
+  assertEquals(sum("account"), 0, "a transfer is torn");
+  assert(sum("count") >= before, "an acknowledged transfer is missing");
+}
+
+Deno.test("a backup is of one moment: each has the same sum, while transfers run", async () => {
+  const each = await world();
+  const transfers = startTransfers(each);
+  for (let i = 0; i < 6; i++) {
+    const before = transfers.acknowledged;
+    await each.stage.until("transfers go on", () => transfers.acknowledged > before + 20);
+    await assertWhole(each, transfers);
+  }
+  transfers.isOver = true;
+  assertEquals(each.stage.cluster.violations, []);
+});
+
+for (const [when, slots] of [["while it lists", 3], ["just before its cut", 13]] as const) {
+  Deno.test(`a backup is of one moment although a node dies ${when}`, async () => {
+    const each = await world();
+    const [transfers, sink] = [startTransfers(each), new MemorySink()];
+    await each.stage.until("transfers go on", () => transfers.acknowledged > 50);
+    const victim = each.stage.ownerOf(ACCOUNTS[0]!);
+    sink.progress = (listed) => listed === slots && victim.program !== undefined && victim.kill("process");
+    await assertWhole(each, transfers, sink);
+    transfers.isOver = true;
+    assertEquals([victim.program, each.stage.cluster.violations], [undefined, []]);
+  });
+}
+
+Deno.test("a backup that dies holds writes only until its bound, and nobody can hold them for good", async () => {
+  const { stage, client, run, transport, ownerAddress, slotOf } = await world();
+  const { scheduler } = stage.cluster;
+  const hold = (holdMs: number) =>
+    run(transport.call(ownerAddress("a"), databases.hold, { id: 7, slots: [slotOf("a")], holdMs }, 5000));
+  await assertRejects(() => hold(1001), KvError, "1000 ms at most");
+  await run(client.put("a", "1"));
+  await hold(200);
+  const heldMs = scheduler.nowMs;
+  assertEquals(textOf((await run(client.get("a")))!.value), "1");
+  assert(scheduler.nowMs - heldMs < 50, "reads go on");
+  await run(client.put("a", "2"));
+  assert(Math.abs(scheduler.nowMs - heldMs - 200) < 50, `the put took ${scheduler.nowMs - heldMs} ms`);
+  const release = run(transport.call(ownerAddress("a"), databases.release, { id: 7 }, 5000));
+  await assertRejects(() => release, KvError, "the hold has ended");
+  await assertRejects(() => hold(200), KvError, "has just held");
+  await stage.pass(600);
+  await hold(200);
+});
+
+Deno.test("a backup reads a slot that takes many replies, while its keys are created and deleted", async () => {
+  const { stage, client, run, keysBeside } = await cluster();
+  const keys = keysBeside("key0", "key", 170);
+  const versions = new Map<string, number>();
+  const textOfAll = (all: Iterable<readonly [string, number]>) => [...all].map(String).sort().join(" ");
+  // Such a value fills a reply.
+  for (const key of keys.slice(0, 150)) {
+    versions.set(key, (await run(client.put(key, new Uint8Array(70_000)))).version);
+  }
+  const [moments, sink] = [[textOfAll(versions)], new MemorySink()];
+  let isDone = false;
+  const snapshot = client.snapshot(sink).finally(() => isDone = true);
+  for (let i = 0; !isDone; i++) {
+    // Alternates between keys already sent, keys not yet sent, and new keys.
+    const key = keys[[i, 149 - i % 150, 150 + i % 20][i % 3]! % 170]!;
+    if (i % 2 === 1) versions.set(key, (await run(client.put(key, "new"))).version);
+    else await run(client.delete(key)).then(() => versions.delete(key));
+    moments.push(textOfAll(versions));
+  }
+  await snapshot;
+  const found = textOfAll(sink.rows.map(({ key, version }) => [textOf(key), version]));
+  assert(moments.includes(found), `the slot never was so: ${found}`);
+  assert(moments.indexOf(found) > 3, `only ${moments.indexOf(found)} keys changed while it was read`);
+  assertEquals(stage.cluster.violations, []);
+});
+
+Deno.test("a backup of older servers takes all events of a reply, and says that it is not of one moment", async () => {
+  const { stage, client, run } = await cluster();
+  const present = await run(client.ring());
+  const ring = { ...present, level: 2, slots: present.slots.slice(0, 1) };
+  const entry = (key: string) => ({ key: bytesOf(key), value: bytesOf("1"), version: 1, ttlMs: 0 });
+  const stream = (_address: string, _method: unknown, incoming: Incoming<WatchReply>) => ({
+    send: ({ places: [place] }: WatchRequest) => {
+      const newsOf = (from: string, key: string, until: string) =>
+        messageWith(SlotNews, {
+          place,
+          stretch: { from: bytesOf(from), until: bytesOf(until), entries: [entry(key)] },
+        });
+      incoming.message({ number: 1, news: [newsOf("\0", "a", "b"), newsOf("b", "b", "")] });
+    },
+    cancel: () => {},
+  });
+  const context = {
+    ...{ clock: stage.cluster.clients[0]!.clock, timeoutMs: 1000, signal: new AbortController().signal },
+    ...{ transport: { stream }, source: { current: ring, wait: () => Promise.resolve(ring), ask: () => {} } },
+  };
+  const sink = new MemorySink();
+  assertEquals(await run(takeSnapshot(context as never, sink)), { isOfOneMoment: false });
+  assertEquals(sink.rows.map(({ key }) => textOf(key)), ["a", "b"]);
+});
+
+Deno.test("pages are not sent to a watch of some keys", async () => {
+  const { run, transport, ownerAddress } = await cluster();
+  const closed = new Promise<Error | undefined>((closed) =>
+    transport.stream(ownerAddress("a"), kv.watch, { message: () => {}, closed })
+      .send({ ...rangeOf(bytesOf("a")), anyOrder: true, rows: true, pages: true, places: [], taken: 0 })
+  );
+  assertEquals((await run(closed))?.message, "a watch of pages must cover all keys of all databases");
+});
