@@ -47,8 +47,8 @@ export function deleteKey(session: Database, key: string, db: number = session.d
   return true;
 }
 
-/** Returns whether the key exists. */
-function discardPages({ rows }: Database, key: string, db: number): boolean {
+/** Makes the key's pages garbage; the caller replaces or deletes its row. Returns whether the key exists. */
+export function discardPages({ rows }: Database, key: string, db: number): boolean {
   const row = rows.read(db, key);
   const garbage = row && garbageOf(row);
   if (garbage !== undefined) rows.writeGarbage(db, key, garbage);

@@ -1,9 +1,9 @@
 /** RENAME, MOVE and COPY: commands that give a key's value, with its TTL, to another key. */
 
-import { Refusal } from "../context.ts";
-import { garbageOf } from "../garbage.ts";
-import type { Row } from "../rows.ts";
-import { readAll, replaceKey } from "./access.ts";
+import { type Row, RowType } from "../rows.ts";
+import { copyCollection } from "../tree/copy.ts";
+import { discardPages, readAll, replaceKey } from "./access.ts";
+import { pageSourceOf } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { parseDatabase } from "./connection.ts";
 import { noSuchKey, syntaxError } from "./errors.ts";
@@ -17,18 +17,24 @@ function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toD
   return row.expiresAtMs - rows.clock(db, from).earliestMs + rows.clock(toDb, to).latestMs;
 }
 
-/** Stores the row of `from` under another key. */
+/** Stores a copy of the row of `from`, and of its pages, under another key. */
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
-  // A copy of the row alone would share the pages, or leave them behind in another slot.
-  if (garbageOf(row) !== undefined) throw new Refusal("invalid", "a collection with pages cannot be copied");
-  replaceKey(session, to, { ...row, expiresAtMs: expiryAt(session, row, from, to, toDb) }, toDb);
+  const write = (name: string, page: Uint8Array) => session.rows.writePage(toDb, to, name, page);
+  const { type } = row;
+  const value = type === RowType.String
+    ? row.value
+    : copyCollection(row.value, pageSourceOf(session, from), write);
+  replaceKey(session, to, { type, value, expiresAtMs: expiryAt(session, row, from, to, toDb) }, toDb);
 }
 
 /** Moves the row of `from` to another key. Within a slot its pages stay where they are. */
 function transfer(session: Session, row: Row, from: string, to: string, toDb: number): void {
   const { rows, db } = session;
   if (rows.shareSlot(from, to)) replaceKey(session, to, row, toDb);
-  else duplicate(session, row, from, to, toDb);
+  else {
+    duplicate(session, row, from, to, toDb);
+    discardPages(session, from, db);
+  }
   rows.write(db, from, undefined);
 }
 

@@ -7,6 +7,8 @@ import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { HASH_COMMANDS } from "./members/hashes.ts";
 import { SET_COMMANDS } from "./members/sets.ts";
+import { LIST_ELEMENT_COMMANDS } from "./lists/elements.ts";
+import { LIST_END_COMMANDS } from "./lists/ends.ts";
 import { OBJECT_COMMANDS } from "./object.ts";
 import { RENAME_COMMANDS } from "./rename.ts";
 import { PUBLISH_COMMANDS } from "./publish.ts";
@@ -27,6 +29,8 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   RENAME_COMMANDS,
   OBJECT_COMMANDS,
   EXPIRY_COMMANDS,
+  LIST_END_COMMANDS,
+  LIST_ELEMENT_COMMANDS,
   STRING_COMMANDS,
   COUNTER_COMMANDS,
   LCS_COMMANDS,

@@ -20,6 +20,13 @@ export function pageName(id: string, number: number): string {
   return id + encodeUint(number, NUMBER_BYTES);
 }
 
+/** A random ID, for the names of a collection's pages. */
+export function newCollectionId(source: PageSource): string {
+  let id = "";
+  while (id.length < ID_BYTES) id += encodeUint(Math.floor(source.random() * 2 ** 24), 3);
+  return id;
+}
+
 /** Numbers are never used twice under one ID, so a garbage row can never name a live page. */
 export class Pages {
   /** By number; undefined: deleted. */
@@ -57,7 +64,7 @@ export class Pages {
 
   /** Returns the new page's number. */
   add(page: Page): number {
-    while (this.id.length < ID_BYTES) this.id += encodeUint(Math.floor(this.source.random() * 2 ** 24), 3);
+    this.id ||= newCollectionId(this.source);
     this.changed.set(this.nextNumber, page);
     return this.nextNumber++;
   }

@@ -1,0 +1,138 @@
+/** Commands that find the elements of a list by index or by value. */
+
+import type { Tree } from "../../tree/tree.ts";
+import { checkElementBytes } from "../collection.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { noSuchKey, syntaxError } from "../errors.ts";
+import { parseCount, parseInteger } from "../numbers.ts";
+import { CommandError, OK, type Reply } from "../reply.ts";
+import { insert, ONE_LIST, openList } from "./list.ts";
+
+/** A negative index counts from the end. The result may be out of range. */
+function rankOf({ count }: Tree, index: number): number {
+  return index < 0 ? count + index : index;
+}
+
+function lindex(session: Session, args: Args): Reply {
+  const { tree, exists } = openList(session, args[1]!);
+  return exists ? tree.at(rankOf(tree, parseInteger(args[2]!)))?.value ?? null : null;
+}
+
+function lset(session: Session, args: Args): Reply {
+  const list = openList(session, args[1]!);
+  if (!list.exists) throw noSuchKey();
+  const rank = rankOf(list.tree, parseInteger(args[2]!));
+  if (rank < 0 || rank >= list.tree.count) throw new CommandError("ERR index out of range");
+  checkElementBytes(session, args[3]!.length);
+  list.tree.setAt(rank, args[3]!);
+  list.save("lset");
+  return OK;
+}
+
+function lrange(session: Session, args: Args): Reply {
+  const [first, last] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const { tree } = openList(session, args[1]!);
+  return Array.from(tree.ascending(rankOf(tree, first), rankOf(tree, last) + 1), ({ value }) => value);
+}
+
+function ltrim(session: Session, args: Args): Reply {
+  const [first, last] = [parseInteger(args[2]!), parseInteger(args[3]!)];
+  const list = openList(session, args[1]!);
+  if (!list.exists) return OK;
+  const { tree } = list;
+  const [from, to] = [rankOf(tree, first), rankOf(tree, last) + 1];
+  tree.deleteRange(to, tree.count);
+  tree.deleteRange(0, from);
+  list.save("ltrim");
+  return OK;
+}
+
+/** The ranks of the element, among the `within` elements nearest to the end where the search starts. */
+function* matches(
+  tree: Tree,
+  element: string,
+  fromRight: boolean,
+  within = Infinity,
+): Generator<number, void> {
+  let rank = fromRight ? tree.count - 1 : 0;
+  for (const { value } of fromRight ? tree.descending(tree.count - within) : tree.ascending(0, within)) {
+    if (value === element) yield rank;
+    rank += fromRight ? -1 : 1;
+  }
+}
+
+/** The ranks after the first `skipped`, and at most `count` of them unless that is 0. */
+function some(ranks: Iterable<number>, skipped: number, count: number): number[] {
+  const taken: number[] = [];
+  for (const rank of ranks) if (skipped-- <= 0 && taken.push(rank) === count) break;
+  return taken;
+}
+
+function linsert(session: Session, args: Args): Reply {
+  const side = ["before", "after"].indexOf(args[2]!.toLowerCase());
+  if (side < 0) throw syntaxError();
+  const list = openList(session, args[1]!);
+  if (!list.exists) return 0;
+  const [pivot] = matches(list.tree, args[3]!, false);
+  if (pivot === undefined) return -1;
+  insert(list, pivot + side, [args[4]!]);
+  list.save("linsert");
+  return list.tree.count;
+}
+
+function lrem(session: Session, args: Args): Reply {
+  const count = parseInteger(args[2]!);
+  const list = openList(session, args[1]!);
+  const ranks = some(matches(list.tree, args[3]!, count < 0), 0, Math.abs(count));
+  // From the right, so that the ranks still to come stay valid; and neighbors in one step.
+  if (count >= 0) ranks.reverse();
+  for (let first = 0, last = 0; last < ranks.length; last++) {
+    if (ranks[last + 1] === ranks[last]! - 1) continue;
+    list.tree.deleteRange(ranks[last]!, ranks[first]! + 1);
+    first = last + 1;
+  }
+  if (ranks.length > 0) list.save("lrem");
+  return ranks.length;
+}
+
+function parseMatchNumber(word: string): number {
+  const nth = parseInteger(word);
+  if (nth !== 0) return nth;
+  throw new CommandError(
+    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+      "or use negative to start from the end of the list",
+  );
+}
+
+function lpos(session: Session, args: Args): Reply {
+  let [nth, within] = [1, Infinity];
+  let count: number | undefined;
+  for (let i = 3; i < args.length; i += 2) {
+    const [option, word] = [args[i]!.toLowerCase(), args[i + 1]];
+    if (word === undefined) throw syntaxError();
+    if (option === "rank") nth = parseMatchNumber(word);
+    else if (option === "count") count = parseCount(word, "ERR COUNT can't be negative");
+    else if (option === "maxlen") within = parseCount(word, "ERR MAXLEN can't be negative") || Infinity;
+    else throw syntaxError();
+  }
+  const { tree } = openList(session, args[1]!);
+  const ranks = some(matches(tree, args[2]!, nth < 0, within), Math.abs(nth) - 1, count ?? 1);
+  return count === undefined ? ranks[0] ?? null : ranks;
+}
+
+export const LIST_ELEMENT_COMMANDS: readonly RedisCommand[] = [
+  {
+    name: "llen",
+    arity: 2,
+    flags: ["readonly", "fast"],
+    ...ONE_LIST,
+    run: (session, args) => openList(session, args[1]!).tree.count,
+  },
+  { name: "lindex", arity: 3, flags: ["readonly"], ...ONE_LIST, run: lindex },
+  { name: "lrange", arity: 4, flags: ["readonly"], ...ONE_LIST, run: lrange },
+  { name: "lpos", arity: -3, flags: ["readonly"], ...ONE_LIST, run: lpos },
+  { name: "lset", arity: 4, flags: ["write", "denyoom"], ...ONE_LIST, run: lset },
+  { name: "linsert", arity: 5, flags: ["write", "denyoom"], ...ONE_LIST, run: linsert },
+  { name: "lrem", arity: 4, flags: ["write"], ...ONE_LIST, run: lrem },
+  { name: "ltrim", arity: 4, flags: ["write"], ...ONE_LIST, run: ltrim },
+];

@@ -1,0 +1,145 @@
+/** Commands that push to, pop from and move between the ends of lists, blocking or not. */
+
+import { readAll } from "../access.ts";
+import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
+import { wrongArity } from "../errors.ts";
+import { countedKeys, parseMultiPop } from "../multi_pop.ts";
+import { parseCount, parseTimeoutSeconds } from "../numbers.ts";
+import { NULL_ARRAY, type Reply } from "../reply.ts";
+import { type End, ONE_LIST, openList, parseEnd, pop, push } from "./list.ts";
+
+const END_NAMES = ["left", "right"] as const;
+
+function pushTo(session: Session, args: Args, end: End, mayCreate: boolean): Reply {
+  const list = openList(session, args[1]!);
+  if (!list.exists && !mayCreate) return 0;
+  push(list, end, args.slice(2));
+  list.save(`${end}push`);
+  return list.tree.count;
+}
+
+/** Undefined if the key does not exist. */
+function popFrom(session: Session, key: string, end: End, count: number): string[] | undefined {
+  const list = openList(session, key);
+  if (!list.exists) return undefined;
+  const elements = pop(list, end, count);
+  if (count > 0) list.save(`${end}pop`);
+  return elements;
+}
+
+function popOneKey(session: Session, args: Args, end: End): Reply {
+  if (args.length > 3) throw wrongArity(`${end}pop`);
+  if (args.length === 3) return popFrom(session, args[1]!, end, parseCount(args[2]!)) ?? NULL_ARRAY;
+  return popFrom(session, args[1]!, end, 1)?.[0] ?? null;
+}
+
+/** Pops from the first of the keys that exists. */
+function popFirst(session: Session, keys: Args, end: End, count: number): [string, string[]] | undefined {
+  const key = keys[readAll(session, keys).findIndex((row) => row !== undefined)];
+  return key === undefined ? undefined : [key, popFrom(session, key, end, count)!];
+}
+
+function blockingPop(session: Session, args: Args, end: End): Reply | Blocked {
+  const [keys, timeoutMs] = [args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!)];
+  return popFirst(session, keys, end, 1)?.flat() ?? new Blocked(keys, timeoutMs, NULL_ARRAY);
+}
+
+function lmpop(session: Session, args: Args): Reply {
+  const { keys, end, count } = parseMultiPop(args, 1, END_NAMES);
+  return popFirst(session, keys, parseEnd(end), count) ?? NULL_ARRAY;
+}
+
+function blmpop(session: Session, args: Args): Reply | Blocked {
+  const { keys, end, count } = parseMultiPop(args, 2, END_NAMES);
+  const timeoutMs = parseTimeoutSeconds(args[1]!);
+  return popFirst(session, keys, parseEnd(end), count) ?? new Blocked(keys, timeoutMs, NULL_ARRAY);
+}
+
+/** Moves one element from the first key to the second, and returns it. */
+function move(session: Session, args: Args, fromEnd: End, toEnd: End): string | null {
+  const [from, to] = [args[1]!, args[2]!];
+  readAll(session, [from, to]);
+  const source = openList(session, from);
+  if (!source.exists) return null;
+  const target = from === to ? source : openList(session, to);
+  const elements = pop(source, fromEnd, 1);
+  push(target, toEnd, elements);
+  if (target === source) source.save(`${toEnd}push`, `${fromEnd}pop`);
+  else {
+    target.save(`${toEnd}push`);
+    source.save(`${fromEnd}pop`);
+  }
+  return elements[0]!;
+}
+
+function blockingMove(session: Session, args: Args, fromEnd: End, toEnd: End): Reply | Blocked {
+  const timeoutMs = parseTimeoutSeconds(args.at(-1)!);
+  return move(session, args, fromEnd, toEnd) ??
+    new Blocked([args[1]!], timeoutMs, NULL_ARRAY, undefined, null);
+}
+
+function commandsOf(end: End): RedisCommand[] {
+  const pushing = { arity: -3, flags: ["write", "denyoom", "fast"], ...ONE_LIST } as const;
+  return [
+    { name: `${end}push`, ...pushing, run: (session, args) => pushTo(session, args, end, true) },
+    { name: `${end}pushx`, ...pushing, run: (session, args) => pushTo(session, args, end, false) },
+    {
+      name: `${end}pop`,
+      arity: -2,
+      flags: ["write", "fast"],
+      ...ONE_LIST,
+      run: (session, args) => popOneKey(session, args, end),
+    },
+    {
+      name: `b${end}pop`,
+      arity: -3,
+      flags: ["write", "noscript", "blocking"],
+      keys: [1, -2, 1],
+      group: "list",
+      run: (session, args) => blockingPop(session, args, end),
+    },
+  ];
+}
+
+const MOVING = { flags: ["write", "denyoom"], keys: [1, 2, 1], group: "list" } as const;
+const BLOCKING_MOVE = { ...MOVING, flags: ["write", "denyoom", "noscript", "blocking"] } as const;
+
+export const LIST_END_COMMANDS: readonly RedisCommand[] = [
+  ...commandsOf("l"),
+  ...commandsOf("r"),
+  {
+    name: "lmpop",
+    arity: -4,
+    flags: ["write"],
+    findKeys: (args) => countedKeys(args, 1),
+    group: "list",
+    run: lmpop,
+  },
+  {
+    name: "blmpop",
+    arity: -5,
+    flags: ["write", "blocking"],
+    findKeys: (args) => countedKeys(args, 2),
+    group: "list",
+    run: blmpop,
+  },
+  { name: "rpoplpush", arity: 3, ...MOVING, run: (session, args) => move(session, args, "r", "l") },
+  {
+    name: "lmove",
+    arity: 5,
+    ...MOVING,
+    run: (session, args) => move(session, args, parseEnd(args[3]!), parseEnd(args[4]!)),
+  },
+  {
+    name: "brpoplpush",
+    arity: 4,
+    ...BLOCKING_MOVE,
+    run: (session, args) => blockingMove(session, args, "r", "l"),
+  },
+  {
+    name: "blmove",
+    arity: 6,
+    ...BLOCKING_MOVE,
+    run: (session, args) => blockingMove(session, args, parseEnd(args[3]!), parseEnd(args[4]!)),
+  },
+];
