@@ -19,6 +19,12 @@ import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { LCS_COMMANDS } from "./strings/lcs.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
+import { GEO_POSITION_COMMANDS } from "./geo/positions.ts";
+import { GEO_SEARCH_COMMANDS } from "./geo/search.ts";
+import { ZSET_ALGEBRA_COMMANDS } from "./zsets/algebra.ts";
+import { ZSET_MEMBER_COMMANDS } from "./zsets/members.ts";
+import { ZSET_POP_COMMANDS } from "./zsets/pops.ts";
+import { ZSET_RANGE_COMMANDS } from "./zsets/ranges.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
   REFUSED_IN_SCRIPTS,
@@ -39,6 +45,12 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,
   SET_COMMANDS,
+  ZSET_MEMBER_COMMANDS,
+  ZSET_RANGE_COMMANDS,
+  ZSET_POP_COMMANDS,
+  ZSET_ALGEBRA_COMMANDS,
+  GEO_POSITION_COMMANDS,
+  GEO_SEARCH_COMMANDS,
 ];
 
 /** By name, in lower case. */

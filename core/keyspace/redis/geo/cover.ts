@@ -1,0 +1,84 @@
+/** Finds the members in an area, by reading only the cells of the grid that the area touches. */
+
+import type { Context } from "../../context.ts";
+import type { Scored } from "../zsets/encoding.ts";
+import type { SortedSet } from "../zsets/sorted_set.ts";
+import { type Cell, cellOf, cornerOf, FINEST_LEVEL, pointOf, scoresOf } from "./grid.ts";
+import type { Area } from "./shapes.ts";
+
+const HALF_EQUATOR = 20_037_726.37;
+/** A cell with more members is divided, so that its quarters outside the area are not read. */
+const READ_WHOLE_MAX = 64;
+/** Cells this many levels below the first ones are read whole: most of them lie inside the area. */
+const DIVISIONS_MAX = 4;
+/** In degrees, about 0.1 mm: more than any rounding error. */
+const SLACK = 1e-9;
+
+/** As (east, north). An unsorted reply has the members in this order, which is that of Redis. */
+const NEIGHBORS = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [-1, -1]] as const;
+/** In the order of their scores. */
+const QUARTERS = [[0, 0], [0, 1], [1, 0], [1, 1]] as const;
+
+/** Lazy, so that a caller who has enough reads no further. */
+export function* membersIn(context: Context, set: SortedSet, area: Area): Generator<Scored> {
+  function* visit(cell: Cell, divisions: number): Generator<Scored> {
+    if (!touches(area, cell)) return;
+    const [low, high] = scoresOf(cell);
+    const [from, to] = [set.countBelow(low), set.countBelow(high)];
+    if (to - from > READ_WHOLE_MAX && divisions < DIVISIONS_MAX && cell.level < FINEST_LEVEL) {
+      for (const [east, north] of QUARTERS) {
+        const quarter = { level: cell.level + 1, column: 2 * cell.column + east, row: 2 * cell.row + north };
+        yield* visit(quarter, divisions + 1);
+      }
+      return;
+    }
+    for (const entry of set.range(from, to)) {
+      context.spend(1);
+      if (area.contains(pointOf(entry.score))) yield entry;
+    }
+  }
+  for (const cell of cellsAround(area)) yield* visit(cell, 0);
+}
+
+/** The center's cell and its neighbors, at a level where they cover the area. */
+function cellsAround(area: Area): Cell[] {
+  let level = firstLevel(area);
+  while (level > 1 && !isCoveredAt(area, level)) level--;
+  const [center, side] = [cellOf(area.center, level), 2 ** level];
+  const cells = new Map<string, Cell>();
+  const add = (column: number, row: number) => cells.set(`${column} ${row}`, { level, column, row });
+  for (const [east, north] of NEIGHBORS) {
+    add((center.column + east + side) % side, (center.row + north + side) % side);
+  }
+  // Points at exactly the greatest longitude or latitude lie beyond the grid. This loop also visits what it adds.
+  for (const { column, row } of cells.values()) {
+    if (column === side - 1) add(side, row);
+    if (column === 0) add(side, row);
+    if (row === side - 1) add(column, side);
+  }
+  return [...cells.values()];
+}
+
+/** Cells are narrower towards the poles, so a coarser level is needed there. */
+function firstLevel({ center, extent }: Area): number {
+  const polar = [66, 80].filter((latitude) => Math.abs(center.latitude) > latitude).length;
+  const level = Math.ceil(Math.log2(HALF_EQUATOR / extent)) - 1 - polar;
+  return Math.max(1, Math.min(FINEST_LEVEL, level));
+}
+
+function isCoveredAt({ center, reach }: Area, level: number): boolean {
+  const { column, row } = cellOf(center, level);
+  const [from, to] = [cornerOf(level, column - 1, row - 1), cornerOf(level, column + 2, row + 2)];
+  return (["longitude", "latitude"] as const).every((axis) =>
+    from[axis] <= center[axis] - reach[axis] && center[axis] + reach[axis] <= to[axis]
+  );
+}
+
+/** False only if no point of the cell is in the area. */
+function touches({ center, reach }: Area, { level, column, row }: Cell): boolean {
+  const [from, to] = [cornerOf(level, column, row), cornerOf(level, column + 1, row + 1)];
+  const overlaps = (axis: "longitude" | "latitude", shift: number) =>
+    from[axis] + shift <= center[axis] + reach[axis] + SLACK &&
+    center[axis] - reach[axis] - SLACK <= to[axis] + shift;
+  return overlaps("latitude", 0) && [0, -360, 360].some((shift) => overlaps("longitude", shift));
+}

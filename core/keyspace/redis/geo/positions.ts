@@ -1,0 +1,55 @@
+/** GEOADD, and the commands that read the positions of named members. A geo index is an ordinary sorted set. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { NULL_ARRAY, type Reply } from "../reply.ts";
+import { addMembers, leadingOptions } from "../zsets/members.ts";
+import type { Scored } from "../zsets/encoding.ts";
+import { SortedSet } from "../zsets/sorted_set.ts";
+import { geohashOf, type Point, pointOf, scoreOf } from "./grid.ts";
+import { distanceBetween } from "./shapes.ts";
+import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
+
+function geoadd(session: Session, args: Args): Reply {
+  const [options, words] = leadingOptions(args, ["nx", "xx", "ch"]);
+  if (words.length === 0 || words.length % 3 !== 0 || options.has("nx") && options.has("xx")) {
+    throw syntaxError();
+  }
+  const entries: Scored[] = [];
+  for (let i = 0; i < words.length; i += 3) {
+    entries.push({ name: words[i + 2]!, score: scoreOf(parsePoint(words[i]!, words[i + 1]!)) });
+  }
+  return addMembers(session, args[1]!, entries, options);
+}
+
+function positionsOf(session: Session, key: string, members: Args): (Point | undefined)[] {
+  const set = SortedSet.open(session, key);
+  return members.map((member) => {
+    const score = set.scoreOf(member);
+    return score === undefined ? undefined : pointOf(score);
+  });
+}
+
+function geopos(session: Session, args: Args): Reply {
+  return positionsOf(session, args[1]!, args.slice(2)).map((point) => point ? pointReply(point) : NULL_ARRAY);
+}
+
+function geohash(session: Session, args: Args): Reply {
+  return positionsOf(session, args[1]!, args.slice(2)).map((point) => point ? geohashOf(point) : null);
+}
+
+function geodist(session: Session, args: Args): Reply {
+  if (args.length > 5) throw syntaxError();
+  const unit = parseUnit(args[4] ?? "m");
+  const [from, to] = positionsOf(session, args[1]!, args.slice(2, 4));
+  return from && to ? distanceReply(distanceBetween(from, to) / unit) : null;
+}
+
+const READ = { flags: ["readonly"], keys: [1, 1, 1], group: "geo" } as const;
+
+export const GEO_POSITION_COMMANDS: readonly RedisCommand[] = [
+  { name: "geoadd", arity: -5, ...READ, flags: ["write", "denyoom"], run: geoadd },
+  { name: "geopos", arity: -2, ...READ, run: geopos },
+  { name: "geohash", arity: -2, ...READ, run: geohash },
+  { name: "geodist", arity: -4, ...READ, run: geodist },
+];

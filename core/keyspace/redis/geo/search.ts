@@ -1,0 +1,217 @@
+/** GEOSEARCH and its older forms, the GEORADIUS family. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { parseDouble, parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import type { Scored } from "../zsets/encoding.ts";
+import { SortedSet, storeSortedSet } from "../zsets/sorted_set.ts";
+import { membersIn } from "./cover.ts";
+import { type Point, pointOf } from "./grid.ts";
+import { type Area, box, circle, distanceBetween } from "./shapes.ts";
+import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
+
+/** What the arguments ask for. The options fill it in. */
+class Query {
+  center?: { readonly option: "frommember" | "fromlonlat"; readonly point: Point };
+  shape?: { readonly option: "byradius" | "bybox"; readonly unit: number; around(center: Point): Area };
+  /** The options without arguments, but for the order. */
+  readonly flags = new Set<string>();
+  /** 1: nearest first; -1: furthest first. */
+  order?: 1 | -1;
+  count = Infinity;
+  destination?: string;
+
+  constructor(readonly set: SortedSet) {}
+}
+
+interface Option {
+  readonly words: number;
+  apply(query: Query, words: Args): void;
+}
+
+/** A member that was found. The distance is in the query's unit. */
+interface Hit extends Scored {
+  readonly distance: number;
+}
+
+const DETAILS = ["withdist", "withhash", "withcoord"];
+
+function flag(name: string): [string, Option] {
+  return [name, { words: 0, apply: (query) => query.flags.add(name) }];
+}
+
+function setCount(query: Query, [text]: Args): void {
+  query.count = parseInteger(text!);
+  if (query.count <= 0) throw new CommandError("ERR COUNT must be > 0");
+}
+
+function fromMember(query: Query, [member]: Args): void {
+  if (query.center?.option === "fromlonlat") throw syntaxError();
+  // Without the key, any center finds nothing.
+  const score = query.set.size === 0 ? 0 : query.set.scoreOf(member!);
+  if (score === undefined) throw new CommandError("ERR could not decode requested zset member");
+  query.center = { option: "frommember", point: pointOf(score) };
+}
+
+function fromPoint(query: Query, [longitude, latitude]: Args): void {
+  if (query.center?.option === "frommember") throw syntaxError();
+  query.center = { option: "fromlonlat", point: parsePoint(longitude!, latitude!) };
+}
+
+function byRadius(query: Query, words: Args): void {
+  if (query.shape?.option === "bybox") throw syntaxError();
+  const radius = parseDouble(words[0]!, "ERR need numeric radius");
+  if (radius < 0) throw new CommandError("ERR radius cannot be negative");
+  const unit = parseUnit(words[1]!);
+  query.shape = { option: "byradius", unit, around: (center) => circle(center, Math.abs(radius) * unit) };
+}
+
+function byBox(query: Query, words: Args): void {
+  if (query.shape?.option === "byradius") throw syntaxError();
+  const width = parseDouble(words[0]!, "ERR need numeric width");
+  const height = parseDouble(words[1]!, "ERR need numeric height");
+  if (width < 0 || height < 0) throw new CommandError("ERR height or width cannot be negative");
+  const unit = parseUnit(words[2]!);
+  query.shape = { option: "bybox", unit, around: (center) => box(center, width * unit, height * unit) };
+}
+
+function storeIn(query: Query, key: string, storesDistances: boolean): void {
+  query.destination = key;
+  if (storesDistances) query.flags.add("storedist");
+  else query.flags.delete("storedist");
+}
+
+const RADIUS_RO_OPTIONS = new Map<string, Option>([
+  ...[...DETAILS, "any"].map(flag),
+  ["asc", { words: 0, apply: (query) => query.order = 1 }],
+  ["desc", { words: 0, apply: (query) => query.order = -1 }],
+  ["count", { words: 1, apply: setCount }],
+]);
+const RADIUS_OPTIONS = new Map<string, Option>([
+  ...RADIUS_RO_OPTIONS,
+  ["store", { words: 1, apply: (query, [key]) => storeIn(query, key!, false) }],
+  ["storedist", { words: 1, apply: (query, [key]) => storeIn(query, key!, true) }],
+]);
+const SEARCH_OPTIONS = new Map<string, Option>([
+  ...RADIUS_RO_OPTIONS,
+  ["frommember", { words: 1, apply: fromMember }],
+  ["fromlonlat", { words: 2, apply: fromPoint }],
+  ["byradius", { words: 2, apply: byRadius }],
+  ["bybox", { words: 3, apply: byBox }],
+]);
+const SEARCH_STORE_OPTIONS = new Map<string, Option>([...SEARCH_OPTIONS, flag("storedist")]);
+
+function applyOptions(query: Query, words: Args, options: ReadonlyMap<string, Option>): void {
+  for (let i = 0; i < words.length;) {
+    const option = options.get(words[i++]!.toLowerCase());
+    if (option === undefined || i + option.words > words.length) throw syntaxError();
+    option.apply(query, words.slice(i, i += option.words));
+  }
+}
+
+function checkStore({ destination, flags }: Query, subject: string): void {
+  if (destination !== undefined && DETAILS.some((name) => flags.has(name))) {
+    throw new CommandError(`ERR ${subject} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`);
+  }
+}
+
+function georadius(session: Session, args: Args, byMember: boolean, mayStore: boolean): Reply {
+  const query = new Query(SortedSet.open(session, args[1]!));
+  const radiusAt = byMember ? 3 : 4;
+  (byMember ? fromMember : fromPoint)(query, args.slice(2));
+  // Redis does not look at the radius if the member's key is missing.
+  if (!byMember || query.set.size > 0) byRadius(query, args.slice(radiusAt));
+  applyOptions(query, args.slice(radiusAt + 2), mayStore ? RADIUS_OPTIONS : RADIUS_RO_OPTIONS);
+  checkStore(query, "STORE option in GEORADIUS");
+  return answer(session, query, "georadiusstore");
+}
+
+function geosearch(session: Session, args: Args, stores: boolean): Reply {
+  if (stores) session.rows.read(session.db, args[1]!);
+  const query = new Query(SortedSet.open(session, args[stores ? 2 : 1]!));
+  if (stores) query.destination = args[1]!;
+  applyOptions(query, args.slice(stores ? 3 : 2), stores ? SEARCH_STORE_OPTIONS : SEARCH_OPTIONS);
+  checkStore(query, "GEOSEARCHSTORE");
+  const missing = !query.center
+    ? "FROMMEMBER or FROMLONLAT"
+    : !query.shape
+    ? "BYRADIUS and BYBOX"
+    : undefined;
+  if (missing) throw new CommandError(`ERR exactly one of ${missing} can be specified for ${args[0]}`);
+  return answer(session, query, "geosearchstore");
+}
+
+function answer(session: Session, query: Query, event: string): Reply {
+  const { flags, destination } = query;
+  if (flags.has("any") && query.count === Infinity) {
+    throw new CommandError("ERR the ANY argument requires COUNT argument");
+  }
+  const hits = find(session, query);
+  if (destination !== undefined) {
+    const stored = flags.has("storedist") ? hits.map((hit) => ({ ...hit, score: hit.distance })) : hits;
+    return storeSortedSet(session, destination, stored, event);
+  }
+  return hits.map(({ name, score, distance }) => {
+    const details: Reply[] = [];
+    if (flags.has("withdist")) details.push(distanceReply(distance));
+    if (flags.has("withhash")) details.push(Math.trunc(score));
+    if (flags.has("withcoord")) details.push(pointReply(pointOf(score)));
+    return details.length === 0 ? name : [name, ...details];
+  });
+}
+
+function find(session: Session, { set, center, shape, flags, count, order }: Query): Hit[] {
+  if (center === undefined || shape === undefined) return [];
+  const hits: Hit[] = [];
+  for (const { name, score } of membersIn(session, set, shape.around(center.point))) {
+    hits.push({ name, score, distance: distanceBetween(center.point, pointOf(score)) / shape.unit });
+    if (hits.length === count && flags.has("any")) break;
+  }
+  // COUNT alone means the nearest ones.
+  const sign = order ?? (count === Infinity || flags.has("any") ? undefined : 1);
+  session.spend(hits.length);
+  if (sign !== undefined) hits.sort((a, b) => sign * (a.distance - b.distance));
+  return hits.slice(0, count);
+}
+
+/** The source, and the destination that the last STORE or STOREDIST names. */
+function radiusKeys(args: Args, optionsAt: number): string[] {
+  const keys = args.slice(1, 2);
+  for (let i = optionsAt; i + 1 < args.length; i++) {
+    if (/^store(dist)?$/i.test(args[i]!)) keys[1] = args[++i]!;
+  }
+  return keys;
+}
+
+const READ = { flags: ["readonly"], keys: [1, 1, 1], group: "geo" } as const;
+const WRITE = { ...READ, flags: ["write", "denyoom"] } as const;
+
+export const GEO_SEARCH_COMMANDS: readonly RedisCommand[] = [
+  { name: "geosearch", arity: -7, ...READ, run: (session, args) => geosearch(session, args, false) },
+  {
+    name: "geosearchstore",
+    arity: -8,
+    ...WRITE,
+    keys: [1, 2, 1],
+    run: (session, args) => geosearch(session, args, true),
+  },
+  ...[false, true].flatMap((byMember): RedisCommand[] => {
+    const [name, words] = byMember ? ["georadiusbymember", 5] : ["georadius", 6];
+    return [
+      {
+        name,
+        arity: -words,
+        ...WRITE,
+        findKeys: (args) => radiusKeys(args, words),
+        run: (session, args) => georadius(session, args, byMember, true),
+      },
+      {
+        name: `${name}_ro`,
+        arity: -words,
+        ...READ,
+        run: (session, args) => georadius(session, args, byMember, false),
+      },
+    ];
+  }),
+];

@@ -1,0 +1,71 @@
+/** Distances on a spherical earth, and the areas that a search can name. Lengths are in meters. */
+
+import { LATITUDE_MAX, type Point } from "./grid.ts";
+
+/** The radius that Redis uses. */
+const EARTH_RADIUS = 6372797.560856;
+const RADIANS_PER_DEGREE = Math.PI / 180;
+
+export interface Area {
+  readonly center: Point;
+  /** From the center to a corner or to the rim. */
+  readonly extent: number;
+  /** No point of the area is further from the center than this, in degrees of each coordinate. */
+  readonly reach: Point;
+  contains(point: Point): boolean;
+}
+
+/** The great-circle distance, by the haversine formula. */
+export function distanceBetween(a: Point, b: Point): number {
+  const across = Math.sin((radians(b.longitude) - radians(a.longitude)) / 2);
+  if (across === 0) return meridianDistance(a, b);
+  const [from, to] = [radians(a.latitude), radians(b.latitude)];
+  const along = Math.sin((to - from) / 2);
+  const haversine = along * along + Math.cos(from) * Math.cos(to) * across * across;
+  return 2 * EARTH_RADIUS * Math.asin(Math.min(1, Math.sqrt(haversine)));
+}
+
+/** The points within this distance of the center. */
+export function circle(center: Point, radius: number): Area {
+  const angle = radius / EARTH_RADIUS;
+  return {
+    center,
+    extent: radius,
+    reach: {
+      longitude: Math.min(180, angleAtLatitude(angle, center.latitude)),
+      latitude: angle / RADIANS_PER_DEGREE,
+    },
+    contains: (point) => distanceBetween(center, point) <= radius,
+  };
+}
+
+/** The width is measured at each point's own latitude, so a box spans more degrees on its side towards the pole. */
+export function box(center: Point, width: number, height: number): Area {
+  const latitude = height / 2 / EARTH_RADIUS / RADIANS_PER_DEGREE;
+  const nearestToPole = Math.min(Math.abs(center.latitude) + latitude, LATITUDE_MAX);
+  return {
+    center,
+    extent: Math.hypot(width / 2, height / 2),
+    reach: {
+      longitude: Math.min(180, 2 * angleAtLatitude(width / 4 / EARTH_RADIUS, nearestToPole)),
+      latitude,
+    },
+    contains: (point) =>
+      meridianDistance(center, point) <= height / 2 &&
+      distanceBetween(point, { longitude: center.longitude, latitude: point.latitude }) <= width / 2,
+  };
+}
+
+/** The degrees of longitude that a circle of this angular radius spans to each side. Infinite if it contains a pole. */
+function angleAtLatitude(angle: number, latitude: number): number {
+  const sine = Math.sin(Math.min(angle, Math.PI / 2)) / Math.cos(radians(latitude));
+  return sine >= 1 ? Infinity : Math.asin(sine) / RADIANS_PER_DEGREE;
+}
+
+function meridianDistance(a: Point, b: Point): number {
+  return EARTH_RADIUS * Math.abs(radians(b.latitude) - radians(a.latitude));
+}
+
+function radians(degrees: number): number {
+  return degrees * RADIANS_PER_DEGREE;
+}

@@ -1,0 +1,44 @@
+/** Coordinates, distances and units in arguments and replies. */
+
+import { formatDouble, parseDouble } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { LATITUDE_MAX, LONGITUDE_MAX, type Point } from "./grid.ts";
+
+const METERS = new Map([["m", 1], ["km", 1000], ["ft", 0.3048], ["mi", 1609.34]]);
+
+/** The length of a unit, in meters. */
+export function parseUnit(text: string): number {
+  const meters = METERS.get(text.toLowerCase());
+  if (meters === undefined) throw new CommandError("ERR unsupported unit provided. please use M, KM, FT, MI");
+  return meters;
+}
+
+/** A point of the grid. */
+export function parsePoint(longitudeText: string, latitudeText: string): Point {
+  const [longitude, latitude] = [parseDouble(longitudeText), parseDouble(latitudeText)];
+  if (Math.abs(longitude) > LONGITUDE_MAX || Math.abs(latitude) > LATITUDE_MAX) {
+    throw new CommandError(
+      `ERR invalid longitude,latitude pair ${fixed(longitude, 6)},${fixed(latitude, 6)}`,
+    );
+  }
+  return { longitude, latitude };
+}
+
+/** Longitude and latitude, with up to 17 decimals. */
+export function pointReply({ longitude, latitude }: Point): Reply {
+  return [longitude, latitude].map((degrees) => (
+    { type: "double", text: fixed(degrees, 17).replace(/\.?0+$/, "") }
+  ));
+}
+
+/** A bulk string in both protocols. */
+export function distanceReply(distance: number): Reply {
+  return fixed(distance, 4);
+}
+
+/** As C's `%.*f`. */
+function fixed(value: number, decimals: number): string {
+  if (!Number.isFinite(value)) return formatDouble(value);
+  if (Object.is(value, -0)) return `-${fixed(0, decimals)}`;
+  return Math.abs(value) < 1e21 ? value.toFixed(decimals) : `${BigInt(value)}.${"0".repeat(decimals)}`;
+}

@@ -1,0 +1,184 @@
+/** Union, intersection and difference of sorted sets. A plain set counts as a sorted set whose scores are 1. */
+
+import { type Row, RowType } from "../../rows.ts";
+import { readAll } from "../access.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { MemberMap } from "../members/collection.ts";
+import { countedKeys } from "../multi_pop.ts";
+import { parseCount, parseDouble, parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { membersReply } from "./replies.ts";
+import { compareScored, type Scored } from "./encoding.ts";
+import { SortedSet, storeSortedSet } from "./sorted_set.ts";
+
+interface Source extends Iterable<Scored> {
+  readonly size: number;
+  scoreOf(name: string): number | undefined;
+}
+
+interface Input {
+  readonly source: Source;
+  weight: number;
+}
+
+type Aggregate = (sofar: number, next: number) => number;
+
+interface Request {
+  readonly inputs: readonly Input[];
+  aggregate: Aggregate;
+  withScores: boolean;
+  /** 0: none. */
+  limit: number;
+}
+
+/** Infinities of opposite signs add up to 0, and so does an infinity times 0. */
+const orZero = (score: number) => Number.isNaN(score) ? 0 : score;
+
+const AGGREGATES = new Map<string, Aggregate>([
+  ["sum", (sofar, next) => orZero(sofar + next)],
+  ["min", (sofar, next) => next < sofar ? next : sofar],
+  ["max", (sofar, next) => next > sofar ? next : sofar],
+]);
+
+function sourceOf(session: Session, key: string, row: Row | undefined): Source {
+  if (row?.type !== RowType.Set) return SortedSet.open(session, key);
+  const members = MemberMap.of(session, key, row);
+  return {
+    size: members.size,
+    scoreOf: (name) => members.has(name) ? 1 : undefined,
+    *[Symbol.iterator]() {
+      for (const { name } of members) yield { name, score: 1 };
+    },
+  };
+}
+
+/** @param countAt the position of the number of keys */
+function parseRequest(session: Session, args: Args, countAt: number, allowed: readonly string[]): Request {
+  const count = parseInteger(args[countAt]!);
+  if (count < 1) {
+    throw new CommandError(`ERR at least 1 input key is needed for '${args[0]!.toLowerCase()}' command`);
+  }
+  if (countAt + count >= args.length) throw syntaxError();
+  const keys = args.slice(countAt + 1, countAt + 1 + count);
+  const inputs = readAll(session, keys).map((row, i) => ({
+    source: sourceOf(session, keys[i]!, row),
+    weight: 1,
+  }));
+  const request: Request = { inputs, aggregate: AGGREGATES.get("sum")!, withScores: false, limit: 0 };
+  for (let at = countAt + 1 + count; at < args.length;) {
+    const option = args[at++]!.toLowerCase();
+    const needed = option === "weights" ? count : option === "withscores" ? 0 : 1;
+    if (!allowed.includes(option) || at + needed > args.length) throw syntaxError();
+    applyOption(request, option, args.slice(at, at += needed));
+  }
+  return request;
+}
+
+function applyOption(request: Request, option: string, words: Args): void {
+  if (option === "withscores") request.withScores = true;
+  else if (option === "limit") request.limit = parseCount(words[0]!, "ERR LIMIT can't be negative");
+  else if (option === "weights") {
+    request.inputs.forEach((input, i) =>
+      input.weight = parseDouble(words[i]!, "ERR weight value is not a float")
+    );
+  } else {
+    const aggregate = AGGREGATES.get(words[0]!.toLowerCase());
+    if (aggregate === undefined) throw syntaxError();
+    request.aggregate = aggregate;
+  }
+}
+
+/** A sum of doubles depends on its order, and Redis adds in this one. */
+function smallestFirst(inputs: readonly Input[]): Input[] {
+  return inputs.toSorted((a, b) => a.source.size - b.source.size);
+}
+
+function* union(session: Session, { inputs, aggregate }: Request): Generator<Scored> {
+  const scores = new Map<string, number>();
+  for (const { source, weight } of smallestFirst(inputs)) {
+    session.spend(source.size >> 1);
+    for (const { name, score } of source) {
+      const [sofar, next] = [scores.get(name), orZero(score * weight)];
+      scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
+    }
+  }
+  for (const [name, score] of scores) yield { name, score };
+}
+
+function* intersection(session: Session, { inputs, aggregate, limit }: Request): Generator<Scored> {
+  const [first, ...others] = smallestFirst(inputs);
+  const lookUps = others.map(({ source }) => lookUpIn(source, limit === 0 ? first!.source.size : limit));
+  for (const { name, score } of first!.source) {
+    session.spend(others.length);
+    let sofar = orZero(score * first!.weight);
+    const isInAll = lookUps.every((lookUp, i) => {
+      const next = lookUp(name);
+      if (next !== undefined) sofar = aggregate(sofar, next * others[i]!.weight);
+      return next !== undefined;
+    });
+    if (isInAll) yield { name, score: sofar };
+  }
+}
+
+function* difference(session: Session, { inputs: [first, ...others] }: Request): Generator<Scored> {
+  const lookUps = others.map(({ source }) => lookUpIn(source, first!.source.size));
+  for (const entry of first!.source) {
+    session.spend(others.length);
+    if (lookUps.every((lookUp) => lookUp(entry.name) === undefined)) yield entry;
+  }
+}
+
+/** Reading a member in order costs about this many times less than looking one up. */
+const LOOK_UP_COST = 8;
+
+/** Reads the whole source once if that is cheaper than the expected number of look-ups. */
+function lookUpIn(source: Source, expected: number): (name: string) => number | undefined {
+  if (source.size >= expected * LOOK_UP_COST) return (name) => source.scoreOf(name);
+  const scores = new Map(Array.from(source, ({ name, score }) => [name, score]));
+  return (name) => scores.get(name);
+}
+
+function zintercard(session: Session, args: Args): Reply {
+  const request = parseRequest(session, args, 1, ["limit"]);
+  let count = 0;
+  for (const _ of intersection(session, request)) if (++count === request.limit) break;
+  return count;
+}
+
+/** The command that returns the result, and the one that stores it. */
+function commandsOf(name: string, combine: typeof union, options: readonly string[]): RedisCommand[] {
+  function read(session: Session, args: Args): Reply {
+    const request = parseRequest(session, args, 1, [...options, "withscores"]);
+    const entries = [...combine(session, request)];
+    session.spend(entries.length);
+    return membersReply(session, entries.sort(compareScored), request.withScores);
+  }
+  function store(session: Session, args: Args): Reply {
+    session.rows.read(session.db, args[1]!);
+    const entries = [...combine(session, parseRequest(session, args, 2, options))];
+    return storeSortedSet(session, args[1]!, entries, `${name}store`);
+  }
+  return [{ name, ...READ, run: read }, { name: `${name}store`, ...STORE, run: store }];
+}
+
+const READ = {
+  arity: -3,
+  flags: ["readonly"],
+  findKeys: (args: Args) => countedKeys(args, 1),
+  group: "sorted-set",
+} as const;
+const STORE = {
+  arity: -4,
+  flags: ["write", "denyoom"],
+  keys: [1, 1, 1],
+  findKeys: (args: Args) => [...args.slice(1, 2), ...countedKeys(args, 2)],
+  group: "sorted-set",
+} as const;
+
+export const ZSET_ALGEBRA_COMMANDS: readonly RedisCommand[] = [
+  ...commandsOf("zunion", union, ["weights", "aggregate"]),
+  ...commandsOf("zinter", intersection, ["weights", "aggregate"]),
+  ...commandsOf("zdiff", difference, []),
+  { name: "zintercard", ...READ, run: zintercard },
+];

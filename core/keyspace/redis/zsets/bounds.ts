@@ -1,0 +1,58 @@
+/** The three ways to name a range of a sorted set: by rank, by score and by member. */
+
+import { doubleOf, parseInteger } from "../numbers.ts";
+import { CommandError } from "../reply.ts";
+import type { SortedSet } from "./sorted_set.ts";
+
+export type RangeKind = "rank" | "score" | "lex";
+
+/** Gives the ranks of a range in a set: from the first, and below the second, which is not less. */
+export type Range = (set: SortedSet) => [from: number, to: number];
+
+/** Gives the number of members before one end of a range. */
+type Bound = (set: SortedSet) => number;
+
+/** With `isReversed` the two ends are in descending order, and ranks count from the highest score. */
+export function parseRange(kind: RangeKind, first: string, second: string, isReversed = false): Range {
+  if (kind === "rank") return rankRange(parseInteger(first), parseInteger(second), isReversed);
+  const parse = kind === "score" ? scoreBound : memberBound;
+  const [min, max] = [parse(isReversed ? second : first, false), parse(isReversed ? first : second, true)];
+  return (set) => {
+    const from = min(set);
+    return [from, Math.max(from, max(set))];
+  };
+}
+
+function rankRange(start: number, stop: number, isReversed: boolean): Range {
+  return ({ size }) => {
+    const from = Math.min(size, Math.max(0, start < 0 ? size + start : start));
+    const to = Math.max(from, Math.min(size, (stop < 0 ? size + stop : stop) + 1));
+    return isReversed ? [size - to, size - from] : [from, to];
+  };
+}
+
+function scoreBound(text: string, isMax: boolean): Bound {
+  const isOpen = text[0] === "(";
+  const score = lenientDoubleOf(text.slice(Number(isOpen)));
+  if (score === undefined) throw new CommandError("ERR min or max is not a float");
+  return (set) => isOpen === isMax ? set.countBelow(score) : set.countThrough(score);
+}
+
+/** Unlike a score, a bound may be empty (0), begin with blanks, overflow and underflow. */
+function lenientDoubleOf(text: string): number | undefined {
+  if (text === "") return 0;
+  const trimmed = text.replace(/^[ \t-\r]+/, "");
+  const rounded = /^[-+.\de]+$/i.test(trimmed) ? Number(trimmed) : NaN;
+  return Number.isNaN(rounded) ? doubleOf(trimmed) : rounded;
+}
+
+function memberBound(text: string, isMax: boolean): Bound {
+  if (text === "-") return () => 0;
+  if (text === "+") return (set) => set.size;
+  if (text[0] !== "(" && text[0] !== "[") {
+    throw new CommandError("ERR min or max not valid string range item");
+  }
+  // A member followed by a zero byte is the next possible member.
+  const member = text.slice(1) + ((text[0] === "(") === isMax ? "" : "\0");
+  return (set) => set.countBeforeMember(member);
+}

@@ -1,0 +1,134 @@
+/** The commands that add, remove and look up single members of a sorted set. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { randomMembers } from "../members/random.ts";
+import { scanMembers } from "../members/scan.ts";
+import { doubleReply, formatDouble, parseDouble } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import type { Scored } from "./encoding.ts";
+import { SortedSet } from "./sorted_set.ts";
+
+type Options = ReadonlySet<string>;
+
+/** Splits what follows the key into the options at its start, in lower case, and the rest. */
+export function leadingOptions(args: Args, known: readonly string[]): [Options, Args] {
+  const options = new Set<string>();
+  let at = 2;
+  for (; at < args.length && known.includes(args[at]!.toLowerCase()); at++) {
+    options.add(args[at]!.toLowerCase());
+  }
+  return [options, args.slice(at)];
+}
+
+function zadd(session: Session, args: Args, implied?: "incr"): Reply {
+  const [given, words] = leadingOptions(args, ["nx", "xx", "gt", "lt", "ch", "incr"]);
+  const options = implied ? new Set([...given, implied]) : given;
+  if (words.length === 0 || words.length % 2 !== 0) throw syntaxError();
+  if (options.has("nx") && options.has("xx")) {
+    throw new CommandError("ERR XX and NX options at the same time are not compatible");
+  }
+  if (["nx", "gt", "lt"].filter((name) => options.has(name)).length > 1) {
+    throw new CommandError("ERR GT, LT, and/or NX options at the same time are not compatible");
+  }
+  if (options.has("incr") && words.length > 2) {
+    throw new CommandError("ERR INCR option supports a single increment-element pair");
+  }
+  const entries: Scored[] = [];
+  for (let i = 0; i < words.length; i += 2) {
+    entries.push({ name: words[i + 1]!, score: parseDouble(words[i]!) });
+  }
+  return addMembers(session, args[1]!, entries, options);
+}
+
+/** The effect and the reply of ZADD with these options. */
+export function addMembers(
+  session: Session,
+  key: string,
+  entries: readonly Scored[],
+  options: Options,
+): Reply {
+  const set = SortedSet.open(session, key);
+  const changes = new Map<string, number>();
+  let [added, updated] = [0, 0];
+  let score: number | undefined;
+  for (const entry of entries) {
+    const old = changes.get(entry.name) ?? set.scoreOf(entry.name);
+    score = nextScore(old, entry.score, options);
+    if (score === undefined || score === old) continue;
+    changes.set(entry.name, score);
+    if (old === undefined) added++;
+    else updated++;
+  }
+  if (changes.size > 0) {
+    set.setAll(changes);
+    set.save(options.has("incr") ? "zincr" : "zadd");
+  }
+  if (options.has("incr")) return score === undefined ? null : doubleReply(score);
+  return options.has("ch") ? added + updated : added;
+}
+
+/** Undefined if the options leave the member alone. */
+function nextScore(old: number | undefined, given: number, options: Options): number | undefined {
+  if (old === undefined) return options.has("xx") ? undefined : given;
+  if (options.has("nx")) return undefined;
+  const score = options.has("incr") ? old + given : given;
+  if (Number.isNaN(score)) throw new CommandError("ERR resulting score is not a number (NaN)");
+  return options.has("gt") && score <= old || options.has("lt") && score >= old ? undefined : score;
+}
+
+function zrem(session: Session, args: Args): Reply {
+  const set = SortedSet.open(session, args[1]!);
+  const removed = set.deleteAll(args.slice(2));
+  if (removed > 0) set.save("zrem");
+  return removed;
+}
+
+function scoresOf(session: Session, args: Args): Reply[] {
+  const set = SortedSet.open(session, args[1]!);
+  return args.slice(2).map((name) => {
+    const score = set.scoreOf(name);
+    return score === undefined ? null : doubleReply(score);
+  });
+}
+
+function zrank(session: Session, args: Args, isReversed: boolean): Reply {
+  const set = SortedSet.open(session, args[1]!);
+  const rank = set.rankOf(args[2]!);
+  return rank === undefined ? null : isReversed ? set.size - 1 - rank : rank;
+}
+
+function existing(session: Session, key: string): SortedSet | undefined {
+  const set = SortedSet.open(session, key);
+  return set.size === 0 ? undefined : set;
+}
+
+function zscan(session: Session, args: Args): Reply {
+  return scanMembers(session, args, () => existing(session, args[1]!), ({ name, score }) => [
+    name,
+    formatDouble(score),
+  ]);
+}
+
+function zrandmember(session: Session, args: Args): Reply {
+  return randomMembers(session, args, () => existing(session, args[1]!), {
+    option: "withscores",
+    of: ({ score }) => doubleReply(score),
+  });
+}
+
+const READ = { flags: ["readonly", "fast"], keys: [1, 1, 1], group: "sorted-set" } as const;
+const WRITE = { ...READ, flags: ["write", "denyoom", "fast"] } as const;
+
+export const ZSET_MEMBER_COMMANDS: readonly RedisCommand[] = [
+  { name: "zadd", arity: -4, ...WRITE, run: (session, args) => zadd(session, args) },
+  { name: "zincrby", arity: 4, ...WRITE, run: (session, args) => zadd(session, args, "incr") },
+  { name: "zrem", arity: -3, ...WRITE, flags: ["write", "fast"], run: zrem },
+  { name: "zcard", arity: 2, ...READ, run: (session, args) => SortedSet.open(session, args[1]!).size },
+  { name: "zscore", arity: 3, ...READ, run: (session, args) => scoresOf(session, args)[0]! },
+  { name: "zmscore", arity: -3, ...READ, run: scoresOf },
+  { name: "zrank", arity: 3, ...READ, run: (session, args) => zrank(session, args, false) },
+  { name: "zrevrank", arity: 3, ...READ, run: (session, args) => zrank(session, args, true) },
+  { name: "zscan", arity: -3, ...READ, flags: ["readonly"], run: zscan },
+  { name: "zrandmember", arity: -2, ...READ, flags: ["readonly"], run: zrandmember },
+];

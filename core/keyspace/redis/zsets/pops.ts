@@ -1,0 +1,90 @@
+/** The commands that remove and return the members with the lowest or highest scores. */
+
+import { readAll } from "../access.ts";
+import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { countedKeys, parseMultiPop } from "../multi_pop.ts";
+import { parseCount, parseTimeoutSeconds } from "../numbers.ts";
+import { NULL_ARRAY, type Reply } from "../reply.ts";
+import { membersReply, pairOf } from "./replies.ts";
+import type { Scored } from "./encoding.ts";
+import { SortedSet } from "./sorted_set.ts";
+
+const ENDS = ["min", "max"] as const;
+type End = typeof ENDS[number];
+
+function pop(set: SortedSet, end: End, count: number): Scored[] {
+  const length = Math.min(count, set.size);
+  if (length === 0) return [];
+  const from = end === "min" ? 0 : set.size - length;
+  const popped = [...set.range(from, from + length, end === "max")];
+  set.removeRange(from, from + length);
+  set.save(`zpop${end}`);
+  return popped;
+}
+
+/** Pops from the first key that exists. The types of the keys behind it do not matter. */
+function popFirst(session: Session, keys: Args, end: End, count: number): [string, Scored[]] | undefined {
+  const key = keys[readAll(session, keys).findIndex((row) => row !== undefined)];
+  return key === undefined ? undefined : [key, pop(SortedSet.open(session, key), end, count)];
+}
+
+function zpop(session: Session, args: Args, end: End): Reply {
+  if (args.length > 3) throw syntaxError();
+  const count = parseCount(args[2] ?? "1");
+  const popped = pop(SortedSet.open(session, args[1]!), end, count);
+  return args.length === 2 ? popped.flatMap(pairOf) : membersReply(session, popped, true);
+}
+
+function bzpop(session: Session, args: Args, end: End): Reply | Blocked {
+  const [keys, timeoutMs] = [args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!)];
+  const found = popFirst(session, keys, end, 1);
+  return found ? [found[0], ...found[1].flatMap(pairOf)] : new Blocked(keys, timeoutMs, NULL_ARRAY);
+}
+
+function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked {
+  const { keys, end, count } = parseMultiPop(args, blocks ? 2 : 1, ENDS);
+  const timeoutMs = blocks ? parseTimeoutSeconds(args[1]!) : undefined;
+  const found = popFirst(session, keys, end, count);
+  if (found) return [found[0], found[1].map(pairOf)];
+  return timeoutMs === undefined ? NULL_ARRAY : new Blocked(keys, timeoutMs, NULL_ARRAY);
+}
+
+const group = "sorted-set";
+
+export const ZSET_POP_COMMANDS: readonly RedisCommand[] = [
+  ...ENDS.flatMap((end): RedisCommand[] => [
+    {
+      name: `zpop${end}`,
+      arity: -2,
+      flags: ["write", "fast"],
+      keys: [1, 1, 1],
+      group,
+      run: (session, args) => zpop(session, args, end),
+    },
+    {
+      name: `bzpop${end}`,
+      arity: -3,
+      flags: ["write", "noscript", "blocking", "fast"],
+      keys: [1, -2, 1],
+      group,
+      run: (session, args) => bzpop(session, args, end),
+    },
+  ]),
+  {
+    name: "zmpop",
+    arity: -4,
+    flags: ["write"],
+    findKeys: (args) => countedKeys(args, 1),
+    group,
+    run: (session, args) => zmpop(session, args, false),
+  },
+  {
+    name: "bzmpop",
+    arity: -5,
+    flags: ["write", "blocking"],
+    findKeys: (args) => countedKeys(args, 2),
+    group,
+    run: (session, args) => zmpop(session, args, true),
+  },
+];

@@ -1,0 +1,123 @@
+/** The commands that read, count, store or remove a range of a sorted set. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { parseRange, type RangeKind } from "./bounds.ts";
+import { membersReply } from "./replies.ts";
+import type { Scored } from "./encoding.ts";
+import { SortedSet, storeSortedSet } from "./sorted_set.ts";
+
+/** What a command's name says. Its options may say the rest. */
+interface Form {
+  readonly kind?: RangeKind;
+  readonly isReversed?: boolean;
+  readonly withScores?: false;
+}
+
+interface Options {
+  readonly kind: RangeKind;
+  readonly isReversed: boolean;
+  readonly withScores: boolean;
+  readonly offset: number;
+  /** Negative: all. */
+  readonly count: number;
+}
+
+function parseOptions(words: Args, form: Form): Options {
+  let { kind, isReversed } = form;
+  let [withScores, offset, count] = [false, 0, -1];
+  for (let i = 0; i < words.length; i++) {
+    const word = words[i]!.toLowerCase();
+    if (word === "withscores" && form.withScores === undefined) withScores = true;
+    else if (word === "limit" && i + 2 < words.length) {
+      [offset, count] = [parseInteger(words[++i]!), parseInteger(words[++i]!)];
+    } else if (word === "rev" && isReversed === undefined) isReversed = true;
+    else if (word === "byscore" && kind === undefined) kind = "score";
+    else if (word === "bylex" && kind === undefined) kind = "lex";
+    else throw syntaxError();
+  }
+  kind ??= "rank";
+  if (kind === "rank" && count !== -1) {
+    throw new CommandError(
+      "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
+    );
+  }
+  if (kind === "lex" && withScores) {
+    throw new CommandError("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+  }
+  return { kind, isReversed: isReversed ?? false, withScores, offset: kind === "rank" ? 0 : offset, count };
+}
+
+/** @param words the key and the two ends */
+function select(session: Session, words: Args, options: Options): Iterable<Scored> {
+  const { kind, isReversed, offset, count } = options;
+  const range = parseRange(kind, words[1]!, words[2]!, isReversed);
+  const set = SortedSet.open(session, words[0]!);
+  const [from, to] = range(set);
+  const length = Math.min(to - from - offset, count < 0 ? Infinity : count);
+  if (offset < 0 || length <= 0) return [];
+  const first = isReversed ? to - offset - length : from + offset;
+  return set.range(first, first + length, isReversed);
+}
+
+function zrange(session: Session, args: Args, form: Form): Reply {
+  const options = parseOptions(args.slice(4), form);
+  return membersReply(session, select(session, args.slice(1, 4), options), options.withScores);
+}
+
+function zrangestore(session: Session, args: Args): Reply {
+  const options = parseOptions(args.slice(5), { withScores: false });
+  session.rows.read(session.db, args[1]!);
+  return storeSortedSet(session, args[1]!, [...select(session, args.slice(2, 5), options)], "zrangestore");
+}
+
+function count(session: Session, args: Args, kind: RangeKind): Reply {
+  const [from, to] = parseRange(kind, args[2]!, args[3]!)(SortedSet.open(session, args[1]!));
+  return to - from;
+}
+
+function removeRange(session: Session, args: Args, kind: RangeKind): Reply {
+  const range = parseRange(kind, args[2]!, args[3]!);
+  const set = SortedSet.open(session, args[1]!);
+  const [from, to] = range(set);
+  if (from === to) return 0;
+  set.removeRange(from, to);
+  set.save(`zremrangeby${kind}`);
+  return to - from;
+}
+
+const READ = { flags: ["readonly"], keys: [1, 1, 1], group: "sorted-set" } as const;
+
+const FORMS: Readonly<Record<string, Form>> = {
+  zrange: {},
+  zrevrange: { kind: "rank", isReversed: true },
+  zrangebyscore: { kind: "score", isReversed: false },
+  zrevrangebyscore: { kind: "score", isReversed: true },
+  zrangebylex: { kind: "lex", isReversed: false },
+  zrevrangebylex: { kind: "lex", isReversed: true },
+};
+
+export const ZSET_RANGE_COMMANDS: readonly RedisCommand[] = [
+  ...Object.entries(FORMS).map(([name, form]): RedisCommand => (
+    { name, arity: -4, ...READ, run: (session, args) => zrange(session, args, form) }
+  )),
+  { name: "zrangestore", arity: -5, ...READ, flags: ["write", "denyoom"], keys: [1, 2, 1], run: zrangestore },
+  ...([["zcount", "score"], ["zlexcount", "lex"]] as const).map(([name, kind]): RedisCommand => (
+    {
+      name,
+      arity: 4,
+      ...READ,
+      flags: ["readonly", "fast"],
+      run: (session, args) => count(session, args, kind),
+    }
+  )),
+  ...(["rank", "score", "lex"] as const).map((kind): RedisCommand => ({
+    name: `zremrangeby${kind}`,
+    arity: 4,
+    ...READ,
+    flags: ["write"],
+    run: (session, args) => removeRange(session, args, kind),
+  })),
+];

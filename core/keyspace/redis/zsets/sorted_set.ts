@@ -1,0 +1,237 @@
+/** The sorted set at a key. A member's rank is the number of members before it; ranges of ranks are half-open. */
+
+import { RowType } from "../../rows.ts";
+import { HashedMembers } from "../../tree/member_map.ts";
+import { DamagedCollection, firstWhere } from "../../tree/page.ts";
+import { checkElementBytes, newCollection, openCollection, type StoredCollection } from "../collection.ts";
+import type { Session } from "../command.ts";
+import {
+  compareScored,
+  entryOf,
+  indexValueOf,
+  keyAfterScore,
+  type Scored,
+  scoredOf,
+  scoreKey,
+  scoreOfIndexValue,
+} from "./encoding.ts";
+
+/** Changing one member costs about as much as building the trees anew for this many. */
+const REBUILD_FACTOR = 4;
+/** Fewer changes are always made one by one: they log fewer pages. */
+const REBUILD_CHANGES_MIN = 16;
+/** What a rebuild may rewrite of the members that stay: for each change, and in all. Both trees must fit one record. */
+const REBUILD_BYTES = { perChange: 256, max: 512 << 10 };
+/** Redis scans a set of this many members in one call, in order, whatever the count. */
+const WHOLE_SCAN_MAX = 128;
+const WHOLE_SCAN_BYTES_MAX = 16 << 10;
+
+/** Unless it says otherwise, a method costs O(log n) for each member. Changes are written by {@link save}. */
+export class SortedSet implements Iterable<Scored> {
+  /** Either empty, or it has exactly the members of the first tree. It is empty only while that tree is one page. */
+  readonly #index: HashedMembers;
+  /** Stands in for an empty index, from the first look-up to the next change. */
+  #scores: Map<string, number> | undefined;
+
+  /** @param stored of the type `SortedSet` */
+  constructor(private readonly stored: StoredCollection) {
+    this.#index = new HashedMembers(stored.index);
+  }
+
+  /** Empty if the key does not exist. Throws WRONGTYPE. */
+  static open(session: Session, key: string): SortedSet {
+    return new SortedSet(openCollection(session, key, RowType.SortedSet));
+  }
+
+  get size(): number {
+    return this.stored.tree.count;
+  }
+
+  get #isIndexed(): boolean {
+    return this.stored.index.count > 0;
+  }
+
+  scoreOf(name: string): number | undefined {
+    this.stored.session.spend(name.length >> 8);
+    if (this.#isIndexed) {
+      const value = this.#index.get(name);
+      return value === undefined ? undefined : scoreOfIndexValue(value);
+    }
+    this.#scores ??= new Map(Array.from(this, ({ name, score }) => [name, score]));
+    return this.#scores.get(name);
+  }
+
+  rankOf(name: string): number | undefined {
+    const score = this.scoreOf(name);
+    return score === undefined ? undefined : this.stored.tree.rankOf(scoreKey(score) + name);
+  }
+
+  /** The number of members with a lower score. */
+  countBelow(score: number): number {
+    return this.stored.tree.rankOf(scoreKey(score));
+  }
+
+  /** The number of members with this score or a lower one. */
+  countThrough(score: number): number {
+    return this.stored.tree.rankOf(keyAfterScore(score));
+  }
+
+  /** The number of members with lesser bytes. As in Redis, that is defined only if the members' bytes ascend with their ranks. */
+  countBeforeMember(name: string): number {
+    if (this.size === 0) return 0;
+    const { score } = this.at(0);
+    if (score === this.at(this.size - 1).score) return this.stored.tree.rankOf(scoreKey(score) + name);
+    return firstWhere(0, this.size, (rank) => this.at(rank).name >= name);
+  }
+
+  /** @param rank below `size` */
+  at(rank: number): Scored {
+    return scoredOf(this.stored.tree.at(rank)!);
+  }
+
+  /** O(log n) once, and O(1) for each member. Change nothing meanwhile. */
+  *range(from: number, to: number, isReversed = false): Generator<Scored, void> {
+    const { tree } = this.stored;
+    for (const entry of isReversed ? tree.descending(from, to) : tree.ascending(from, to)) {
+      yield scoredOf(entry);
+    }
+  }
+
+  [Symbol.iterator](): Generator<Scored, void> {
+    return this.range(0, this.size);
+  }
+
+  /** A full scan returns every member that is there from its start to its end. */
+  scan(cursor: number, count: number): { cursor: number; members: readonly Scored[] } {
+    const whole = this.#isIndexed && (cursor !== 0 || this.size > WHOLE_SCAN_MAX) ? undefined : this.#whole();
+    if (whole !== undefined) return { cursor: 0, members: whole };
+    const page = this.#index.scan(cursor, count);
+    const members = page.members.map(({ name, value }) => ({ name, score: scoreOfIndexValue(value) }));
+    return { cursor: page.cursor, members };
+  }
+
+  /** Undefined if the members are long, and the index can give them in parts. */
+  #whole(): Scored[] | undefined {
+    const members: Scored[] = [];
+    let bytes = 0;
+    for (const member of this) {
+      if ((bytes += member.name.length) > WHOLE_SCAN_BYTES_MAX && this.#isIndexed) return undefined;
+      members.push(member);
+    }
+    return members;
+  }
+
+  /** Adds members, or changes their scores. */
+  setAll(scores: ReadonlyMap<string, number>): void {
+    for (const name of scores.keys()) checkElementBytes(this.stored.session, name.length);
+    const members = Array.from(scores, ([name, score]) => ({ name, score }));
+    if (this.size === 0) return this.#rebuild(members);
+    const kept = this.#keptForRebuild(scores.size, this.size, [this], (name) => !scores.has(name));
+    if (kept !== undefined) return this.#rebuild(members.concat(kept));
+    for (const member of members) this.#set(member);
+  }
+
+  /** Returns how many of them were there. */
+  deleteAll(names: readonly string[]): number {
+    const [before, gone] = [this.size, new Set(names)];
+    const kept = this.#keptForRebuild(gone.size, before, [this], (name) => !gone.has(name));
+    if (kept !== undefined) {
+      if (kept.length < before) this.#rebuild(kept);
+      return before - kept.length;
+    }
+    for (const name of gone) {
+      const score = this.scoreOf(name);
+      if (score === undefined) continue;
+      this.#deleteEntry(name, score);
+      if (this.#isIndexed) this.#index.delete(name);
+    }
+    return before - this.size;
+  }
+
+  /** Costs as much as the smaller part: the members that go, or those that stay. */
+  removeRange(from: number, to: number): void {
+    const staying = this.size - (to - from);
+    if (staying === 0) return this.#rebuild([]);
+    const kept = this.#keptForRebuild(to - from, staying, [this.range(0, from), this.range(to, this.size)]);
+    if (kept !== undefined) return this.#rebuild(kept);
+    for (const { name } of this.#isIndexed ? this.range(from, to) : []) this.#index.delete(name);
+    this.stored.tree.deleteRange(from, to);
+    this.#scores = undefined;
+  }
+
+  /** Writes the changes and sends the notification. A set without members deletes its key. */
+  save(event: string): void {
+    this.stored.save(event);
+  }
+
+  /**
+   * The members that stay, if building the trees anew is cheaper than that many changes. A long member lies alone in its
+   * page, which single changes leave alone. So this gives up when the bytes exceed what those would log.
+   */
+  #keptForRebuild(
+    changes: number,
+    candidates: number,
+    parts: readonly Iterable<Scored>[],
+    stays: (name: string) => boolean = () => true,
+  ): Scored[] | undefined {
+    if (changes < REBUILD_CHANGES_MIN || candidates > changes * REBUILD_FACTOR) return undefined;
+    const kept: Scored[] = [];
+    const bytesMax = Math.min(changes * REBUILD_BYTES.perChange, REBUILD_BYTES.max);
+    let bytes = 0;
+    for (const part of parts) {
+      for (const member of part) {
+        if (!stays(member.name)) continue;
+        if ((bytes += member.name.length) > bytesMax) return undefined;
+        kept.push(member);
+      }
+    }
+    return kept;
+  }
+
+  #set(member: Scored): void {
+    const former = this.scoreOf(member.name);
+    if (former !== undefined) this.#deleteEntry(member.name, former);
+    const entry = entryOf(member);
+    this.stored.tree.set(entry.key, entry.value);
+    this.#scores?.set(member.name, member.score);
+    if (this.#isIndexed) this.#index.set(member.name, indexValueOf(entry));
+    else this.#indexIfSplit(this);
+  }
+
+  #deleteEntry(name: string, score: number): void {
+    this.#scores?.delete(name);
+    if (this.stored.tree.delete(scoreKey(score) + name) === undefined) {
+      throw new DamagedCollection("its index has a member that its order lacks");
+    }
+  }
+
+  #rebuild(members: Scored[]): void {
+    const { tree, index, session } = this.stored;
+    session.spend(3 * members.length);
+    this.#scores = undefined;
+    for (const each of [tree, index]) each.deleteRange(0, each.count);
+    tree.insertAt(0, members.sort(compareScored).map(entryOf));
+    this.#indexIfSplit(members);
+  }
+
+  #indexIfSplit(members: Iterable<Scored>): void {
+    if (this.stored.tree.root.height === 0) return;
+    this.#scores = undefined;
+    this.#index.fill(
+      Array.from(members, (each) => ({ name: each.name, value: indexValueOf(entryOf(each)) })),
+    );
+  }
+}
+
+/** Replaces whatever the key holds, as the `STORE` commands do; without members, deletes it. Returns their number. */
+export function storeSortedSet(
+  session: Session,
+  key: string,
+  members: readonly Scored[],
+  event: string,
+): number {
+  const set = new SortedSet(newCollection(session, key, RowType.SortedSet));
+  set.setAll(new Map(members.map(({ name, score }) => [name, score])));
+  set.save(event);
+  return set.size;
+}
