@@ -16,10 +16,12 @@
  */
 
 import type { Mutant } from "./mutant.ts";
+import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
+  ...ROUTER_MUTANTS,
   {
     name: "an in-sync replica is discarded",
     file: "core/replication/progress.ts",

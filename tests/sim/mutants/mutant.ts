@@ -19,3 +19,22 @@ export interface Mutant extends Edit {
   /** A test file that must fail with the mutant. It is run instead of seeds. */
   readonly test?: string;
 }
+
+/** A mutant of one edit: its name, the file, the text and its replacement, and the effect. */
+export type Row = readonly [name: string, file: string, find: string, replace: string, why: string];
+
+/** The mutants of a table whose files lie below one directory, and which one test or profile finds. */
+export function mutantsOf(
+  directory: string,
+  by: Pick<Mutant, "test" | "profile">,
+  rows: readonly Row[],
+): Mutant[] {
+  return rows.map(([name, file, find, replace, why]) => ({
+    name,
+    file: `${directory}/${file}`,
+    find,
+    replace,
+    why,
+    ...by,
+  }));
+}

@@ -1,11 +1,10 @@
 /** Mutants of the transaction layer. Most need an interleaving that is rare at random, so scripted stories find them. */
 
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, mutantsOf, type Row } from "./mutant.ts";
 
 const test = "tests/unit/txn/stories_test.ts";
 
-/** Each row: the name, the file in core/txn, the text and its replacement, and the effect. */
-const ROWS: readonly (readonly [string, string, string, string, string])[] = [
+const ROWS: readonly Row[] = [
   [
     "rows are written back before they commit",
     "holding.ts",
@@ -202,17 +201,67 @@ const ROWS: readonly (readonly [string, string, string, string, string])[] = [
     "!lock.tryWrite()) return true;",
     "it reads a file that is being compacted",
   ],
+  [
+    "cached rows outlive their group",
+    "holding.ts",
+    "from one name to another.\n      this.rows.clearCache();",
+    "\n      if (!isGroup(name)) this.rows.clearCache();",
+    "a key that is then granted alone is read stale",
+  ],
+  [
+    "cached pages outlive RENAME and a recall",
+    "foreign_rows.ts",
+    "this.#cache.clear();",
+    "for (const name of this.#cache.keys()) if (name.charCodeAt(0) !== 16) this.#cache.delete(name);",
+    "a collection is read with stale pages",
+  ],
+  [
+    "each command of a batch has its own age",
+    "run.ts",
+    "for (const [i, command] of this.batch.commands.entries()) {",
+    "for (const [i, command] of this.batch.commands.entries()) {\n      this.priority += this.ages[i] - (this.ages[i - 1] ?? this.ages[i]);",
+    "commands of one batch wait for each other",
+  ],
+  [
+    "WATCH keeps the position of a pending record",
+    "run_rows.ts",
+    "return Math.max(changedLsn, owner.committedLsn);",
+    "return Math.max(changedLsn, owner.appender.pendingLsn);",
+    "EXEC misses a write after a failover",
+  ],
 ];
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
-  ...ROWS.map(([name, file, find, replace, why]) => ({
-    name,
-    file: `core/txn/${file}`,
-    find,
-    replace,
-    why,
+  ...mutantsOf("core/txn", { test }, ROWS),
+  {
+    name: "a new owner uses a name before the outbox is delivered",
+    file: "core/txn/holding.ts",
+    find: "if (inFlight.exchange.more) this.#isWanted = true;\n    else ",
+    replace: "if (inFlight.exchange.more) this.#isWanted = true;\n    ",
+    also: [{
+      file: "core/txn/holding.ts",
+      find: "this.rows.wrote(",
+      replace: "if (record.position.epoch === this.parts.owner.epoch) this.rows.wrote(",
+    }],
+    why: "a read misses its predecessor's write",
     test,
-  })),
+  },
+  {
+    name: "a transaction that only reads is not validated",
+    file: "core/client/transaction.ts",
+    find: "[...attempt.reads.keys()].every((name) => snapshot.has(name));",
+    replace: "true;",
+    why: "it sees half of another one",
+    test: "tests/unit/txn/transact_test.ts",
+  },
+  {
+    name: "a command overtakes one of its connection that is not done",
+    file: "core/txn/run.ts",
+    find: "heldBack.add(command.connection);",
+    replace: "",
+    why: "a pipeline runs out of order",
+    test: "tests/unit/txn/delegation_test.ts",
+  },
   {
     name: "a holder serves reads without a lease",
     file: "core/replication/slot_owner.ts",

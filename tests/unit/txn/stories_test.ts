@@ -9,7 +9,7 @@ import { UserRights } from "../../../core/ring/users.ts";
 import { bareRecord, Outcome, RecordKind } from "../../../core/storage/log/record.ts";
 import { slotOfName } from "../../../core/txn/names.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
-import { bytesOf } from "../storage/world.ts";
+import { bytesOf, textOf } from "../storage/world.ts";
 import { Bench, keyIn, type Node } from "./bench.ts";
 import { command, numberAt, store } from "./world.ts";
 
@@ -362,4 +362,73 @@ story("a run that outlasts the lease still gets its reply", async (bench, a) => 
   });
   await bench.settle();
   assertEquals(slow.text, "0");
+});
+
+story("a new owner reads what its predecessor has not delivered yet", async (bench, a, b) => {
+  await hold(bench, a, b1, b2, b3);
+  b.isCutOff = true;
+  a.send(set({ [b2]: "x".repeat(900_000) }));
+  a.send(set({ [b3]: "y".repeat(1_500_000), [b1]: 1 }));
+  await bench.settle();
+  await a.start();
+  b.isCutOff = false;
+  bench.delays = ({ body }) => body?.$case === "exchange" && !body.exchange.more;
+  const read = a.send(get(b1), { kind: "read" });
+  await bench.settle();
+  bench.delays = () => false;
+  bench.deliver(bench.delayed[0]!);
+  await bench.settle();
+  assertEquals(read.text, "1");
+});
+
+story("cached rows go with their group", async (bench, a, b) => {
+  const [declared, undeclared] = [keyIn(A, "q:m:"), keyIn(B, "q:m:")];
+  const script = command([declared], (context) => numberAt(context, undeclared));
+  await hold(bench, a, b1);
+  a.send(script, { kind: "read" });
+  await bench.settle();
+  b.send(set({ [undeclared]: 5 }));
+  await bench.settle();
+  const read = a.send(script, { kind: "read" });
+  await bench.settle();
+  assertEquals(read.text, "5");
+});
+
+story("a cached page goes with the name that RENAME has moved it to", async (bench, a, b) => {
+  const write = (key: string, text: string) =>
+    command([key], ({ rows }) => rows.writePage(0, key, "page", bytesOf(text)));
+  const read = (key: string) => command([key], ({ rows }) => textOf(rows.readPage(0, key, "page")!));
+  b.send(write(b1, "old"));
+  await hold(bench, a, b1, b2);
+  a.send(read(b1), { kind: "read" });
+  await bench.settle();
+  // As after RENAME b1 b2. The holder keeps b1, under which it has fetched the page.
+  b.send(write(b2, "new"));
+  await bench.settle();
+  const page = a.send(read(b2), { kind: "read" });
+  await bench.settle();
+  assertEquals(page.text, "new");
+});
+
+story("the commands of a batch do not wait for each other's pins", async (bench, a) => {
+  const commands = [set({ [b1]: 1 }), { ...set({ [b2]: 1 }), connection: 2 }];
+  const batch = a.send(undefined, { kind: "write", commands });
+  await bench.settle();
+  assertEquals(batch.reply?.results.map(({ result }) => result?.$case), ["done", "done"]);
+});
+
+story("a position does not include records that a failover may take back", async (bench, _a, b) => {
+  b.commits = false;
+  for (let i = 0; i < 5; i++) b.send(set({ [b2]: i }));
+  const position = b.send(command([b1], ({ rows }) => rows.position(0, b1)), { kind: "read" });
+  await bench.settle();
+  await b.start();
+  b.send(set({ [b1]: 1 }));
+  await bench.settle();
+  const check = b.send(
+    command([b1], ({ rows }) => rows.isUnchangedSince(0, b1, Number(position.text))),
+    READ,
+  );
+  await bench.settle();
+  assertEquals([position.reply === undefined, check.text], [false, "false"]);
 });

@@ -1,0 +1,71 @@
+/** Mutants of a front end's router, and of the waits that it keeps at the owners. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+  test: "tests/unit/redis/router/stories_test.ts",
+}, [
+  [
+    "a blocked client has two tries in flight",
+    "redis/router/blocking.ts",
+    "blocker.attempt === undefined && seen < list.changedAt",
+    "seen < list.changedAt",
+    "it pops two elements",
+  ],
+  [
+    "an element is popped for a client that has gone",
+    "redis/router/blocking.ts",
+    "if (blocker.done === undefined) this.#pushBack(blocker, completion);",
+    "",
+    "the element is lost",
+  ],
+  [
+    "a wait is lost with a delegation",
+    "node/redis/service.ts",
+    "if (effect.space >= DATABASES) continue;",
+    'if (effect.space >= DATABASES || record.clientId === "") continue;',
+    "a push at a holder wakes nobody",
+  ],
+  [
+    "a wait misses the changes before its arrival",
+    "node/redis/key_waits.ts",
+    "if (changedLsn > position)",
+    "if (changedLsn < 0)",
+    "a client stays blocked on a key that has elements",
+  ],
+  [
+    "a wait is not sent again after a failure",
+    "redis/router/key_wait.ts",
+    "if (!isTransient(response)) return this.#fire(response);",
+    "if (!isTransient(response)) return this.#fire(response);\n      else return;",
+    "a client stays blocked after a failover",
+  ],
+  [
+    "a push overtakes an HSET",
+    "redis/router/job.ts",
+    '  "list",\n',
+    "",
+    "a worker gets a job that has no data yet",
+  ],
+  [
+    "a command overtakes an earlier one on its key",
+    "redis/router/order.ts",
+    "place = join(place, this.#byKey.get(key.slice(1)));",
+    ";",
+    "a read sees a later write of its connection",
+  ],
+  [
+    "a read overtakes a write of several keys",
+    "redis/router/order.ts",
+    "if (isWide) this.#wideWrites = join(this.#wideWrites, place);",
+    "",
+    "a connection does not see what its script has written",
+  ],
+  [
+    "a write batch is sent again instead of an inquiry",
+    "redis/router/writer.ts",
+    "return mayHaveRun ? this.#inquire() : this.#settle(response);",
+    "return this.#settle(response);",
+    "a failover pops twice",
+  ],
+]);
