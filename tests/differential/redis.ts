@@ -29,7 +29,8 @@ export async function startReferenceRedis(stack: AsyncDisposableStack): Promise<
     `E${EVENT_KINDS}`,
   ];
   // A bug in a generator, such as a huge count, must not take the machine's memory.
-  const via = ["sh", "-c", 'ulimit -d 1000000; exec "$0" "$@"'];
+  // SORT ALPHA goes by Redis' locale.
+  const via = ["sh", "-c", 'ulimit -d 1000000; LC_ALL=C exec "$0" "$@"'];
   stack.use(new KvProcess(flags, { program: "redis-server", cwd, via }));
   const client = stack.use(await eventually("Redis listens", () => Connection.open(port), 10));
   const subscriber = stack.use(await Connection.open(port));

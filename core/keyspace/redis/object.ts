@@ -1,31 +1,71 @@
 /**
  * OBJECT and MEMORY USAGE, for tools that show keys. kv has none of Redis' encodings and tracks no accesses, so it names the
- * encoding that Redis would use for such a value, and reports the bytes of the key and its row.
+ * encoding that Redis would use for such a value, and reports the bytes of the key, its row and its pages.
  */
 
 import { readBinary } from "../../platform/bytes.ts";
-import { garbageOf } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
+import { encodeEntry } from "../tree/page.ts";
+import type { Tree } from "../tree/tree.ts";
+import { StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError, unknownSubcommand, wrongArity } from "./errors.ts";
+import { MemberMap } from "./members/collection.ts";
+import { isIntegerSet } from "./members/sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
+import { SortedSet } from "./zsets/sorted_set.ts";
 
 const EMBEDDED_BYTES_MAX = 44;
 
-/** By type: for a collection that fits into its key's row, and for one with pages. */
-const ENCODINGS = {
-  [RowType.Hash]: ["listpack", "hashtable"],
-  [RowType.List]: ["quicklist", "quicklist"],
-  [RowType.Set]: ["hashtable", "hashtable"],
-  [RowType.SortedSet]: ["listpack", "skiplist"],
-  [RowType.Stream]: ["stream", "stream"],
-} as const;
+/** Redis' defaults: the most members of a listpack, and the longest name or value in it. */
+const PACKED_FIELDS_MAX = 512;
+const PACKED_MEMBERS_MAX = 128;
+const PACKED_BYTES_MAX = 64;
+/** The entries of a tree that MEMORY USAGE looks at: by default, and at most. */
+const SAMPLES = 16;
+const SAMPLES_MAX = 1000;
 
-function encodingOf(row: Row): string {
-  if (row.type !== RowType.String) return ENCODINGS[row.type][garbageOf(row) === undefined ? 0 : 1];
-  if (row.value.length > EMBEDDED_BYTES_MAX) return "raw";
-  return int64Of(readBinary(row.value)) === undefined ? "embstr" : "int";
+const isShort = (text: string) => text.length <= PACKED_BYTES_MAX;
+
+function encodingOf(row: Row, session: Session, key: string): string {
+  switch (row.type) {
+    case RowType.String:
+      if (row.value.length > EMBEDDED_BYTES_MAX) return "raw";
+      return int64Of(readBinary(row.value)) === undefined ? "embstr" : "int";
+    case RowType.Hash: {
+      const hash = MemberMap.of(session, key, row);
+      const isPacked = hash.size <= PACKED_FIELDS_MAX &&
+        Iterator.from(hash).every(({ name, value }) => isShort(name) && isShort(value));
+      return isPacked ? "listpack" : "hashtable";
+    }
+    case RowType.Set: {
+      const set = MemberMap.of(session, key, row);
+      return isIntegerSet(set.size, Iterator.from(set).map(({ name }) => name)) ? "intset" : "hashtable";
+    }
+    case RowType.SortedSet: {
+      const set = SortedSet.open(session, key);
+      const isPacked = set.size <= PACKED_MEMBERS_MAX &&
+        Iterator.from(set).every(({ name }) => isShort(name));
+      return isPacked ? "listpack" : "skiplist";
+    }
+    case RowType.List:
+      return "quicklist";
+    case RowType.Stream:
+      return "stream";
+  }
+}
+
+/** An estimate of the bytes in a tree's pages, from entries at even distances. */
+function pageBytes(tree: Tree, samples: number): number {
+  if (tree.root.height === 0) return 0;
+  const taken = Math.min(samples, tree.count);
+  let bytes = 0;
+  for (let i = 0; i < taken; i++) {
+    const { key, value } = tree.at(Math.floor((i + 0.5) * tree.count / taken))!;
+    bytes += encodeEntry(key, value).length;
+  }
+  return Math.round(bytes * tree.count / taken);
 }
 
 function frequency(): never {
@@ -35,7 +75,7 @@ function frequency(): never {
   );
 }
 
-const PROPERTIES = new Map<string, (row: Row) => Reply>([
+const PROPERTIES = new Map<string, (row: Row, session: Session, key: string) => Reply>([
   ["encoding", encodingOf],
   ["freq", frequency],
   ["idletime", () => 0],
@@ -50,7 +90,7 @@ function help(args: Args, usages: readonly string[]): Reply {
   return [title, ...usages, "HELP"].map((text) => ({ type: "status", text }));
 }
 
-function object({ rows, db }: Session, args: Args): Reply {
+function object(session: Session, args: Args): Reply {
   const name = args[1]!.toLowerCase();
   const property = PROPERTIES.get(name);
   if (property === undefined) {
@@ -60,19 +100,26 @@ function object({ rows, db }: Session, args: Args): Reply {
     );
   }
   if (args.length !== 3) throw wrongArity(`object|${name}`);
-  const row = rows.read(db, args[2]!);
-  return row === undefined ? null : property(row);
+  const row = session.rows.read(session.db, args[2]!);
+  return row === undefined ? null : property(row, session, args[2]!);
 }
 
 function memory(session: Session, args: Args): Reply {
   if (args[1]!.toLowerCase() !== "usage") return help(args, ["USAGE <key> [SAMPLES <count>]"]);
   const key = args[2];
   if (key === undefined) throw wrongArity("memory|usage");
+  let samples = SAMPLES;
   for (let i = 3; i < args.length; i += 2) {
-    if (args[i]!.toLowerCase() !== "samples" || parseInteger(args[i + 1] ?? "-1") < 0) throw syntaxError();
+    if (args[i]!.toLowerCase() !== "samples" || (samples = parseInteger(args[i + 1] ?? "-1")) < 0) {
+      throw syntaxError();
+    }
   }
   const row = session.rows.read(session.db, key);
-  return row === undefined ? null : key.length + row.value.length;
+  if (row === undefined) return null;
+  if (row.type === RowType.String) return key.length + row.value.length;
+  const { tree, index } = new StoredCollection(session, key, row.type, row);
+  samples = Math.min(samples || Infinity, SAMPLES_MAX);
+  return key.length + row.value.length + pageBytes(tree, samples) + pageBytes(index, samples);
 }
 
 export const OBJECT_COMMANDS: readonly RedisCommand[] = [

@@ -18,6 +18,7 @@ import { SCRIPTING_COMMANDS } from "./scripting/commands.ts";
 import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { LCS_COMMANDS } from "./strings/lcs.ts";
+import { SORT_COMMANDS } from "./sort.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 import { GEO_POSITION_COMMANDS } from "./geo/positions.ts";
 import { GEO_SEARCH_COMMANDS } from "./geo/search.ts";
@@ -45,6 +46,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   HYPERLOGLOG_COMMANDS,
   HASH_COMMANDS,
   SET_COMMANDS,
+  SORT_COMMANDS,
   ZSET_MEMBER_COMMANDS,
   ZSET_RANGE_COMMANDS,
   ZSET_POP_COMMANDS,

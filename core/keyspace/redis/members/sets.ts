@@ -4,6 +4,7 @@ import { RowType } from "../../rows.ts";
 import { readAll, readAllTyped } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
+import { countedKeys } from "../multi_pop.ts";
 import { INT64_MAX, int64Of, parseCount, parseIntegerIn } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { MemberMap } from "./collection.ts";
@@ -22,13 +23,13 @@ function openAll(session: Session, keys: readonly string[]): MemberMap[] {
 }
 
 /** Whether Redis would keep these members as a sorted array of integers. */
-export function isIntegerSet(names: readonly string[]): boolean {
-  return names.length <= ORDERED_INTEGERS_MAX && names.every((name) => int64Of(name) !== undefined);
+export function isIntegerSet(size: number, names: Iterable<string>): boolean {
+  return size <= ORDERED_INTEGERS_MAX && Iterator.from(names).every((name) => int64Of(name) !== undefined);
 }
 
 /** The members in the order of a reply. */
 export function inReplyOrder(names: string[]): string[] {
-  if (!isIntegerSet(names)) return names;
+  if (!isIntegerSet(names.length, names)) return names;
   return names.sort((a, b) => Number(a) - Number(b) || Number(BigInt(a) - BigInt(b)));
 }
 
@@ -191,7 +192,7 @@ export const SET_COMMANDS: readonly RedisCommand[] = [
     arity: -3,
     flags: ["readonly"],
     group: "set",
-    findKeys: (args) => args.slice(2, 2 + Math.max(0, Number(int64Of(args[1] ?? "") ?? 0))),
+    findKeys: (args) => countedKeys(args, 1),
     run: sintercard,
   },
 ];

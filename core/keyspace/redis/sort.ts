@@ -1,0 +1,167 @@
+/** SORT and SORT_RO. The keys that `BY` and `GET` name are not declared: they are read as a script reads them. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import { type Row, RowType } from "../rows.ts";
+import { checkElementBytes, newCollection, StoredCollection } from "./collection.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { syntaxError, wrongType } from "./errors.ts";
+import { MemberMap } from "./members/collection.ts";
+import { spendOnRepeat } from "./members/repeats.ts";
+import { inReplyOrder } from "./members/sets.ts";
+import { doubleOf, parseInteger } from "./numbers.ts";
+import { CommandError, type Reply } from "./reply.ts";
+import { scoredOf } from "./zsets/encoding.ts";
+
+interface Options {
+  isDescending: boolean;
+  isAlpha: boolean;
+  /** False after a `BY` without `*`. */
+  sorts: boolean;
+  by?: string | undefined;
+  readonly gets: string[];
+  offset: number;
+  count: number;
+  store?: string;
+}
+
+function parseOptions(args: Args, mayStore: boolean): Options {
+  const options: Options = {
+    isDescending: false,
+    isAlpha: false,
+    sorts: true,
+    gets: [],
+    offset: 0,
+    count: Infinity,
+  };
+  for (let i = 2; i < args.length; i++) {
+    const [option, left] = [args[i]!.toLowerCase(), args.length - 1 - i];
+    if (option === "asc" || option === "desc") options.isDescending = option === "desc";
+    else if (option === "alpha") options.isAlpha = true;
+    else if (option === "get" && left >= 1) options.gets.push(args[++i]!);
+    else if (option === "store" && left >= 1 && mayStore) options.store = args[++i]!;
+    else if (option === "by" && left >= 1) {
+      options.by = args[++i]!;
+      options.sorts &&= options.by.includes("*");
+    } else if (option === "limit" && left >= 2) {
+      options.offset = Math.max(0, parseInteger(args[++i]!));
+      const count = parseInteger(args[++i]!);
+      options.count = count < 0 ? Infinity : count;
+    } else throw syntaxError();
+  }
+  return options;
+}
+
+/** What a pattern stands for: `#` is the element, `a*b` a string, and `a*b->f` a field of a hash. Null if there is none. */
+function lookUp(session: Session, pattern: string, element: string): string | null {
+  session.spend(1 + ((pattern.length + element.length) >> 8));
+  if (pattern === "#") return element;
+  const star = pattern.indexOf("*");
+  if (star < 0) return null;
+  const arrow = pattern.indexOf("->", star);
+  const field = arrow < 0 ? "" : pattern.slice(arrow + 2);
+  const key = pattern.slice(0, star) + element + pattern.slice(star + 1, field === "" ? undefined : arrow);
+  const row = session.rows.read(session.db, key);
+  if (row?.type !== (field === "" ? RowType.String : RowType.Hash)) return null;
+  const value = field === "" ? readBinary(row.value) : MemberMap.of(session, key, row).get(field);
+  return spendOnRepeat(session, value ?? null);
+}
+
+/** A weight as C's `strtod` reads it: blanks may come before it, and the empty string is 0. */
+function scoreOf(weight: string | null): number {
+  const text = weight?.split("\0", 1)[0] ?? "";
+  const score = text === "" ? 0 : doubleOf(text.replace(/^[ \t-\r]+/, ""));
+  if (score === undefined) throw new CommandError("ERR One or more scores can't be converted into double");
+  return score;
+}
+
+function compare<T>(a: T, b: T): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/** Equal numbers go by their elements. Equal texts keep their order, and a missing one is the least. */
+function sorted(session: Session, elements: string[], { by, isAlpha, isDescending }: Options): string[] {
+  // All are read before any can fail, so that one trial run finds all keys that are missing.
+  const weights = by === undefined ? elements : elements.map((element) => lookUp(session, by, element));
+  session.spend(Math.ceil(elements.length * Math.log2(elements.length + 1) / 16));
+  const keys = weights.map<string | number>(
+    isAlpha ? (text) => text === null ? "" : `+${text}` : scoreOf,
+  );
+  const sign = isDescending ? -1 : 1;
+  return [...elements.keys()]
+    .sort((a, b) => sign * (compare(keys[a], keys[b]) || (isAlpha ? 0 : compare(elements[a], elements[b]))))
+    .map((index) => elements[index]!);
+}
+
+/** The elements of a list or sorted set, from rank `from` to before `to`. */
+function range(
+  session: Session,
+  key: string,
+  row: Row,
+  from: number,
+  to: number,
+  isReverse: boolean,
+): string[] {
+  const { tree } = new StoredCollection(
+    session,
+    key,
+    row.type === RowType.List ? RowType.List : RowType.SortedSet,
+    row,
+  );
+  const entries = isReverse ? tree.descending(tree.count - to, tree.count - from) : tree.ascending(from, to);
+  return Array.from(entries, (entry) => row.type === RowType.List ? entry.value : scoredOf(entry).name);
+}
+
+/** The elements within the limit, in their final order. */
+function select(session: Session, key: string, options: Options): string[] {
+  const row = session.rows.read(session.db, key);
+  if (row === undefined) return [];
+  const [from, to] = [options.offset, options.offset + options.count];
+  if (row.type === RowType.List || row.type === RowType.SortedSet) {
+    if (!options.sorts) return range(session, key, row, from, to, options.isDescending);
+    return sorted(session, range(session, key, row, 0, Infinity, false), options).slice(from, to);
+  }
+  if (row.type !== RowType.Set) throw wrongType();
+  const members = inReplyOrder(MemberMap.of(session, key, row).names());
+  if (options.sorts) return sorted(session, members, options).slice(from, to);
+  if (options.store === undefined) return members.slice(from, to);
+  // Redis gives these callers an order that does not depend on its hash table.
+  return sorted(session, members, { ...options, by: undefined, isAlpha: true }).slice(from, to);
+}
+
+function sort(session: Session, args: Args, mayStore: boolean): Reply {
+  const options = parseOptions(args, mayStore);
+  const { gets, store } = options;
+  const elements = select(session, args[1]!, options);
+  const items = gets.length === 0
+    ? elements
+    : elements.flatMap((element) => gets.map((pattern) => lookUp(session, pattern, element)));
+  if (store === undefined) return items;
+  for (const item of items) checkElementBytes(session, item?.length ?? 0);
+  const list = newCollection(session, store, RowType.List);
+  list.tree.insertAt(0, items.map((item) => ({ key: "", value: item ?? "" })));
+  list.save("sortstore");
+  return items.length;
+}
+
+function findKeys(args: Args): readonly string[] {
+  let store: string[] = [];
+  for (let i = 2; i < args.length - 1; i++) {
+    const option = args[i]!.toLowerCase();
+    if (option === "store") store = [args[++i]!];
+    else i += option === "limit" ? 2 : Number(option === "by" || option === "get");
+  }
+  return [...args.slice(1, 2), ...store];
+}
+
+const SORT = { arity: -2, keys: [1, 1, 1], group: "generic" } as const;
+
+export const SORT_COMMANDS: readonly RedisCommand[] = [
+  {
+    name: "sort",
+    ...SORT,
+    flags: ["write", "denyoom"],
+    findKeys,
+    run: (session, args) => sort(session, args, true),
+  },
+  { name: "sort_ro", ...SORT, flags: ["readonly"], run: (session, args) => sort(session, args, false) },
+];
