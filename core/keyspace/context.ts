@@ -1,11 +1,14 @@
 /**
- * What a command over several keys may do. It runs synchronously, and may be run several times: if a row cannot be had in
+ * What a command over several keys may do. It runs synchronously, in one piece or in steps, and may be run several times: if a row cannot be had in
  * this turn, the run is a trial whose effects, messages and reply are dropped. So it must change nothing outside its context.
  *
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
 import type { Garbage, Row } from "./rows.ts";
+
+/** The replies of a command, or of a batch, that logs none. */
+export const REPLY_BYTES_MAX = 32 << 20;
 
 /**
  * The rows of all slots, as if they were in one place. Here `expiresAtMs` is Unix time by the clock of the key's slot.
@@ -55,13 +58,15 @@ export interface Context {
   readonly limits: { readonly keyBytesMax: number; readonly valueBytesMax: number };
   /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
   readonly nowMs: number;
-  /** Uniform in [0, 1). */
+  /** Uniform in [0, 1). The sequence repeats when the command is run again, so that it misses the same pages. */
   random(): number;
   /**
    * Accounts for work, in units of about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages
    * are accounted for already. Throws an {@link Abort} when the command has used up its budget.
    */
   spend(units: number): void;
+  /** The units that the run has spent so far. */
+  spent(): number;
   /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */
   publish(channel: string, message: string, isSharded?: boolean): number;
   /** Sends a keyspace notification when the command commits, if one is wanted. `kind` is Redis' class letter, such as `$`. */

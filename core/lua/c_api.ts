@@ -62,6 +62,12 @@ export interface CApi {
   readonly luaL_loadbuffer: Call<[L: number, pointer: number, length: number, name: number], number>;
   readonly lua_call: Call<[L: number, args: number, results: number]>;
   readonly lua_pcall: Call<[L: number, args: number, results: number, handler: number], number>;
+  readonly lua_newthread: OnState<number>;
+  readonly lua_tothread: AtIndex<number>;
+  readonly lua_xmove: Call<[from: number, to: number, count: number]>;
+  readonly lua_resume: Call<[L: number, args: number], number>;
+  readonly lua_yield: Call<[L: number, results: number], number>;
+  readonly lua_sethook: Call<[L: number, hook: number, mask: number, count: number], number>;
   readonly lua_concat: Call<[L: number, count: number]>;
   readonly lua_error: OnState<never>;
   readonly luaL_argerror: Call<[L: number, index: number, message: number], never>;

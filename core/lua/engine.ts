@@ -9,6 +9,7 @@ import { openStandardLibraries, seal } from "./libraries/sandbox.ts";
 import { openStruct } from "./libraries/struct.ts";
 import { type Image, loadLuaModule, Machine } from "./machine.ts";
 import { Lua } from "./state.ts";
+import { type Ending, ScriptThread } from "./thread.ts";
 
 /** What a run needs from outside. */
 export interface Host {
@@ -16,6 +17,13 @@ export interface Host {
   spend(units: number): void;
   /** Uniform in [0, 1). Without it, `math.random` is an error. */
   readonly random?: () => number;
+}
+
+/** A call of a Lua function. */
+export interface Call<T> {
+  /** Pushes the function and its arguments, and returns their number. */
+  prepare(lua: Lua): number;
+  conclude(lua: Lua, ending: Ending): T;
 }
 
 const Gc = { Collect: 2, CountKiB: 3, SetPause: 6 } as const;
@@ -28,6 +36,7 @@ export class Engine {
   readonly base: Image;
   readonly #lua: Lua;
   readonly #random = new Random();
+  readonly #thread: ScriptThread;
 
   /** @param addGlobals adds the embedder's own globals, before all become read-only */
   static async load(addGlobals: (lua: Lua) => void): Promise<Engine> {
@@ -36,11 +45,13 @@ export class Engine {
 
   private constructor(machine: Machine, addGlobals: (lua: Lua) => void) {
     const lua = this.#lua = new Lua(machine);
+    this.#thread = new ScriptThread(lua);
     this.base = this.extend(machine.blank, { spend() {} }, () => {
       lua.L = machine.c.luaL_newstate();
       openStandardLibraries(lua);
       widenIntegers(lua);
       this.#random.open(lua);
+      this.#thread.open(lua);
       for (const open of [openBit, openCjson, openCmsgpack, openStruct, addGlobals]) open(lua);
       seal(lua);
     });
@@ -50,9 +61,25 @@ export class Engine {
    * Calls `body` on a copy of the image. Nothing of the run remains. Throws what the host or a host function throws, or a
    * `LuaLimitError`.
    */
-  run<T>(image: Image, host: Host, body: (lua: Lua) => T): T {
-    this.#random.reset(host.random);
+  run<T>(image: Image, host: Host, body: (lua: Lua) => T, randomState?: bigint): T {
+    this.#random.reset(host.random, randomState);
     return this.#lua.machine.run(image, host.spend, () => body(this.#lua));
+  }
+
+  /** Like {@link run}, in slices. It yields between them, and is then only an image, so other scripts can run. */
+  *call<T>(image: Image, host: Host, { prepare, conclude }: Call<T>): Generator<void, T, void> {
+    let randomState: bigint | undefined;
+    for (let isFirst = true;; isFirst = false) {
+      const result = this.run(image, host, (lua) => {
+        const args = isFirst ? prepare(lua) : 0;
+        if (isFirst) this.#thread.create(args);
+        const ending = this.#thread.resume(args);
+        if (ending !== undefined) return { value: conclude(lua, ending) };
+        [image, randomState] = [lua.machine.image(), this.#random.state];
+      }, randomState);
+      if (result !== undefined) return result.value;
+      yield;
+    }
   }
 
   /** Like {@link run}, but returns the state that `body` leaves, with its stack. */

@@ -21,19 +21,27 @@ const UNITS_PER_REFILL = 32;
 const BYTES_COPIED_PER_UNIT = 2048;
 /** A `longjmp` is an exception of JavaScript. */
 const LONGJMP_UNITS = 10;
+/** A script pauses after this much work. A pause copies the heap, so a larger heap gets longer slices. */
+const SLICE_UNITS = 5000;
+const HEAP_BYTES_PER_SLICE_UNIT = 1024;
 const PAGE_BYTES = 64 * 1024;
 /** Only `os.clock` calls this import, and scripts have no `os`. Reusing it spares renumbering all functions. */
 const REFUEL_IMPORT = "_emscripten_get_now_is_monotonic";
 const LONGJMP = Symbol("longjmp");
 
-/** A module that exports its one import, of the type `(i32) => i32`. A table accepts only functions that a module exports. */
-// deno-fmt-ignore
-const ADAPTER = Uint8Array.of(
-  0, 0x61, 0x73, 0x6d, 1, 0, 0, 0, // header
-  1, 6, 1, 0x60, 1, 0x7f, 1, 0x7f, // the type
-  2, 7, 1, 1, 0x6d, 1, 0x66, 0, 0, // import m.f
-  7, 5, 1, 1, 0x66, 0, 0, // export f
-);
+/** A module that exports its one import. A table accepts only functions that a module exports. */
+function adapterOf(type: readonly number[]): WebAssembly.Module {
+  // deno-fmt-ignore
+  return new WebAssembly.Module(Uint8Array.of(
+    0, 0x61, 0x73, 0x6d, 1, 0, 0, 0, // header
+    1, type.length + 2, 1, 0x60, ...type, // the type
+    2, 7, 1, 1, 0x6d, 1, 0x66, 0, 0, // import m.f
+    7, 5, 1, 1, 0x66, 0, 0, // export f
+  ));
+}
+
+/** `(i32) => i32` and `(i32, i32) => void`. */
+const [FUNCTION_TYPE, HOOK_TYPE] = [[1, 0x7f, 1, 0x7f], [2, 0x7f, 0x7f, 0]];
 
 /** The state of a machine between runs. */
 export interface Image {
@@ -61,6 +69,11 @@ export async function loadLuaModule(): Promise<WebAssembly.Module> {
 
 type CFunction = (L: number) => number;
 
+interface Installed {
+  readonly f: (L: number) => unknown;
+  readonly adapter: WebAssembly.Module;
+}
+
 export class Machine {
   /** Replaced after a trap, like the two views of its memory. */
   c!: CApi;
@@ -70,11 +83,13 @@ export class Machine {
   readonly scratch: number;
   /** The state in which no Lua state exists yet. */
   readonly blank: Image;
+  /** Called again and again, from anywhere in the C code, once the run has worked for a slice. */
+  onDue: (() => void) | undefined;
 
   readonly #module: WebAssembly.Module;
-  readonly #adapter = new WebAssembly.Module(ADAPTER);
+  readonly #adapter = adapterOf(FUNCTION_TYPE);
   /** Appended to the table of every instance in this order, so that function pointers in images stay valid. */
-  readonly #hostFunctions: CFunction[] = [];
+  readonly #hostFunctions: Installed[] = [];
   readonly #dataEnd: number;
   readonly #heapStart: number;
   /** The index of the word in which `sbrk` keeps the end of the heap. It never decreases within a run. */
@@ -84,6 +99,8 @@ export class Machine {
   #spend: ((units: number) => void) | undefined;
   /** Work that has not been passed to `#spend` yet. */
   #unitsOwed = 0;
+  /** What remains of the slice. */
+  #sliceUnits = 0;
 
   constructor(module: WebAssembly.Module) {
     this.#module = module;
@@ -116,6 +133,7 @@ export class Machine {
     this.c.stackRestore(this.scratch);
     this.#spend = spend;
     this.#unitsOwed = 0;
+    this.#sliceUnits = SLICE_UNITS + image.heap.length / HEAP_BYTES_PER_SLICE_UNIT;
     try {
       const result = body();
       spend(Math.ceil(this.#unitsOwed + UNITS_PER_REFILL - this.#fuel.value / FUEL_PER_UNIT));
@@ -149,12 +167,22 @@ export class Machine {
     const whole = Math.floor(this.#unitsOwed);
     this.#unitsOwed -= whole;
     known(this.#spend, "the budget of the run")(whole);
+    this.worked(whole);
+  }
+
+  /** Counts work towards the slice only: the host has accounted for it. */
+  worked(units: number): void {
+    if ((this.#sliceUnits -= units) <= 0) this.onDue?.();
   }
 
   /** Returns a C function pointer. It is never freed. */
   addFunction(fn: CFunction): number {
-    this.#hostFunctions.push(fn);
-    return this.#install(fn);
+    return this.#add({ f: fn, adapter: this.#adapter });
+  }
+
+  /** Likewise, for a `lua_Hook`. */
+  addHook(hook: (L: number) => void): number {
+    return this.#add({ f: hook, adapter: adapterOf(HOOK_TYPE) });
   }
 
   /** The function behind a C function pointer. */
@@ -162,10 +190,15 @@ export class Machine {
     return this.c.__indirect_function_table.get(pointer) as (...args: number[]) => number;
   }
 
-  #install(f: CFunction): number {
+  #add(installed: Installed): number {
+    this.#hostFunctions.push(installed);
+    return this.#install(installed);
+  }
+
+  #install({ f, adapter }: Installed): number {
     const table = this.c.__indirect_function_table;
     const pointer = table.grow(1);
-    table.set(pointer, new WebAssembly.Instance(this.#adapter, { m: { f } }).exports.f as CFunction);
+    table.set(pointer, new WebAssembly.Instance(adapter, { m: { f } }).exports.f as CFunction);
     return pointer;
   }
 
@@ -195,6 +228,8 @@ export class Machine {
   #imports(): WebAssembly.ModuleImports {
     return {
       [REFUEL_IMPORT]: () => {
+        // `onDue` calls C code, which needs fuel.
+        this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
         this.charge(UNITS_PER_REFILL);
         return FUEL_PER_UNIT * UNITS_PER_REFILL;
       },

@@ -192,7 +192,10 @@ export class Lua {
         this.L = L;
         try {
           this.charge(CALL_UNITS);
-          return fn(this);
+          const results = fn(this);
+          // A pause that had to wait for `pcall` can come now.
+          this.machine.worked(0);
+          return results;
         } finally {
           this.L = caller;
         }
@@ -286,9 +289,9 @@ export class Lua {
     this.machine.c.lua_call(this.L, args, results);
   }
 
-  /** Pushes one result, or else the error. `handler` is the index of a message handler. */
-  tryCall(args: number, handler = 0): boolean {
-    return this.machine.c.lua_pcall(this.L, args, 1, handler) === 0;
+  /** Pushes one result, or else the error. */
+  tryCall(args: number): boolean {
+    return this.machine.c.lua_pcall(this.L, args, 1, 0) === 0;
   }
 
   /** Raises the value on the top as a Lua error. */
@@ -308,12 +311,12 @@ export class Lua {
     return this.machine.c.luaL_argerror(this.L, index, this.#cString(message));
   }
 
-  /** The chunk name and line of a function on the call stack; the line is -1 in a C function. */
-  frame(level: number): { source: string; line: number } | undefined {
+  /** The chunk name and line of a function on a coroutine's call stack; the line is -1 in a C function. */
+  frame(L: number, level: number): { source: string; line: number } | undefined {
     const { c, bytes, words, scratch } = this.machine;
     const record = scratch + Scratch.Debug;
-    if (!c.lua_getstack(this.L, level, record)) return undefined;
-    c.lua_getinfo(this.L, this.#cString("Sl"), record);
+    if (!c.lua_getstack(L, level, record)) return undefined;
+    c.lua_getinfo(L, this.#cString("Sl"), record);
     const source = words[(record + Debug.Source) / 4]!;
     return {
       source: bytes.toString("latin1", source, bytes.indexOf(0, source)),

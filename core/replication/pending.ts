@@ -48,6 +48,8 @@ export interface PendingRecord {
 
 /** A slot's records between append and commit. */
 export class PendingRecords {
+  /** Is told each row of each record that is added. */
+  onWrite: ((space: number, key: string) => void) | undefined;
   /** The ends of a list in LSN order; both or none are undefined. */
   #oldest: PendingRecord | undefined;
   #newest: PendingRecord | undefined;
@@ -127,6 +129,9 @@ export class PendingRecords {
     };
     this.#hold(record, key.length + appended.value.length);
     this.#link(record);
+    if (this.onWrite !== undefined) {
+      for (const { space, key } of effects ?? [{ space: 0, key: appended.key }]) this.onWrite(space, key);
+    }
     if (clientId === "") return;
     const { byWriteId } = this.uncommitted;
     let writes = byWriteId.get(clientId);

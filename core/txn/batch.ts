@@ -2,6 +2,7 @@
 
 import type { Context } from "../keyspace/context.ts";
 import type { RowName } from "../keyspace/rows.ts";
+import type { Steps } from "../keyspace/steps.ts";
 import type { KvError } from "../platform/errors.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { WriteIdentity } from "../replication/write.ts";
@@ -17,12 +18,14 @@ export interface Atomic {
   readonly age: number;
   /** It runs at this slot, and is never redirected. */
   readonly stay: boolean;
+  /** If it is alone in its batch, it may pause between its steps. Otherwise a long command is not done. */
+  readonly isLong?: boolean | undefined;
   /**
    * Returns its result for the client. It may be called several times; see {@link Context}.
    *
    * @param touched the keys that this call has accessed so far
    */
-  run(context: Context, touched: () => IteratorObject<RowName>): Uint8Array;
+  run(context: Context, touched: () => IteratorObject<RowName>): Uint8Array | Steps<Uint8Array>;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** A batch at its slot, from its arrival through its trial runs to its record and its reply. */
 
-import { type Effect, type RowName, RowType, Space } from "../keyspace/rows.ts";
+import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { KvError } from "../platform/errors.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { Stamp } from "../replication/appender.ts";
@@ -12,9 +12,10 @@ import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
 import { ageOf, priorityOf } from "./pins.ts";
-import { Run } from "./run.ts";
+import { isLong, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
-import { CONTENDED_MS_MAX, isFileFree, type SlotParts } from "./slot.ts";
+import { SlicedRun } from "./sliced_run.ts";
+import { CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -26,6 +27,8 @@ const RESERVED_MS = 100;
 const READ_RESERVED_MS = 50;
 /** A transaction waits this long for a slot that does not reply. Then its client sends it again. */
 const TRANSACTION_WAIT_MS = 5000;
+/** A long command may miss tens of thousands of rows. One poll looks at so many. */
+const MISSES_PER_POLL = 2000;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
 
@@ -37,10 +40,16 @@ export interface JobParts extends SlotParts {
 
 /** The batch has the age of its oldest command: commands of one batch must not wait for each other through other slots. */
 export class BatchJob implements Waiting {
-  readonly pinned = new Set<RowName>();
+  readonly pinned = new Set<string>();
   readonly priority: number;
   readonly #ages: readonly number[];
+  readonly #drawn: number[][] = [];
   readonly #arrivedMs: number;
+  /** When it arrived; for a long command, when its last slice ran. */
+  #activeMs: number;
+  /** The run of a long command, from its first slice until it is logged or dropped. */
+  #sliced: SlicedRun | undefined;
+  #polledMs = -Infinity;
   /** The request hash includes the user, so that nobody else can fetch the reply. */
   readonly #hash: number;
   /** What the last run has missed. */
@@ -54,11 +63,12 @@ export class BatchJob implements Waiting {
   ) {
     this.#ages = batch.commands.map(({ age }) => parts.ages.of(age));
     this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
-    this.#arrivedMs = parts.clock.monotonicMs();
+    this.#arrivedMs = this.#activeMs = parts.clock.monotonicMs();
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
   }
 
   fail(error: Error): void {
+    this.#dropSliced();
     this.waiter.failed(asKvError(error));
   }
 
@@ -72,33 +82,77 @@ export class BatchJob implements Waiting {
     if (batch.isAbandoned() || nowMs >= batch.untilMs || isOver) {
       throw this.#timedOut();
     }
-    const isLast = !isTransaction && waitedMs >= WAIT_MS;
-    // All are called, because each repeats its request.
-    if (this.#misses.map((isResolved) => isResolved()).includes(false) && !isLast) {
-      if (this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs))) {
-        this.parts.pins.release(this);
-      }
-      return false;
-    }
+    if (this.#sliced?.hasTurn === false) return false;
+    const idleMs = nowMs - this.#activeMs;
+    const isLast = !isTransaction && idleMs >= (isLong(batch) ? STUCK_MS : WAIT_MS);
+    if (!this.#pollMisses(nowMs) && !isLast) return false;
     const hasId = batch.identity.clientId !== "";
     const refusal = batch.kind === "read" || batch.kind === "reserve"
       ? owner.readRefusal()
       : owner.writeRefusal();
-    if (refusal !== undefined) return this.#waitUnless(waitedMs >= UNSERVED_WAIT_MS, refusal);
+    if (refusal !== undefined) return this.#waitUnless(idleMs >= UNSERVED_WAIT_MS, refusal);
     // Before each run: an inquiry, or another attempt, may have settled the ID meanwhile.
-    if (hasId && owner.appender.replyToRetry(batch.identity, this.#hash, this.#replayer())) return true;
+    if (hasId && owner.appender.replyToRetry(batch.identity, this.#hash, this.#replayer())) {
+      return this.#dropSliced(), true;
+    }
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
-    const run = new Run(this.parts, this.parts.access, batch, this.#ages, this.priority).execute();
-    const isStuck = run.missedClaims.some((claim) => this.parts.access.isStuck(claim, nowMs));
-    if (run.misses.length === 0 || isLast || isStuck && !isTransaction) {
+    if (isLong(batch)) return this.#runSlice(nowMs);
+    const run = this.#newRun().execute();
+    // The other commands of the batch need not wait for a long one.
+    const isBehindLong = run.missedClaims.some(({ key, slot }) => this.parts.longRuns.use(key, slot));
+    return this.#ran(run, isLast || isBehindLong && !isTransaction, nowMs);
+  }
+
+  #newRun(): Run {
+    return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority);
+  }
+
+  /** Repeats the requests for what the last run has missed. Returns whether all of it can be had now. */
+  #pollMisses(nowMs: number): boolean {
+    if (this.#misses.length === 0) return true;
+    if (isLong(this.batch)) {
+      if (nowMs - this.#polledMs < 1) return false;
+      const open = this.#misses.slice(0, MISSES_PER_POLL).filter((isResolved) => !isResolved());
+      this.#misses = this.#misses.slice(MISSES_PER_POLL).concat(open);
+      if (this.#misses.length === 0) return true;
+      this.#polledMs = this.parts.clock.monotonicMs();
+    } else if (!this.#misses.map((isResolved) => isResolved()).includes(false)) return true;
+    if (this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs))) this.parts.pins.release(this);
+    return false;
+  }
+
+  #runSlice(nowMs: number): boolean {
+    if (this.#sliced?.isAbandoned) this.#dropSliced();
+    if (this.#sliced === undefined) {
+      [this.#misses, this.#missed] = [[], []];
+      this.#sliced = new SlicedRun(this.parts, this, () => this.#newRun());
+      return false;
+    }
+    const run = this.#sliced.advance();
+    this.#activeMs = this.parts.clock.monotonicMs();
+    if (run === undefined) return false;
+    const hasEnded = this.#ran(run, false, nowMs);
+    // Otherwise it waits for a file lock, and need not run again.
+    if (hasEnded || run.misses.length > 0) this.#dropSliced();
+    return hasEnded;
+  }
+
+  #dropSliced(): void {
+    this.#sliced?.close();
+    this.#sliced = undefined;
+  }
+
+  /** Finishes the batch with this run, or waits for what the run has missed. */
+  #ran(run: Run, isLast: boolean, nowMs: number): boolean {
+    const { batch: { kind }, parts: { access, pins } } = this;
+    const isStuck = run.missedClaims.some((claim) => access.isStuck(claim, nowMs));
+    if (run.misses.length === 0 || isLast || isStuck && kind !== "transaction" && kind !== "reserve") {
       return this.#finish(run, isStuck, nowMs);
     }
     [this.#misses, this.#missed] = [run.misses, run.missedClaims];
     // A command that waits for an unavailable slot must not keep other keys from their users.
-    if (isStuck) this.parts.pins.release(this);
-    else {for (const { key, slot } of [...run.claims, ...run.missedClaims]) {
-        this.parts.pins.add(this, key, slot);
-      }}
+    if (isStuck) pins.release(this);
+    else for (const { key, slot } of [...run.claims, ...run.missedClaims]) pins.add(this, key, slot);
     return false;
   }
 

@@ -113,9 +113,13 @@ export class Holding {
     this.#isWanted ||= this.#inFlight === undefined;
   }
 
-  /** The grantor's clock as Unix time, and its offset; undefined if the last reading is too old, so that one is fetched. */
-  clock(nowMs: number): ClockReading | undefined {
-    if (this.#reply === undefined || nowMs - this.#reply.atMs > CLOCK_AGE_MS_MAX) return void this.hurry();
+  /**
+   * The grantor's clock as Unix time; undefined if the last reading is too old, so that one is fetched.
+   *
+   * @param beganMs when the run began. A long run must not lose a reading by its own duration.
+   */
+  clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
+    if (this.#reply === undefined || beganMs - this.#reply.atMs > CLOCK_AGE_MS_MAX) return void this.hurry();
     const { message, atMs } = this.#reply;
     return {
       earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - atMs)),
@@ -131,7 +135,10 @@ export class Holding {
   /** A record with these effects has been appended. */
   wrote(record: Unsent): void {
     this.#unsent.push(record);
-    for (const effect of record.effects) this.#unsentBytes += bytesOf(effect);
+    for (const effect of record.effects) {
+      this.#unsentBytes += bytesOf(effect);
+      this.parts.longRuns.changed(rowName(effect.space, effect.key), this.grantor);
+    }
     this.rows.wrote(record.effects, record.position.number);
   }
 
@@ -256,6 +263,7 @@ export class Holding {
   /** The grantor has lost data, by a forced owner or an unclean election. What was written under its grants is void. */
   #lose(): void {
     const dropped = this.#deliver(this.#unsent.length).flatMap(({ effects }) => effects);
+    this.parts.longRuns.abandonAll();
     this.#inUse.clear();
     this.#leaving.clear();
     this.rows.forgetWrites();
@@ -290,6 +298,7 @@ export class Holding {
     const { pins, owner: { appender }, wake } = this.parts;
     if (pins.defends(name, this.grantor, priority)) return;
     this.#inUse.delete(name);
+    this.parts.longRuns.changed(name, this.grantor);
     // Records that only read it count too: they must not commit after another slot has changed it.
     this.#leaving.set(name, appender.pendingLsn);
     appender.whenCommitted(appender.pendingLsn, { done: wake, failed: wake });

@@ -21,6 +21,11 @@ export function slotOfName(name: Name, msn: number): number {
   return slotOf(fnv1a32Binary(name.slice(1)), msn);
 }
 
+/** Identifies a group's keys in one slot. It equals no name. */
+export function partOf(group: Name, slot: number): string {
+  return String.fromCharCode(0x100 + slot) + group;
+}
+
 /** The names in the collection that share a key with this one. */
 export function overlapping(names: ReadonlyMap<Name, unknown>, name: Name): Name[] {
   if (names.size === 0) return [];

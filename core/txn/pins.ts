@@ -1,8 +1,9 @@
 /** Ages, which decide every conflict, and the pins by which a waiting command defends the keys that it has touched. */
 
+import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { MSN_MAX } from "../platform/limits.ts";
-import { type Name, overlapping } from "./names.ts";
+import { isGroup, type Name, partOf } from "./names.ts";
 
 /** Above this an age would lose its last digits in a priority. */
 const AGE_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX) - 1;
@@ -39,36 +40,37 @@ export function ageOf(priority: number): number {
 export interface Pinner {
   readonly priority: number;
   /** Kept by {@link Pins}. */
-  readonly pinned: Set<RowName>;
+  readonly pinned: Set<string>;
 }
 
 /** The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. */
 export class Pins {
-  readonly #byKey = new Map<RowName, { readonly slot: number; readonly pinners: Set<Pinner> }>();
+  /** By key, and by the part of a group that has the key. No set is empty. */
+  readonly #pinners = new Map<string, Set<Pinner>>();
 
   /** @param slot that of the key */
   add(pinner: Pinner, key: RowName, slot: number): void {
-    let pins = this.#byKey.get(key);
-    if (pins === undefined) this.#byKey.set(key, pins = { slot, pinners: new Set() });
-    pins.pinners.add(pinner);
-    pinner.pinned.add(key);
+    if (pinner.pinned.has(key)) return;
+    const group = groupOf(key);
+    for (const id of group === undefined ? [key] : [key, partOf(group, slot)]) {
+      (this.#pinners.get(id) ?? this.#pinners.set(id, new Set()).get(id)!).add(pinner);
+      pinner.pinned.add(id);
+    }
   }
 
   release(pinner: Pinner): void {
-    for (const key of pinner.pinned) {
-      const { pinners } = this.#byKey.get(key)!;
+    for (const id of pinner.pinned) {
+      const pinners = this.#pinners.get(id)!;
       pinners.delete(pinner);
-      if (pinners.size === 0) this.#byKey.delete(key);
+      if (pinners.size === 0) this.#pinners.delete(id);
     }
     pinner.pinned.clear();
   }
 
   /** Whether a pin that wins against `priority` lies on a key of this name in this slot. */
   defends(name: Name, slot: number, priority: number): boolean {
-    for (const key of overlapping(this.#byKey, name)) {
-      const pins = this.#byKey.get(key)!;
-      if (pins.slot !== slot) continue;
-      for (const pinner of pins.pinners) if (pinner.priority < priority) return true;
+    for (const pinner of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
+      if (pinner.priority < priority) return true;
     }
     return false;
   }

@@ -1,9 +1,10 @@
-/** One run of a batch: executes its commands on an overlay, within one turn, and says what became of each. */
+/** One run of a batch: executes its commands on an overlay, and says what became of each. */
 
-import { Abort, type Context, Refusal } from "../keyspace/context.ts";
+import { Abort, type Context, Refusal, REPLY_BYTES_MAX } from "../keyspace/context.ts";
 import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
 import type { RowName } from "../keyspace/rows.ts";
+import { isSteps, type Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -12,20 +13,25 @@ import { errorToDetail } from "../rpc/errors.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Atomic, Batch, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
-import { type Name, slotOfName } from "./names.ts";
+import { type Name, partOf, slotOfName } from "./names.ts";
 import { type Miss, MISSED, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
-/** The work of one command, in units of about a microsecond. A run does not yield, and must end well within a lease. */
-export const COMMAND_UNITS_MAX = 300_000;
+/** The work of one command, in units of about a microsecond. */
+const COMMAND_UNITS_MAX = 2_000_000;
+/** The work between two points at which a command can pause. It must end well within a lease. */
+const STEP_UNITS_MAX = 300_000;
+/** A command that needs more is long: it is not done, and comes again alone. */
+const SHORT_UNITS_MAX = 20_000;
+/** A long command lets the event loop turn after this much work. */
+const SLICE_UNITS = 5000;
+const UNITS_PER_STEP = 0.125;
 /** After this much work the rest of a batch is not done, so that other clients get their turn. */
 const BATCH_UNITS = 10_000;
 /** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
-/** The replies of a batch that logs none. */
-export const REPLY_BYTES_MAX = 32 << 20;
 
 /** Ends a command that belongs at another slot. */
 class Redirect extends Abort {
@@ -34,7 +40,14 @@ class Redirect extends Abort {
   }
 }
 
-/** Runs are deterministic but for `Context.random`: budgets count work, not time. */
+const TOO_LONG = new Abort("the command is long");
+
+/** Whether the batch is one long command, whose runs pause. */
+export function isLong({ commands }: Batch): boolean {
+  return commands.length === 1 && commands[0]!.isLong === true;
+}
+
+/** Runs are deterministic: budgets count work, not time. */
 export class Run implements RunHooks {
   readonly rows: RunRows;
   readonly results: CommandResult[] = [];
@@ -47,22 +60,36 @@ export class Run implements RunHooks {
   readonly claims: Claim[] = [];
   readonly isReadOnly: boolean;
   readonly reserves: boolean;
+  readonly beganMs: number | undefined;
+  isFinished = false;
+  readonly #steps = this.#executeAll();
   #replyBytes = 0;
   #units = 0;
-  #unitsMax = 0;
+  /** The units at which the current command, and its current step, began. */
+  #commandStart = 0;
+  #stepStart = 0;
   #command: Atomic | undefined;
+  /** Of the current command: its keys as a set, its random numbers, and how many of them this run has used. */
+  #declared: ReadonlySet<RowName> | undefined;
+  #drawn: number[] = [];
+  #draws = 0;
   readonly #context: Context;
 
-  /** @param ages those of the commands */
+  /**
+   * @param ages those of the commands
+   * @param drawn by command: the random numbers of its earlier runs in this batch, which this one repeats and extends
+   */
   constructor(
     private readonly parts: SlotParts,
     private readonly access: KeyAccess,
     private readonly batch: Batch,
     private readonly ages: readonly number[],
+    private readonly drawn: number[][],
     readonly priority: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
     this.reserves = batch.kind === "reserve";
+    this.beganMs = isLong(batch) ? parts.clock.monotonicMs() : undefined;
     this.rows = new RunRows(parts, access, this);
     this.#context = this.#newContext();
   }
@@ -75,13 +102,18 @@ export class Run implements RunHooks {
     return this.rows.overlay.size > 0 || this.messages.length > 0;
   }
 
-  /** Throws KvError if the slot's storage cannot be read. */
+  /** Runs to the end; a long command, for one slice. Throws KvError if the slot's storage cannot be read. */
   execute(): this {
+    this.isFinished = this.#steps.next().done === true;
+    return this;
+  }
+
+  *#executeAll(): Steps<void> {
     /** A command that is not done holds back the later ones of its connection. */
     const heldBack = new Set<number>();
     for (const [i, command] of this.batch.commands.entries()) {
       const mustWait = heldBack.has(command.connection) || this.#units > BATCH_UNITS;
-      const result = mustWait ? {} : this.#attempt(command);
+      const result = mustWait ? {} : yield* this.#attempt(command, this.drawn[i] ??= []);
       if ("result" in result) this.results.push(result);
       else {
         heldBack.add(command.connection);
@@ -89,13 +121,16 @@ export class Run implements RunHooks {
         this.results.push({ result: { $case: "notDone", notDone } });
       }
     }
-    return this;
   }
 
   spend(units: number): void {
-    if ((this.#units += units) <= this.#unitsMax) return;
-    const limit = `the limit of ${COMMAND_UNITS_MAX} units of work (about ${COMMAND_UNITS_MAX / 1000} ms)`;
-    throw new Refusal("too-large", `the command exceeds ${limit}; split it into smaller ones`);
+    this.#units += units;
+    const isOverall = this.#units - this.#commandStart > COMMAND_UNITS_MAX;
+    if (!isOverall && this.#units - this.#stepStart <= STEP_UNITS_MAX) return;
+    const max = isOverall ? COMMAND_UNITS_MAX : STEP_UNITS_MAX;
+    const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
+    const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";
+    throw new Refusal("too-large", `the command exceeds ${limit}${where}; split it into smaller ones`);
   }
 
   /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
@@ -103,9 +138,10 @@ export class Run implements RunHooks {
     const { owner, config: { msn }, clock } = this.parts;
     const group = groupOf(key);
     if (group === undefined) return key;
-    if (this.access.holder.isHot(group) && this.#command!.keys.includes(key)) return group;
     const { keys, stay } = this.#command!;
-    if (keys[0] === undefined || keys.includes(key) || groupOf(keys[0]) !== group) return key;
+    const isDeclared = (this.#declared ??= new Set(keys)).has(key);
+    if (isDeclared && this.access.holder.isHot(group)) return group;
+    if (keys[0] === undefined || isDeclared || groupOf(keys[0]) !== group) return key;
     const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
     if (this.caller.refusalOfAll(from, until) !== undefined) return key;
     const home = slotOfName(group, msn);
@@ -116,17 +152,18 @@ export class Run implements RunHooks {
   }
 
   /** Runs one command. Unless it is done, it leaves no effect. */
-  #attempt(command: Atomic): Required<CommandResult> | Partial<NotDone> {
+  *#attempt(command: Atomic, drawn: number[]): Steps<Required<CommandResult> | Partial<NotDone>> {
     const slot = command.stay ? undefined : this.#betterSlot(command);
     if (slot !== undefined) return { slot };
     const { rows, messages } = this;
     const [messageCount, isFirst] = [messages.length, this.#replyBytes === 0 && !this.hasEffects];
-    this.#command = command;
-    this.#unitsMax = this.#units + COMMAND_UNITS_MAX;
+    [this.#command, this.#declared, this.#drawn, this.#draws] = [command, undefined, drawn, 0];
+    this.#commandStart = this.#stepStart = this.#units;
     rows.next();
     let outcome: Uint8Array | Abort;
     try {
-      outcome = command.run(this.#context, () => rows.claims.keys());
+      const result = command.run(this.#context, () => rows.claims.keys());
+      outcome = isSteps(result) ? yield* this.#inSlices(result) : result;
     } catch (error) {
       // The storage has failed, which concerns the whole batch.
       if (error instanceof KvError) throw error;
@@ -143,10 +180,27 @@ export class Run implements RunHooks {
     messages.length = messageCount;
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true };
+    if (outcome === TOO_LONG) return { isLong: true };
     if (rows.misses.length > 0) return this.#missed();
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
     return overflow !== undefined && isFirst ? refused("too-large", overflow) : {};
+  }
+
+  /** Yields after each slice. */
+  *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
+    for (let sliceStart = this.#units;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      this.spend(UNITS_PER_STEP);
+      this.#stepStart = this.#units;
+      if (this.beganMs === undefined) {
+        if (this.#units - sliceStart > SHORT_UNITS_MAX) throw TOO_LONG;
+      } else if (this.#units - sliceStart >= SLICE_UNITS) {
+        sliceStart = this.#units;
+        yield;
+      }
+    }
   }
 
   /** A bug in a command costs that command, not its batch or its node. */
@@ -159,15 +213,19 @@ export class Run implements RunHooks {
 
   #missed(): Required<CommandResult> | Partial<NotDone> {
     const claims = [...this.rows.claims.values()];
+    // The keys of a group need one name per slot, however many they are.
+    const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
     const bytes = new Map<number, number>();
-    for (const { slot, name } of claims) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
+    for (const { slot, name } of names.values()) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
     bytes.delete(this.parts.owner.slot);
-    if (claims.length > RECORD_ROWS_MAX || bytes.values().some((sum) => sum > NAME_BYTES_MAX)) {
+    if (names.size > RECORD_ROWS_MAX || bytes.values().some((sum) => sum > NAME_BYTES_MAX)) {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);
     }
     for (const miss of this.rows.misses) this.misses.push(miss);
-    for (const claim of claims) this.missedClaims.push(claim);
+    if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
+    // A long run has pinned its keys already.
+    for (const claim of this.beganMs === undefined ? claims : names.values()) this.missedClaims.push(claim);
     return {};
   }
 
@@ -208,8 +266,9 @@ export class Run implements RunHooks {
       rows: this.rows,
       limits: config,
       nowMs: Math.floor(clock.wallMs()),
-      random: () => random.number(),
+      random: () => this.#drawn[this.#draws++] ??= random.number(),
       spend: (units) => this.spend(units),
+      spent: () => this.#units,
       publish: (channel, message, isSharded) => {
         if (this.isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
         if (channel.length > KEY_BYTES_MAX) {

@@ -37,6 +37,8 @@ const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
 export interface RunHooks {
   readonly caller: Caller;
   readonly priority: number;
+  /** By the monotonic clock; undefined unless the run may pause. */
+  readonly beganMs: number | undefined;
   /** The run has no effects but expiries. */
   readonly isReadOnly: boolean;
   /** It reads keys in order to write them later, so it waits for older pins as a write does. */
@@ -143,11 +145,11 @@ export class RunRows implements Rows {
       if (slot === owner.slot) this.#clocks.set(slot, reading);
       return reading;
     }
-    const readClock = () => this.access.holder.of(slot).clock(clock.monotonicMs());
+    const readClock = () => this.access.holder.of(slot).clock(clock.monotonicMs(), this.run.beganMs);
     const holds = this.#claim(space, key, false).holds;
     const reading = holds ? readClock() : undefined;
     if (reading !== undefined) return this.#clocks.set(slot, reading).get(slot)!;
-    if (holds) this.misses.push(() => readClock() !== undefined);
+    if (holds) this.misses.push(this.#clockMiss(slot));
     // Any time will do for a trial.
     return { earliestMs: clock.wallMs(), latestMs: clock.wallMs() };
   }
@@ -182,6 +184,16 @@ export class RunRows implements Rows {
 
   isUnchangedSince(space: number, key: string, position: number): boolean {
     return this.#keyRow(space, key).changedLsn <= position;
+  }
+
+  /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */
+  clockMisses(): Miss[] {
+    const others = this.#clocks.keys().filter((slot) => slot !== this.parts.owner.slot);
+    return [...others.map((slot) => this.#clockMiss(slot))];
+  }
+
+  #clockMiss(slot: number): Miss {
+    return () => this.access.holder.of(slot).clock(this.parts.clock.monotonicMs()) !== undefined;
   }
 
   /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
@@ -250,6 +262,7 @@ export class RunRows implements Rows {
     const known = this.claims.get(name);
     if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
     this.#checkRight(space, key, writes);
+    if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const slot = this.#slotOf(key);
     const claim = { key: name, slot, name: this.run.nameFor(name), writes, holds: false };

@@ -10,6 +10,7 @@ import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Subscribers } from "./batch.ts";
 import type { Pace } from "./pace.ts";
+import type { LongRuns, Turns } from "./long_runs.ts";
 import type { Ages, Pins } from "./pins.ts";
 import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -22,6 +23,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax">;
   readonly ages: Ages;
   readonly pace: Pace;
+  readonly turns: Turns;
   readonly subscribers: () => Subscribers;
   /** The number of the next exchange. It counts per process, which is the only one to own a slot in its epoch. */
   readonly nextExchange: () => number;
@@ -35,6 +37,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
 export interface SlotParts extends NodeParts {
   readonly owner: SlotOwner;
   readonly pins: Pins;
+  readonly longRuns: LongRuns;
   /** Something has changed that a waiting command or an exchange may depend on. Takes effect in a microtask. */
   readonly wake: () => void;
 }

@@ -9,6 +9,7 @@ import type { Batch, BatchWaiter } from "./batch.ts";
 import { BatchJob, type JobParts } from "./batch_job.ts";
 import { type Delegation, Grantor, isOverdue } from "./grantor.ts";
 import { Holder } from "./holder.ts";
+import { LongRuns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
 import { CONTENDED_MS_MAX, type NodeParts, STUCK_MS } from "./slot.ts";
@@ -42,7 +43,8 @@ export class SlotTransactions {
     readonly owner: SlotOwner,
     private readonly activate: (slot: SlotTransactions) => void,
   ) {
-    const parts = { ...node, owner, pins: new Pins(), wake: () => this.#wake() };
+    const longRuns = new LongRuns(node.turns, owner.slot, owner.appender.pending);
+    const parts = { ...node, owner, pins: new Pins(), longRuns, wake: () => this.#wake() };
     const access = new KeyAccess(parts, new Grantor(parts), new Holder(parts));
     this.#parts = { ...parts, access, waiters: new Waiters(parts.pins) };
     if (!this.#isIdle) this.#wake();
@@ -113,8 +115,9 @@ export class SlotTransactions {
     this.#wake();
   }
 
-  /** Whether the key's TTL may be acted on here. Its holder may have renewed it. */
+  /** Whether the key's TTL may be acted on here. Its holder may have renewed it, and a long run would begin again. */
   mayExpire(key: RowName): boolean {
+    if (this.#parts.longRuns.use(key, this.owner.slot)) return false;
     const { grantor } = this.#parts.access;
     const delegation = grantor.delegationOf(key);
     if (delegation !== undefined) grantor.recall(delegation, Infinity, EXPIRY_RECALL_MS);
@@ -183,6 +186,7 @@ export class SlotTransactions {
   /** The log has lost its records from `fromLsn` on. */
   rejected(fromLsn: number): void {
     const { grantor, holder } = this.#parts.access;
+    this.#parts.longRuns.abandonAll();
     grantor.rejected(fromLsn);
     for (const holding of holder.holdings) holding.rejected(fromLsn);
     this.#wake();

@@ -9,6 +9,7 @@ import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts"
 import { asKvError } from "../rpc/errors.ts";
 import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
+import { Turns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { Pace } from "./pace.ts";
 import { delegation, Peers } from "./peers.ts";
@@ -62,6 +63,7 @@ export class Transactions {
       ...parts,
       ages,
       pace: new Pace(),
+      turns: new Turns(parts.clock),
       subscribers: () => this.subscribers,
       nextExchange: () => ++this.#exchanges,
       send: (from, to, body) => this.#peers.send({ from, to, body }),

@@ -1,6 +1,7 @@
 /** A Redis command: a function, and a row of the command table. Routing, `COMMAND` and the manual derive from the row. */
 
 import { Abort, type Context } from "../context.ts";
+import type { Steps } from "../steps.ts";
 import type { Protocol, Reply } from "./reply.ts";
 
 /** A command's name and arguments, as binary strings. */
@@ -11,7 +12,7 @@ export interface Session extends Context {
   /** `SELECT` changes it, within a MULTI or a script. */
   db: number;
   protocol: Protocol;
-  /** Runs another command, as MULTI and scripts do. An error becomes its reply, and a command that would block times out. */
+  /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */
   call(args: Args): Reply;
   /** The row of a command, by its name in any case. */
   commandNamed(name: string): RedisCommand | undefined;
@@ -49,8 +50,8 @@ export interface CommandSpec {
 }
 
 export interface RedisCommand extends CommandSpec {
-  /** The arity has been checked. Throws `CommandError` for an error reply. */
-  readonly run: (session: Session, args: Args) => Reply | Blocked;
+  /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
+  readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
 }
 
 /** The result of a blocking command that has found nothing. The front end tries it again when one of the keys changes. */

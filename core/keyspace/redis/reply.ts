@@ -1,6 +1,8 @@
 /** The replies of Redis commands as values, and their encoding in RESP2 and RESP3. */
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { type Context, Refusal, REPLY_BYTES_MAX } from "../context.ts";
+import type { Steps } from "../steps.ts";
 
 export type Protocol = 2 | 3;
 
@@ -15,6 +17,9 @@ export type Tagged =
   /** In RESP2 arrays. The items of a map are keys and values in turn. */
   | { readonly type: "map" | "set" | "push"; readonly items: readonly Reply[] }
   | { readonly type: "null-array" };
+
+/** One step of encoding ends after so many items or bytes. */
+const [PART_ITEMS, PART_BYTES] = [1024, 64 << 10];
 
 export const OK: Reply = { type: "status", text: "OK" };
 export const NULL_ARRAY: Reply = { type: "null-array" };
@@ -33,6 +38,36 @@ export function encodeReply(reply: Reply, protocol: Protocol): Uint8Array {
   return bytesFromBinary(textOf(reply, protocol));
 }
 
+/** Likewise, for a reply of any size. It is refused as soon as it exceeds `bytesMax`. */
+export function* encodeInSteps(
+  reply: Reply,
+  protocol: Protocol,
+  context: Pick<Context, "spend">,
+  bytesMax: number,
+): Steps<Uint8Array> {
+  if (itemsOf(reply) === undefined) return encodeReply(reply, protocol);
+  const [parts, open]: [Uint8Array[], Iterator<Reply>[]] = [[], [[reply].values()]];
+  let [text, count, bytes] = ["", 0, 0];
+  while (open.length > 0) {
+    const next = open.at(-1)!.next();
+    const items = next.done ? void open.pop() : itemsOf(next.value);
+    if (items !== undefined) open.push(items.values());
+    if (!next.done) text += items === undefined ? textOf(next.value, protocol) : headOf(next.value, protocol);
+    if (++count < PART_ITEMS && text.length < PART_BYTES) continue;
+    if ((bytes += text.length) > bytesMax) {
+      throw new Refusal("too-large", `the reply exceeds the limit of ${REPLY_BYTES_MAX} bytes`);
+    }
+    context.spend((count >> 3) + (text.length >> 9));
+    parts.push(bytesFromBinary(text));
+    [text, count] = ["", 0];
+    yield;
+  }
+  if (parts.length === 0) return bytesFromBinary(text);
+  const whole = new Uint8Array(bytes + text.length);
+  [...parts, bytesFromBinary(text)].reduce((at, part) => (whole.set(part, at), at + part.length), 0);
+  return whole;
+}
+
 function textOf(reply: Reply, protocol: Protocol): string {
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply === "number" || typeof reply === "bigint") return `:${reply}\r\n`;
@@ -41,7 +76,7 @@ function textOf(reply: Reply, protocol: Protocol): string {
   }
   if (reply === null) return protocol === 3 ? "_\r\n" : "$-1\r\n";
   if (reply instanceof Uint8Array) return textOf(readBinary(reply), protocol);
-  if (!("type" in reply)) return aggregate("*", reply.length, reply, protocol);
+  if (!("type" in reply)) return aggregate(reply, reply, protocol);
   switch (reply.type) {
     case "status":
     case "error":
@@ -58,18 +93,28 @@ function textOf(reply: Reply, protocol: Protocol): string {
         : `=${reply.text.length + 4}\r\n${reply.format}:${reply.text}\r\n`;
     case "null-array":
       return protocol === 3 ? "_\r\n" : "*-1\r\n";
-    default: {
-      const { type, items } = reply;
-      if (protocol === 2) return aggregate("*", items.length, items, 2);
-      return aggregate(MARKS[type], type === "map" ? items.length / 2 : items.length, items, 3);
-    }
+    default:
+      return aggregate(reply, reply.items, protocol);
   }
 }
 
 const MARKS = { map: "%", set: "~", push: ">" } as const;
 
-function aggregate(mark: string, count: number, items: readonly Reply[], protocol: Protocol): string {
-  let text = `${mark}${count}\r\n`;
+function aggregate(reply: Reply, items: readonly Reply[], protocol: Protocol): string {
+  let text = headOf(reply, protocol);
   for (const item of items) text += textOf(item, protocol);
   return text;
+}
+
+/** Undefined unless the reply is an aggregate. */
+function itemsOf(reply: Reply): readonly Reply[] | undefined {
+  if (typeof reply !== "object" || reply === null) return undefined;
+  return Array.isArray(reply) ? reply : "items" in reply ? reply.items : undefined;
+}
+
+/** The first line of an aggregate. */
+function headOf(reply: Reply, protocol: Protocol): string {
+  if (protocol === 2 || Array.isArray(reply)) return `*${itemsOf(reply)!.length}\r\n`;
+  const { type, items } = reply as Extract<Tagged, { items: unknown }>;
+  return `${MARKS[type]}${type === "map" ? items.length / 2 : items.length}\r\n`;
 }

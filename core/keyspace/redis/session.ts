@@ -1,9 +1,10 @@
 /** Runs what a front end sends as one atomic unit: a Redis command, a script, or a whole MULTI. */
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import type { Context } from "../context.ts";
+import { type Context, REPLY_BYTES_MAX } from "../context.ts";
+import { finished, isSteps, type Steps } from "../steps.ts";
 import { type Args, Blocked, hasArity, type Session } from "./command.ts";
-import { CommandError, encodeReply, type Protocol, type Reply } from "./reply.ts";
+import { CommandError, encodeInSteps, type Protocol, type Reply } from "./reply.ts";
 import { REDIS_COMMANDS } from "./table.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
@@ -28,8 +29,12 @@ export function openSession(
   return session;
 }
 
-/** Runs one command. An error of the command becomes its reply. */
+/** Runs one command without a pause. An error of the command becomes its reply. */
 export function dispatch(session: Session, args: Args): Reply | Blocked {
+  return finished(begin(session, args));
+}
+
+function begin(session: Session, args: Args): Reply | Blocked | Steps<Reply | Blocked> {
   const command = session.commandNamed(args[0] ?? "");
   if (command === undefined) return { type: "error", text: "ERR unknown command" };
   if (!hasArity(command, args)) {
@@ -37,15 +42,28 @@ export function dispatch(session: Session, args: Args): Reply | Blocked {
   }
   session.spend(1 + (args.length >> 2));
   try {
-    return command.run(session, args);
+    const result = command.run(session, args);
+    return isSteps(result) ? withErrorReply(result) : result;
   } catch (error) {
-    if (error instanceof CommandError) return { type: "error", text: error.message };
-    throw error;
+    return errorReply(error);
   }
 }
 
+function* withErrorReply(steps: Steps<Reply | Blocked>): Steps<Reply | Blocked> {
+  try {
+    return yield* steps;
+  } catch (error) {
+    return errorReply(error);
+  }
+}
+
+function errorReply(error: unknown): Reply {
+  if (error instanceof CommandError) return { type: "error", text: error.message };
+  throw error;
+}
+
 /** Runs the unit's calls, unless a watched key has changed. */
-export function runUnit(context: Context, unit: RedisUnit, calls: readonly Args[]): Completion {
+export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args[]): Steps<Completion> {
   const { rows } = context;
   const protocol = unit.protocol === 3 ? 3 : 2;
   const session = openSession(context, unit.db, protocol, unit.scripts.map((text) => readBinary(text)));
@@ -55,8 +73,12 @@ export function runUnit(context: Context, unit: RedisUnit, calls: readonly Args[
     rows.isUnchangedSince(db, readBinary(key), position)
   );
   if (unchanged.includes(false)) return { ...completion, aborted: true };
+  let replyBytes = 0;
   for (const args of calls) {
-    const reply = unit.multi ? session.call(args) : dispatch(session, args);
+    if (completion.replies.length > 0) yield;
+    const begun = begin(session, args);
+    const result = isSteps(begun) ? yield* begun : begun;
+    const reply = unit.multi && result instanceof Blocked ? result.nestedReply : result;
     if (reply instanceof Blocked) {
       const keys = reply.keys.map((key) => (
         { db: session.db, key: bytesFromBinary(key), position: rows.position(session.db, key) }
@@ -67,7 +89,10 @@ export function runUnit(context: Context, unit: RedisUnit, calls: readonly Args[
         retry: (reply.retry ?? []).map(bytesFromBinary),
       };
     }
-    completion.replies.push(encodeReply(reply instanceof Blocked ? reply.timeoutReply : reply, protocol));
+    const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
+    const encoded = yield* encodeInSteps(sent, protocol, context, REPLY_BYTES_MAX - replyBytes);
+    completion.replies.push(encoded);
+    replyBytes += encoded.length;
   }
   return completion;
 }

@@ -10,12 +10,12 @@ const RESULT_MAX = 2 ** 31 - 1;
 export class Random {
   #source: (() => number) | undefined;
   /** 48 bits. Undefined until the run first needs it. */
-  #state: bigint | undefined;
+  state: bigint | undefined;
 
-  /** Begins a run. `source` seeds the generator, unless the script does. */
-  reset(source: (() => number) | undefined): void {
+  /** Begins a run, or goes on with a paused one. `source` seeds the generator, unless the script does. */
+  reset(source: (() => number) | undefined, state: bigint | undefined): void {
     this.#source = source;
-    this.#state = undefined;
+    this.state = state;
   }
 
   open(lua: Lua): void {
@@ -26,16 +26,16 @@ export class Random {
 
   #seed(lua: Lua): number {
     if (this.#source === undefined) lua.fail("math.randomseed can only be called inside a script invocation");
-    this.#state = BigInt(lua.checkInteger(1) >>> 0) << 16n | SEED_LOW_BITS;
+    this.state = BigInt(lua.checkInteger(1) >>> 0) << 16n | SEED_LOW_BITS;
     return 0;
   }
 
   #random(lua: Lua): number {
     const source = this.#source ?? lua.fail("math.random can only be called inside a script invocation");
     lua.charge(0.2);
-    this.#state ??= BigInt(Math.floor(source() * 2 ** 48));
-    this.#state = BigInt.asUintN(48, this.#state * MULTIPLIER + INCREMENT);
-    const fraction = Number(this.#state >> 17n) % RESULT_MAX / RESULT_MAX;
+    this.state ??= BigInt(Math.floor(source() * 2 ** 48));
+    this.state = BigInt.asUintN(48, this.state * MULTIPLIER + INCREMENT);
+    const fraction = Number(this.state >> 17n) % RESULT_MAX / RESULT_MAX;
     const count = lua.top;
     if (count > 2) lua.fail("wrong number of arguments");
     if (count === 0) {

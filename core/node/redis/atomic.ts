@@ -20,7 +20,7 @@ const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
 
 /** @throws KvError `invalid` */
 export function atomicOf(unit: RedisUnit): Atomic {
-  const { db, protocol, multi, watched, connection, age, stay, awaited } = unit;
+  const { db, protocol, multi, watched, connection, age, stay, awaited, isLong } = unit;
   const calls = unit.calls.map(({ args }) => args.map((arg) => readBinary(arg)));
   for (const each of [unit, ...watched]) checkDatabase(each.db);
   if (protocol !== 2 && protocol !== 3) throw new KvError("invalid", `there is no RESP version ${protocol}`);
@@ -30,13 +30,13 @@ export function atomicOf(unit: RedisUnit): Atomic {
     const found = watched.map(({ db, key }) => ({ db, key, position: rows.position(db, readBinary(key)) }));
     return KeyPositions.encode({ keys: found }).finish();
   };
-  const run: Atomic["run"] = (context, touched) => {
+  const run: Atomic["run"] = function* (context, touched) {
     const rows = awaited === undefined ? undefined : withoutOtherTypes(context.rows, calls[0] ?? [], awaited);
-    const completion = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
+    const completion = yield* runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
     if (keys.length === 1 && touched().every((key) => key === keys[0])) completion.confined = true;
     return Completion.encode(completion).finish();
   };
-  return { keys, connection, age, stay, run: multi || calls.length > 0 ? run : locate };
+  return { keys, connection, age, stay, isLong, run: multi || calls.length > 0 ? run : locate };
 }
 
 /** @throws KvError `invalid` for the spaces that no request may name */

@@ -21,6 +21,10 @@ const BATCH_BYTES = 1 << 20;
 const WINDOW = 512;
 /** A job that was not done waits at most this long. Its pins at the owner last longer. */
 const NOT_DONE_BACKOFF_MS_MAX = 20;
+/** A long job, and those behind it, get so many timeouts. */
+const LONG_TIMEOUTS = 6;
+/** So many long write jobs are in flight for one slot. */
+const LONG_WRITERS_MAX = 4;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
 
@@ -40,6 +44,8 @@ export class Line {
 class Batch {
   readonly entries: { readonly job: Job; readonly line: Line }[] = [];
   bytes = 0;
+  /** That of a long job. */
+  writer: SlotWriter | undefined;
 
   constructor(readonly link: Link, readonly slot: number, readonly writes: boolean) {}
 
@@ -64,6 +70,8 @@ class Round {
 /** For each slot one write batch is in flight, and what comes meanwhile forms the next. Read batches are not limited. */
 export class Dispatcher {
   readonly #writers: (SlotWriter | undefined)[] = [];
+  /** By slot: those of long jobs, each with a client ID of its own. */
+  readonly #longWriters = new Map<number, SlotWriter[]>();
   /** By slot: the lines that wait for the write batch in flight, in the order of their arrival. */
   readonly #stalled: (Set<Line> | undefined)[] = [];
   /** The lines that have jobs. */
@@ -99,7 +107,7 @@ export class Dispatcher {
   close(): void {
     this.#isClosed = true;
     this.#cancelSweep?.();
-    for (const writer of this.#writers) writer?.close();
+    for (const writer of this.#allWriters()) writer.close();
     for (const line of this.#active) {
       line.timer?.cancel();
       for (const job of line.jobs) {
@@ -158,6 +166,7 @@ export class Dispatcher {
     }
     const link = this.links.ready(slot, line.wake);
     if (link === undefined || slot === undefined) return undefined;
+    if (job.isLong) return this.#longBatchFor(line, job, new Batch(link, slot, job.writes), round);
     const open = job.writes ? round.writes : round.reads;
     const known = open.get(slot);
     if (known?.hasSpaceFor(job)) return known;
@@ -168,6 +177,30 @@ export class Dispatcher {
     open.set(slot, batch);
     round.batches.push(batch);
     return batch;
+  }
+
+  /** Undefined if all long writers of the slot are busy. */
+  #longBatchFor(line: Line, job: Job, batch: Batch, round: Round): Batch | undefined {
+    if (job.writes) {
+      const { slot } = batch;
+      const writers = this.#longWriters.get(slot) ?? this.#longWriters.set(slot, []).get(slot)!;
+      const isFree = (writer: SlotWriter) =>
+        !writer.isBusy && !round.batches.some((other) => other.writer === writer);
+      if (!writers.some(isFree) && writers.length < LONG_WRITERS_MAX) {
+        writers.push(new SlotWriter(slot, this.links, this.ports));
+      }
+      batch.writer = writers.find(isFree);
+      if (batch.writer === undefined) return void (this.#stalled[slot] ??= new Set()).add(line);
+    }
+    round.batches.push(batch);
+    return batch;
+  }
+
+  #allWriters(): SlotWriter[] {
+    return [
+      ...this.#writers.filter((writer) => writer !== undefined),
+      ...[...this.#longWriters.values()].flat(),
+    ];
   }
 
   #wakeAt(line: Line, atMs: number): void {
@@ -185,7 +218,7 @@ export class Dispatcher {
     const { link, slot, entries, bytes } = batch;
     const units = entries.map(({ job, line }) => job.attempt(line.id));
     if (batch.writes) {
-      const writer = this.#writers[slot] ??= new SlotWriter(slot, this.links, this.ports);
+      const writer = batch.writer ?? (this.#writers[slot] ??= new SlotWriter(slot, this.links, this.ports));
       return writer.send(link, units, bytes, (settled) => this.#settled(batch, settled));
     }
     const read = {
@@ -237,9 +270,10 @@ export class Dispatcher {
     }
   }
 
-  #notDone(job: Job, { age, slot, needsScript }: NotDone, isHeldBack: boolean, nowMs: number): void {
+  #notDone(job: Job, { age, slot, needsScript, isLong }: NotDone, isHeldBack: boolean, nowMs: number): void {
     job.age = age;
     if (slot !== undefined) this.routes.redirect(job, slot);
+    else if (isLong) this.routes.lengthen(job);
     else if (needsScript) {
       if (job.sendsScripts) {
         return job.finish(refusal(new KvError("invalid", "the script's text is not known")));
@@ -275,7 +309,7 @@ export class Dispatcher {
 
   /** The reason for a backoff may be gone with the old ring. */
   #ringChanged(): void {
-    for (const writer of this.#writers) writer?.hurry();
+    for (const writer of this.#allWriters()) writer.hurry();
     for (const line of this.#active) {
       for (const job of line.jobs) if (job.failures > 0) [job.notBeforeMs, job.failures] = [0, 0];
       this.#wake(line);
@@ -290,7 +324,9 @@ export class Dispatcher {
     }
     const overdueMs = this.ports.clock.monotonicMs() - this.links.timeoutMs;
     for (const line of this.#active) {
-      if (line.progressMs > overdueMs) continue;
+      const longOverdueMs = overdueMs - (LONG_TIMEOUTS - 1) * this.links.timeoutMs;
+      const isBusy = (job: Job) => job.isLong && job.state !== "over" && job.queuedMs > longOverdueMs;
+      if (line.progressMs > overdueMs || line.jobs.some(isBusy)) continue;
       for (const job of line.jobs) {
         if (job.queuedMs > overdueMs) break;
         if (job.state !== "over" && job.patience !== "unlimited") this.#giveUp(line, job);

@@ -63,6 +63,8 @@ export class Job {
   sendsScripts = false;
   /** Its batch was refused as a whole, perhaps because of another job. */
   goesAlone = false;
+  /** It runs in slices, and in a batch that no other job waits for. */
+  isLong = false;
   /** If the attempt in flight does nothing, there is no further one. */
   isLastAttempt = false;
   /** See `RedisUnit.awaited`. */
@@ -112,6 +114,7 @@ export class Job {
       age: this.age,
       stay: this.stay,
       awaited: this.awaited,
+      isLong: this.isLong || undefined,
     };
   }
 

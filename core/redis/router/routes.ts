@@ -32,6 +32,12 @@ export class Routes {
     else remember(this.#slots, routeOf(job), slot);
   }
 
+  /** The job has turned out long. A command on one key then runs at that key's slot, which need not fetch its pages. */
+  lengthen(job: Job): void {
+    job.isLong = job.goesAlone = true;
+    if (job.keys.length === 1 && !job.isScripted) [job.slot, job.stay] = [undefined, true];
+  }
+
   /** See order.ts. */
   isWide({ keys, isScripted, name }: Job): boolean {
     return keys.length !== 1 || isScripted && this.#isConfined.get(name) !== true;

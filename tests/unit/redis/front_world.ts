@@ -5,6 +5,7 @@ import { TestClock } from "../storage/world.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { CommandError } from "../../../core/keyspace/redis/reply.ts";
 import { runUnit } from "../../../core/keyspace/redis/session.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../../../core/platform/sockets.ts";
 import type { Accounts } from "../../../core/redis/accounts.ts";
@@ -74,7 +75,7 @@ export class TestLane implements Lane {
     const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
     message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
     const run = () =>
-      done(world.keyspace.atomically(() => runUnit(world.keyspace.context, message, unit.calls)));
+      done(world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, message, unit.calls))));
     if (world.held === undefined) run();
     else world.held.push(run);
   }

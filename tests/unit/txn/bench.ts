@@ -16,6 +16,7 @@ import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Atomic, Batch, BatchReply } from "../../../core/txn/batch.ts";
 import { Pace } from "../../../core/txn/pace.ts";
+import { Turns } from "../../../core/txn/long_runs.ts";
 import { Ages } from "../../../core/txn/pins.ts";
 import { SlotTransactions } from "../../../core/txn/slot_transactions.ts";
 import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
@@ -94,6 +95,7 @@ export class Node {
       {
         engine,
         clock,
+        turns: new Turns(clock),
         random: seeded(1),
         log: (_level, message) => void this.logged.push(message),
         ownership: { ring: undefined, clocks },

@@ -71,9 +71,11 @@ export class RedisApi {
     const { session, isReadOnly } = this.#invocation(lua, "call/pcall");
     const args = argumentsOf(lua);
     const refusal = typeof args === "string" ? args : refusalOf(session, args, isReadOnly);
+    const unitsBefore = session.spent();
     const reply: Reply = refusal === undefined
       ? session.call(args as Args)
       : { type: "error", text: refusal };
+    lua.machine.worked(session.spent() - unitsBefore);
     lua.top = 0;
     pushReply(lua, reply, session.protocol);
     const isError = typeof reply === "object" && reply !== null && "type" in reply && reply.type === "error";

@@ -7,6 +7,7 @@
  *   its first argument, so the subject is the key of the row that it needs first. Each replies with one bulk string.
  */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { int64Of, parseInteger } from "../numbers.ts";
@@ -36,7 +37,7 @@ export function functionNotFound(): CommandError {
   return new CommandError("ERR Function not found");
 }
 
-type Run = (session: Session, args: Args, isReadOnlyCommand: boolean) => Reply;
+type Run = (session: Session, args: Args, isReadOnlyCommand: boolean) => Steps<Reply>;
 
 function evaluate(
   session: Session,
@@ -44,7 +45,7 @@ function evaluate(
   isReadOnlyCommand: boolean,
   sha: string,
   text?: string,
-): Reply {
+): Steps<Reply> {
   const split = splitArguments(args);
   const runtime = runtimeFor(session);
   const { image, flags } = runtime.script(session, sha, text);
@@ -52,7 +53,7 @@ function evaluate(
   return runtime.invoke(session, { image, name: sha, isFunction: false, isReadOnly, ...split });
 }
 
-function fcall(session: Session, args: Args, isReadOnlyCommand: boolean): Reply {
+function fcall(session: Session, args: Args, isReadOnlyCommand: boolean): Steps<Reply> {
   const [sha = "", called = ""] = args[1]!.split(":");
   const split = splitArguments(args, "ERR Bad number of keys provided");
   const runtime = runtimeFor(session);

@@ -4,9 +4,11 @@ import { Engine } from "../../../lua/engine.ts";
 import { setGlobal } from "../../../lua/libraries/sandbox.ts";
 import { type Image, LuaLimitError } from "../../../lua/machine.ts";
 import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
+import type { Ending } from "../../../lua/thread.ts";
 import { LruCache } from "../../../platform/lru_cache.ts";
 import { sha1Hex } from "../../../platform/sha1.ts";
 import { type Context, Refusal } from "../../context.ts";
+import type { Steps } from "../../steps.ts";
 import { type Args, ScriptMissing, type Session } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { type FunctionInfo, RedisApi, registryField } from "./api.ts";
@@ -43,7 +45,6 @@ export interface Invocation {
 }
 
 const HASHED_BYTES_PER_UNIT = 512;
-const C_FUNCTION_LINE = -1;
 
 let loading: Promise<void> | undefined;
 let loaded: Runtime | Error | undefined;
@@ -79,8 +80,6 @@ export class Runtime {
   /** By SHA-1. */
   readonly #scripts = new LruCache<Script>(CACHE_BYTES_MAX, bytesOf);
   readonly #libraries = new LruCache<Library>(CACHE_BYTES_MAX, bytesOf);
-  /** Where the uncaught error of the current run was raised. */
-  #errorPlace: string | undefined;
 
   constructor(private readonly engine: Engine, private readonly api: RedisApi) {}
 
@@ -122,40 +121,24 @@ export class Runtime {
   }
 
   /** A script starts in RESP2, and neither its `setresp` nor its SELECT outlasts it. */
-  invoke(session: Session, invocation: Invocation): Reply {
+  *invoke(session: Session, invocation: Invocation): Steps<Reply> {
     const { db, protocol } = session;
     session.protocol = 2;
-    this.api.activity = { session, isReadOnly: invocation.isReadOnly };
-    this.#errorPlace = undefined;
+    const steps = this.engine.call(invocation.image, session, {
+      prepare: (lua) => pushCall(lua, invocation),
+      conclude: (lua, ending) => replyOf(lua, ending, session, invocation),
+    });
     try {
-      return this.#guarded(() =>
-        this.engine.run(invocation.image, session, (lua) => this.#call(lua, session, invocation))
-      );
+      for (;; yield) {
+        this.api.activity = { session, isReadOnly: invocation.isReadOnly };
+        const step = this.#guarded(() => steps.next());
+        if (step.done) return step.value;
+      }
     } finally {
       session.db = db;
       session.protocol = protocol;
     }
   }
-
-  #call(lua: Lua, session: Session, { name, isFunction, keys, args }: Invocation): Reply {
-    if (isFunction) lua.getField(REGISTRY, registryField(name));
-    lua.pushFunction(this.#noteErrorPlace);
-    lua.insert(1);
-    pushArray(lua, keys, 2);
-    if (!isFunction) setGlobal(lua, "KEYS");
-    pushArray(lua, args, 2);
-    if (!isFunction) setGlobal(lua, "ARGV");
-    if (lua.tryCall(isFunction ? 2 : 0, 1)) return popReply(lua, session.protocol);
-    const place = this.#errorPlace === undefined ? "" : ` script: ${name}, on ${this.#errorPlace}.`;
-    return { type: "error", text: trimLineEnds(errorText(lua) + place) };
-  }
-
-  readonly #noteErrorPlace = (lua: Lua): number => {
-    const raiser = lua.frame(1);
-    const frame = raiser?.line === C_FUNCTION_LINE ? lua.frame(2) : raiser;
-    this.#errorPlace = frame && `${frame.source}:${frame.line}`;
-    return 1;
-  };
 
   /** It has no `random`, so a library's top level leaves the same state on every node. */
   #extend({ spend }: Context, body: (lua: Lua) => void): Image {
@@ -171,6 +154,21 @@ export class Runtime {
       this.api.activity = undefined;
     }
   }
+}
+
+function pushCall(lua: Lua, { name, isFunction, keys, args }: Invocation): number {
+  if (isFunction) lua.getField(REGISTRY, registryField(name));
+  pushArray(lua, keys, 2);
+  if (!isFunction) setGlobal(lua, "KEYS");
+  pushArray(lua, args, 2);
+  if (!isFunction) setGlobal(lua, "ARGV");
+  return isFunction ? 2 : 0;
+}
+
+function replyOf(lua: Lua, { isOk, place }: Ending, session: Session, { name }: Invocation): Reply {
+  if (isOk) return popReply(lua, session.protocol);
+  const where = place === undefined ? "" : ` script: ${name}, on ${place}.`;
+  return { type: "error", text: trimLineEnds(errorText(lua) + where) };
 }
 
 function bytesOf(compiled: Script | Library): number {

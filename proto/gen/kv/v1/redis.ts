@@ -132,7 +132,11 @@ export interface RedisUnit {
   /** Run it at this slot, even if another one would be faster. */
   stay: boolean;
   /** The client is blocked on these keys. Those that have another type by now count as absent. */
-  awaited?: BlockedOn | undefined;
+  awaited?:
+    | BlockedOn
+    | undefined;
+  /** If it is alone in its batch, it may run in slices for seconds. */
+  isLong?: boolean | undefined;
 }
 
 export interface RedisCall {
@@ -800,6 +804,7 @@ function createBaseRedisUnit(): RedisUnit {
     age: 0,
     stay: false,
     awaited: undefined,
+    isLong: undefined,
   };
 }
 
@@ -834,6 +839,9 @@ export const RedisUnit = {
     }
     if (message.awaited !== undefined) {
       BlockedOn.encode(message.awaited, writer.uint32(82).fork()).ldelim();
+    }
+    if (message.isLong !== undefined) {
+      writer.uint32(88).bool(message.isLong);
     }
     return writer;
   },
@@ -917,6 +925,13 @@ export const RedisUnit = {
           }
 
           message.awaited = BlockedOn.decode(reader, reader.uint32(), message.awaited);
+          continue;
+        case 11:
+          if (tag !== 88) {
+            break;
+          }
+
+          message.isLong = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -149,6 +149,8 @@ export interface NotDone {
     | undefined;
   /** Send the texts of its scripts. */
   needsScript: boolean;
+  /** It takes too long to share a batch. Send it alone, with `is_long`. */
+  isLong?: boolean | undefined;
 }
 
 function createBaseDelivered(): Delivered {
@@ -1055,7 +1057,7 @@ export const CommandResult = {
 };
 
 function createBaseNotDone(): NotDone {
-  return { age: 0, slot: undefined, needsScript: false };
+  return { age: 0, slot: undefined, needsScript: false, isLong: undefined };
 }
 
 export const NotDone = {
@@ -1068,6 +1070,9 @@ export const NotDone = {
     }
     if (message.needsScript !== false) {
       writer.uint32(24).bool(message.needsScript);
+    }
+    if (message.isLong !== undefined) {
+      writer.uint32(32).bool(message.isLong);
     }
     return writer;
   },
@@ -1099,6 +1104,13 @@ export const NotDone = {
           }
 
           message.needsScript = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.isLong = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,28 @@
+/** Work that may be paused. A command with a long loop is a generator, and yields wherever it may be paused. */
+
+/** A yield is cheap. Whoever runs the steps decides at which ones the event loop turns, and may drop them at any. */
+export type Steps<T> = Generator<void, T, void>;
+
+/** Tells steps from a plain result, which has no member `next`. */
+export function isSteps<T>(result: T | Steps<T>): result is Steps<T> {
+  return typeof result === "object" && result !== null && "next" in result;
+}
+
+/** The result, without a pause. */
+export function finished<T>(result: T | Steps<T>): T {
+  if (!isSteps(result)) return result;
+  for (;;) {
+    const step = result.next();
+    if (step.done) return step.value;
+  }
+}
+
+/** The items as an array, one per step. */
+export function* collected<T>(items: Iterable<T>): Steps<T[]> {
+  const all: T[] = [];
+  for (const item of items) {
+    all.push(item);
+    yield;
+  }
+  return all;
+}

@@ -1,0 +1,80 @@
+/** The coroutine in which a script runs, so that the engine can pause it between two instructions of Lua's VM. */
+
+import { GLOBALS, type Lua } from "./state.ts";
+
+const Status = { Ok: 0, Yield: 1 } as const;
+const COUNT_MASK = 8;
+/** Offsets in a `lua_State`, of two 16-bit counters. The C API has no way to ask whether a coroutine can yield. */
+const State = { CCalls: 52, BaseCCalls: 54 } as const;
+
+/** How a script has ended. Its result, or else its error, is on the top of the stack. */
+export interface Ending {
+  readonly isOk: boolean;
+  /** The chunk name and line where the error was raised. */
+  readonly place?: string | undefined;
+}
+
+/** Lua 5.1 cannot yield across `pcall`, a metamethod or a C function, so a pause waits until those have returned. */
+export class ScriptThread {
+  /** The coroutine's `lua_State` while it runs; otherwise 0. */
+  #running = 0;
+  readonly #hook: number;
+
+  constructor(private readonly lua: Lua) {
+    this.#hook = lua.machine.addHook((L) => this.#pauseIfPossible(L));
+  }
+
+  /** Scripts see themselves as the main thread. */
+  open(lua: Lua): void {
+    lua.getField(GLOBALS, "coroutine");
+    lua.wrap("running", (lua, original) => lua.L === this.#running ? (lua.pushNil(), 1) : original());
+    lua.wrap("yield", (lua, original) => {
+      if (lua.L !== this.#running) return original();
+      lua.pushString("attempt to yield across metamethod/C-call boundary");
+      return lua.raise();
+    });
+    lua.pop();
+  }
+
+  /** Replaces a function and its arguments by a coroutine that will call it. */
+  create(args: number): void {
+    const { lua } = this, { c } = lua.machine;
+    const thread = c.lua_newthread(lua.L);
+    lua.insert(-args - 2);
+    c.lua_xmove(lua.L, thread, args + 1);
+  }
+
+  /** Runs the coroutine on the top. Returns undefined if it has paused, which it does once the machine is due. */
+  resume(args: number): Ending | undefined {
+    const { lua } = this, { machine } = lua, { c } = machine;
+    const thread = this.#running = c.lua_tothread(lua.L, -1);
+    machine.onDue = () => c.lua_sethook(thread, this.#hook, COUNT_MASK, 1);
+    let status: number;
+    try {
+      status = c.lua_resume(thread, args);
+    } finally {
+      machine.onDue = undefined;
+      this.#running = 0;
+    }
+    if (status === Status.Yield) return undefined;
+    const place = status === Status.Ok ? undefined : this.#errorPlace(thread);
+    if (status === Status.Ok) c.lua_settop(thread, 1);
+    c.lua_xmove(thread, lua.L, 1);
+    return { isOk: status === Status.Ok, place };
+  }
+
+  #pauseIfPossible(L: number): void {
+    const { c, bytes } = this.lua.machine;
+    c.lua_sethook(L, 0, 0, 0);
+    const canYield = bytes.readUInt16LE(L + State.CCalls) <= bytes.readUInt16LE(L + State.BaseCCalls);
+    // A coroutine of the script inherits the hook.
+    if (L === this.#running && canYield) c.lua_yield(L, 0);
+  }
+
+  /** A coroutine that has failed keeps its call stack. */
+  #errorPlace(thread: number): string | undefined {
+    const raiser = this.lua.frame(thread, 0);
+    const frame = raiser?.line === -1 ? this.lua.frame(thread, 1) : raiser;
+    return frame && `${frame.source}:${frame.line}`;
+  }
+}

@@ -1,0 +1,50 @@
+/** One run of a long command, slice by slice. It pins each key before the event loop turns. */
+
+import type { LongRun } from "./long_runs.ts";
+import type { Pinner } from "./pins.ts";
+import type { Run } from "./run.ts";
+import type { SlotParts } from "./slot.ts";
+
+/** It must be closed. Until then it notices every change of a key that it has used. */
+export class SlicedRun {
+  readonly #state: LongRun;
+  #run: Run | undefined;
+  /** Over the run's claims, of which so many are pinned. */
+  #claims: ReturnType<Run["rows"]["claims"]["values"]> | undefined;
+  #pinned = 0;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly pinner: Pinner,
+    private readonly newRun: () => Run,
+  ) {
+    this.#state = parts.longRuns.begin(parts.wake);
+  }
+
+  get hasTurn(): boolean {
+    return this.#state.hasTurn;
+  }
+
+  get isAbandoned(): boolean {
+    return this.#state.isAbandoned;
+  }
+
+  /** Runs one slice. Returns the run if it has finished; it is then valid in this turn. */
+  advance(): Run | undefined {
+    const run = this.#run ??= this.newRun();
+    if (!run.isFinished) run.execute();
+    const { claims } = run.rows;
+    this.#claims ??= claims.values();
+    for (; this.#pinned < claims.size; this.#pinned++) {
+      const { key, slot } = this.#claims.next().value!;
+      this.parts.pins.add(this.pinner, key, slot);
+      this.#state.use(key, slot);
+    }
+    this.parts.turns.request(this.#state);
+    return run.isFinished ? run : undefined;
+  }
+
+  close(): void {
+    this.parts.longRuns.end(this.#state);
+  }
+}
