@@ -58,7 +58,7 @@ export interface Context {
   readonly limits: { readonly keyBytesMax: number; readonly valueBytesMax: number };
   /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
   readonly nowMs: number;
-  /** Uniform in [0, 1). The sequence repeats when the command is run again, so that it misses the same pages. */
+  /** Uniform in [0, 1). A run repeats the numbers of the trial before it, so that it needs the same pages. */
   random(): number;
   /**
    * Accounts for work, in units of about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages

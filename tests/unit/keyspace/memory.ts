@@ -50,6 +50,7 @@ export class MemoryKeyspace {
       spend: (units) => {
         if ((this.spent += units) > this.budget) throw new Refusal("too-large", "the command takes too long");
       },
+      spent: () => this.spent,
       publish: (channel, message) => (this.#push(this.messages, [channel, message]), 0),
       notify: (kind, event, db, key) => this.#push(this.notifications, `${kind} ${event} ${db} ${key}`),
       retryAfter: (ready) => {
