@@ -28,3 +28,10 @@ export function unknownSubcommand([command = "", subcommand = ""]: readonly stri
     `ERR unknown subcommand '${subcommand.slice(0, 128)}'. Try ${command.toUpperCase()} HELP.`,
   );
 }
+
+/** For a known subcommand with arguments that it does not take. */
+export function subcommandSyntaxError([command = "", subcommand = ""]: readonly string[]): CommandError {
+  return new CommandError(
+    `ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try ${command.toUpperCase()} HELP.`,
+  );
+}

@@ -19,6 +19,7 @@ import { COUNTER_COMMANDS } from "./strings/counters.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { LCS_COMMANDS } from "./strings/lcs.ts";
 import { SORT_COMMANDS } from "./sort.ts";
+import { STREAM_COMMANDS } from "./streams/commands.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 import { GEO_POSITION_COMMANDS } from "./geo/positions.ts";
 import { GEO_SEARCH_COMMANDS } from "./geo/search.ts";
@@ -38,6 +39,7 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
   EXPIRY_COMMANDS,
   LIST_END_COMMANDS,
   LIST_ELEMENT_COMMANDS,
+  STREAM_COMMANDS,
   STRING_COMMANDS,
   COUNTER_COMMANDS,
   LCS_COMMANDS,

@@ -3,15 +3,12 @@
 import { withSubcommands } from "./subcommands.ts";
 import type { Topic } from "../backend.ts";
 import type { SessionCommand } from "../session.ts";
-import { CommandError } from "../../keyspace/redis/reply.ts";
+import { subcommandSyntaxError } from "../../keyspace/redis/errors.ts";
 
 function channels(topic: Topic): SessionCommand["run"] {
-  return async ({ account }, [, subcommand, pattern, ...rest]) => {
-    if (rest.length > 0) {
-      throw new CommandError(
-        `ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try PUBSUB HELP.`,
-      );
-    }
+  return async ({ account }, args) => {
+    if (args.length > 3) throw subcommandSyntaxError(args);
+    const pattern = args[2];
     return [...(await account.backend.census(topic, { pattern })).keys()];
   };
 }

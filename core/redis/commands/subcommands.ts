@@ -1,44 +1,11 @@
-/** Builds the row of a command that consists of subcommands, such as CLIENT; and what the families share. */
+/** What the families of the front end's commands share. */
 
-import type { ClientSession, SessionCommand } from "../session.ts";
-import { type Args, type CommandSpec, hasArity } from "../../keyspace/redis/command.ts";
-import { unknownSubcommand, wrongArity } from "../../keyspace/redis/errors.ts";
+import type { ClientSession, Outcome } from "../session.ts";
 import { CommandError, type Reply } from "../../keyspace/redis/reply.ts";
+import * as subcommands from "../../keyspace/redis/subcommands.ts";
 
-/** One subcommand. */
-export interface Subcommand {
-  /** Counts the command's name, too. */
-  readonly arity: number;
-  /** Its arguments, for HELP. */
-  readonly usage?: string;
-  readonly run: SessionCommand["run"];
-}
-
-/** The row. It adds HELP. The key `""` is the command without a subcommand. */
-export function withSubcommands(
-  spec: CommandSpec,
-  own: Readonly<Record<string, Subcommand>>,
-): SessionCommand {
-  const title = spec.name.toUpperCase();
-  const help = (): Reply =>
-    [
-      `${title} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,
-      ...[...all].map(([name, { usage = "" }]) => `${name.toUpperCase()} ${usage}`.trim()).filter(Boolean),
-    ].map((text) => ({ type: "status", text }));
-  const all = new Map<string, Subcommand>([...Object.entries(own), ["help", { arity: 2, run: help }]]);
-  const nameIn = (args: Args) => args[1]?.toLowerCase() ?? "";
-  return {
-    ...spec,
-    refusal(args) {
-      const found = args[1] === "" ? undefined : all.get(nameIn(args));
-      if (found === undefined) return unknownSubcommand(args).message;
-      return hasArity({ ...spec, arity: found.arity }, args)
-        ? undefined
-        : wrongArity(`${spec.name}|${nameIn(args)}`).message;
-    },
-    run: (session, args) => all.get(nameIn(args))!.run(session, args),
-  };
-}
+/** The row of a command of the front end that consists of subcommands, such as CLIENT. */
+export const withSubcommands = subcommands.withSubcommands<ClientSession, Outcome>;
 
 /** For `SessionCommand.isPipelined`. */
 export const always = (): boolean => true;

@@ -1,0 +1,153 @@
+/** The commands that add, delete and list the entries of a stream. */
+
+import { checkElementBytes } from "../collection.ts";
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { noSuchKey, syntaxError, wrongArity } from "../errors.ts";
+import { parseInt64, parseInteger } from "../numbers.ts";
+import { CommandError, NULL_ARRAY, OK, type Reply } from "../reply.ts";
+import {
+  formatId,
+  type Id,
+  ID_MAX,
+  ID_MIN,
+  idAfter,
+  idFrom,
+  parseEnd,
+  parseId,
+  parseStart,
+  partsOf,
+} from "./ids.ts";
+import { entryReply, Stream } from "./stream.ts";
+import { Trim } from "./trim.ts";
+import { encodeWords } from "./words.ts";
+
+/** The ID that XADD is to use: the lowest one, and the highest if the sequence number is left to it. */
+type Wanted = readonly [lowest: Id, highest: Id];
+
+function parseWanted(text: string, nowMs: number): Wanted {
+  if (text === "*") return [idFrom(BigInt(Math.floor(nowMs)), 0n), ID_MAX];
+  if (!/^[^-]*-\*$/.test(text)) {
+    const id = parseId(text);
+    return [id, id];
+  }
+  const [ms] = partsOf(parseId(text.slice(0, -2)));
+  return [idFrom(ms, 0n), parseEnd(String(ms))];
+}
+
+function nextId({ lastId }: Stream, [lowest, highest]: Wanted): Id {
+  const next = idAfter(lastId);
+  if (next === undefined) {
+    throw new CommandError("ERR The stream has exhausted the last possible ID, unable to add more items");
+  }
+  if (next > highest) {
+    throw new CommandError(
+      "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+    );
+  }
+  return next > lowest ? next : lowest;
+}
+
+function xadd(session: Session, args: Args): Reply {
+  const trim = new Trim();
+  let [at, mayCreate] = [2, true];
+  while (at < args.length) {
+    const words = trim.parse(args, at);
+    if (words === 0 && args[at]!.toLowerCase() !== "nomkstream") break;
+    mayCreate &&= words > 0;
+    at += words || 1;
+  }
+  const wanted = parseWanted(args[at] ?? "*", session.nowMs);
+  trim.check(false);
+  const fields = args.slice(at + 1);
+  if (fields.length === 0 || fields.length % 2 !== 0) throw wrongArity("xadd");
+  if (wanted[1] === ID_MIN) throw new CommandError("ERR The ID specified in XADD must be greater than 0-0");
+  const stream = new Stream(session, args[1]!);
+  if (!stream.exists && !mayCreate) return null;
+  checkElementBytes(session, fields.reduce((bytes, word) => bytes + word.length, 0));
+  const id = stream.lastId = nextId(stream, wanted);
+  stream.entries.insertAt(stream.length, [{ key: id, value: encodeWords(fields) }]);
+  stream.added++;
+  stream.save(...trim.apply(stream) > 0 ? ["xadd", "xtrim"] : ["xadd"]);
+  return formatId(id);
+}
+
+function xtrim(session: Session, args: Args): Reply {
+  const trim = new Trim();
+  for (let at = 2; at < args.length;) {
+    const words = trim.parse(args, at);
+    if (words === 0) throw syntaxError();
+    at += words;
+  }
+  trim.check(true);
+  const stream = new Stream(session, args[1]!);
+  const deleted = trim.apply(stream);
+  if (deleted > 0) stream.save("xtrim");
+  return deleted;
+}
+
+function xdel(session: Session, args: Args): Reply {
+  const stream = new Stream(session, args[1]!);
+  if (!stream.exists) return 0;
+  let deleted = 0;
+  for (const id of args.slice(2).map((text) => parseId(text))) {
+    if (stream.entries.delete(id) === undefined) continue;
+    deleted++;
+    if (id > stream.maxDeletedId) stream.maxDeletedId = id;
+  }
+  if (deleted > 0) stream.save("xdel");
+  return deleted;
+}
+
+function range(isReverse: boolean): RedisCommand["run"] {
+  return (session, args) => {
+    const [start, end] = [parseStart(args[isReverse ? 3 : 2]!), parseEnd(args[isReverse ? 2 : 3]!)];
+    let count = Infinity;
+    for (let at = 4; at < args.length; at += 2) {
+      if (args[at]!.toLowerCase() !== "count" || at + 1 === args.length) throw syntaxError();
+      count = parseInteger(args[at + 1]!);
+    }
+    const stream = new Stream(session, args[1]!);
+    if (!stream.exists) return [];
+    return count <= 0 ? NULL_ARRAY : Array.from(stream.range(start, end, count, isReverse), entryReply);
+  };
+}
+
+function xsetid(session: Session, args: Args): Reply {
+  const id = parseId(args[2]!);
+  const tooSmall = (what: string, than: string) =>
+    new CommandError(`ERR The ${what} specified in XSETID is smaller than the ${than}`);
+  let [added, maxDeletedId]: [bigint | undefined, Id] = [undefined, ID_MIN];
+  for (let at = 3; at < args.length; at += 2) {
+    const [option, value] = [args[at]!.toLowerCase(), args[at + 1]];
+    if (option === "entriesadded" && value !== undefined) {
+      added = parseInt64(value);
+      if (added < 0n) throw new CommandError("ERR entries_added must be positive");
+    } else if (option === "maxdeletedid" && value !== undefined) {
+      maxDeletedId = parseId(value);
+      if (id < maxDeletedId) throw tooSmall("ID", "provided max_deleted_entry_id");
+    } else throw syntaxError();
+  }
+  const stream = new Stream(session, args[1]!);
+  if (!stream.exists) throw noSuchKey();
+  if (stream.rankAfter(id) < stream.length) throw tooSmall("ID", "target stream top item");
+  if (added !== undefined && added < stream.length) throw tooSmall("entries_added", "target stream length");
+  stream.lastId = id;
+  stream.added = added ?? stream.added;
+  if (maxDeletedId !== ID_MIN) stream.maxDeletedId = maxDeletedId;
+  stream.save("xsetid");
+  return OK;
+}
+
+const xlen = (session: Session, args: Args): Reply => new Stream(session, args[1]!).length;
+
+const spec = { keys: [1, 1, 1], group: "stream" } as const;
+
+export const STREAM_ENTRY_COMMANDS: readonly RedisCommand[] = [
+  { ...spec, name: "xadd", arity: -5, flags: ["write", "denyoom", "fast"], run: xadd },
+  { ...spec, name: "xtrim", arity: -4, flags: ["write"], run: xtrim },
+  { ...spec, name: "xdel", arity: -3, flags: ["write", "fast"], run: xdel },
+  { ...spec, name: "xsetid", arity: -3, flags: ["write", "denyoom", "fast"], run: xsetid },
+  { ...spec, name: "xlen", arity: 2, flags: ["readonly", "fast"], run: xlen },
+  { ...spec, name: "xrange", arity: -4, flags: ["readonly"], run: range(false) },
+  { ...spec, name: "xrevrange", arity: -4, flags: ["readonly"], run: range(true) },
+];

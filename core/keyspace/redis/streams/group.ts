@@ -1,0 +1,236 @@
+/**
+ * The consumer groups of a stream, in its index. Groups and consumers get numbers of 6 bytes that are never used twice, so
+ * all of a group is one range of the index, and every count is a difference of two ranks.
+ *
+ *     key                                        value
+ *     0, group name                              number, last delivered ID, entries read (-1: unknown), nothing
+ *     group number, "c", consumer name           number, time last seen
+ *     group number, "o", consumer number, ID     nothing: the pending entry belongs to this consumer
+ *     group number, "p", ID                      consumer number, consumer name, time of delivery, deliveries
+ */
+
+import { Refusal } from "../../context.ts";
+import { encodeUint, type Entry } from "../../tree/page.ts";
+import { CommandError } from "../reply.ts";
+import { type Id, ID_BYTES, ID_MAX, ID_MIN } from "./ids.ts";
+import type { Stream } from "./stream.ts";
+import { damaged, decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+
+const NUMBER_BYTES = 6;
+const prefixOf = (number: number) => encodeUint(number, NUMBER_BYTES);
+const GROUPS = prefixOf(0);
+
+export interface Consumer {
+  readonly number: number;
+  readonly name: string;
+}
+
+/** An entry that has been delivered and not acknowledged. The entry itself may have been deleted since. */
+export interface Pending {
+  readonly id: Id;
+  readonly consumer: Consumer;
+  readonly deliveredMs: number;
+  readonly deliveries: bigint;
+}
+
+/** Its methods change the stream's index; the caller saves the stream. */
+export class Group {
+  readonly #prefix: string;
+
+  private constructor(
+    readonly stream: Stream,
+    readonly name: string,
+    private readonly number: number,
+    /** The last ID delivered. After a change of this or `entriesRead`, call {@link store}. */
+    public lastId: Id,
+    /** How many of all entries ever added the group has passed; null if that is unknown. */
+    public entriesRead: bigint | null,
+  ) {
+    this.#prefix = prefixOf(number);
+  }
+
+  static find(stream: Stream, name: string): Group | undefined {
+    const value = stream.index.get(GROUPS + name);
+    return value === undefined ? undefined : Group.#decode(stream, name, value);
+  }
+
+  static count({ index }: Stream): number {
+    return index.rankOf(prefixOf(1));
+  }
+
+  /** In the order of their names. */
+  static all(stream: Stream): Group[] {
+    const entries = stream.index.ascending(0, Group.count(stream));
+    return Array.from(entries, ({ key, value }) => Group.#decode(stream, key.slice(GROUPS.length), value));
+  }
+
+  /** The name must be free. */
+  static create(stream: Stream, name: string, lastId: Id, entriesRead: bigint | null): void {
+    new Group(stream, name, numberFor(stream, "group", name), lastId, entriesRead).store();
+  }
+
+  static #decode(stream: Stream, name: string, value: string): Group {
+    const [number, lastId, read] = decodeWords(value);
+    const entriesRead = read === "-1" ? null : storedInteger(read);
+    return new Group(stream, name, Number(storedInteger(number)), storedId(lastId), entriesRead);
+  }
+
+  store(): void {
+    const value = encodeWords([this.number, this.lastId, this.entriesRead ?? -1, ""]);
+    this.stream.index.set(GROUPS + this.name, value);
+  }
+
+  /** O(log n), however many entries are pending. */
+  destroy(): void {
+    this.stream.index.deleteRange(...this.#ranks(this.#prefix, prefixOf(this.number + 1)));
+    this.stream.index.delete(GROUPS + this.name);
+  }
+
+  consumer(name: string): Consumer | undefined {
+    const value = this.stream.index.get(`${this.#prefix}c${name}`);
+    return value === undefined ? undefined : decodeConsumer(name, value);
+  }
+
+  get consumerCount(): number {
+    const [from, to] = this.#consumerRanks();
+    return to - from;
+  }
+
+  /** In the order of their names. */
+  consumers(): (Consumer & { readonly seenMs: number })[] {
+    const entries = this.stream.index.ascending(...this.#consumerRanks());
+    return Array.from(entries, ({ key, value }) => decodeConsumer(key.slice(NUMBER_BYTES + 1), value));
+  }
+
+  /** Notes that the consumer has been seen now. A new one is created, with its notification. */
+  meet(name: string): Consumer {
+    const { stream } = this;
+    const known = this.consumer(name);
+    const number = known?.number ?? numberFor(stream, "consumer", name);
+    stream.index.set(`${this.#prefix}c${name}`, encodeWords([number, stream.nowMs]));
+    if (known === undefined) {
+      stream.session.notify("t", "xgroup-createconsumer", stream.session.db, stream.key);
+    }
+    return { number, name };
+  }
+
+  /** Deletes its pending entries too, and returns their number. */
+  deleteConsumer(consumer: Consumer): number {
+    const { index } = this.stream;
+    const owned = this.#pendingRanks(consumer);
+    const ranks = Array.from(
+      index.ascending(...owned),
+      (entry) => index.rankOf(this.#pendingKey(idIn(entry))),
+    );
+    // Neighbors go in one step, and from the end, so that the remaining ranks stay true.
+    for (let last = ranks.length - 1, first = last; last >= 0; last = --first) {
+      while (ranks[first - 1] === ranks[first]! - 1) first--;
+      index.deleteRange(ranks[first]!, ranks[last]! + 1);
+    }
+    index.deleteRange(...owned);
+    index.delete(`${this.#prefix}c${consumer.name}`);
+    return ranks.length;
+  }
+
+  pending(id: Id): Pending | undefined {
+    const value = this.stream.index.get(this.#pendingKey(id));
+    return value === undefined ? undefined : decodePending(id, value);
+  }
+
+  /** Of one consumer, or of all. */
+  pendingCount(consumer?: Consumer): number {
+    const [from, to] = this.#pendingRanks(consumer);
+    return to - from;
+  }
+
+  /** The pending entries of one consumer, or of all, from `start` to `end`, both included. Change nothing meanwhile. */
+  *pendingRange(consumer?: Consumer, start: Id = ID_MIN, end: Id = ID_MAX): Generator<Pending, void> {
+    for (const entry of this.stream.index.ascending(...this.#pendingRanks(consumer, start, end))) {
+      const id = idIn(entry);
+      if (consumer === undefined) yield decodePending(id, entry.value);
+      else yield this.pending(id) ?? damaged("a consumer has a pending entry that its group lacks");
+    }
+  }
+
+  /** The lowest and the highest pending ID. */
+  pendingBounds(): readonly [Id, Id] | undefined {
+    const { index } = this.stream;
+    const [from, to] = this.#pendingRanks(undefined);
+    return from === to ? undefined : [idIn(index.at(from)!), idIn(index.at(to - 1)!)];
+  }
+
+  /** Adds a pending entry, or takes it from its former consumer. */
+  setPending({ id, consumer, deliveredMs, deliveries }: Pending): void {
+    const { index } = this.stream;
+    const value = encodeWords([consumer.number, consumer.name, deliveredMs, deliveries]);
+    const former = index.set(this.#pendingKey(id), value);
+    const owner = former === undefined ? undefined : decodePending(id, former).consumer;
+    if (owner?.number === consumer.number) return;
+    if (owner !== undefined) index.delete(this.#pendingKey(id, owner));
+    index.set(this.#pendingKey(id, consumer), "");
+  }
+
+  /** Returns whether the entry was pending. */
+  acknowledge(id: Id): boolean {
+    const { index } = this.stream;
+    const former = index.delete(this.#pendingKey(id));
+    if (former !== undefined) index.delete(this.#pendingKey(id, decodePending(id, former).consumer));
+    return former !== undefined;
+  }
+
+  #pendingKey(id: Id, consumer?: Consumer): string {
+    return this.#prefix + (consumer === undefined ? "p" : `o${prefixOf(consumer.number)}`) + id;
+  }
+
+  #pendingRanks(consumer: Consumer | undefined, start: Id = ID_MIN, end: Id = ID_MAX): [number, number] {
+    return this.#ranks(this.#pendingKey(start, consumer), `${this.#pendingKey(end, consumer)}\0`);
+  }
+
+  #consumerRanks(): [number, number] {
+    return this.#ranks(`${this.#prefix}c`, `${this.#prefix}d`);
+  }
+
+  #ranks(fromKey: string, beforeKey: string): [from: number, to: number] {
+    return [this.stream.index.rankOf(fromKey), this.stream.index.rankOf(beforeKey)];
+  }
+}
+
+/** The group of a command that does not tell a missing key from a missing group. */
+export function requireGroup(stream: Stream, name: string, where = ""): Group {
+  const group = Group.find(stream, name);
+  if (group !== undefined) return group;
+  throw new CommandError(`NOGROUP No such key '${stream.key}' or consumer group '${name}'${where}`);
+}
+
+/** The group of a subcommand of XGROUP or XINFO, which has found the key. */
+export function requireGroupOfKey(stream: Stream, name: string): Group {
+  const group = Group.find(stream, name);
+  if (group !== undefined) return group;
+  throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${stream.key}'`);
+}
+
+/** Names are keys of the index, and every pending entry repeats its consumer's, so they have the limit of keys. */
+function numberFor(stream: Stream, what: string, name: string): number {
+  const limit = stream.session.limits.keyBytesMax;
+  if (name.length <= limit) return ++stream.lastNumber;
+  throw new Refusal("too-large", `the ${what}'s name has ${name.length} bytes, over the limit of ${limit}`);
+}
+
+function idIn({ key }: Entry): Id {
+  return storedId(key.slice(-ID_BYTES));
+}
+
+function decodeConsumer(name: string, value: string): Consumer & { readonly seenMs: number } {
+  const [number, seenMs] = decodeWords(value);
+  return { name, number: Number(storedInteger(number)), seenMs: Number(storedInteger(seenMs)) };
+}
+
+function decodePending(id: Id, value: string): Pending {
+  const [number, name = "", deliveredMs, deliveries] = decodeWords(value);
+  return {
+    id,
+    consumer: { number: Number(storedInteger(number)), name },
+    deliveredMs: Number(storedInteger(deliveredMs)),
+    deliveries: storedInteger(deliveries),
+  };
+}

@@ -1,0 +1,92 @@
+/** The IDs of stream entries, and their spellings in arguments. */
+
+import { readBinary, writeBinary } from "../../../platform/bytes.ts";
+import { CommandError } from "../reply.ts";
+
+/** Milliseconds and a sequence number, each as 8 big-endian bytes, in a binary string. So `<` orders IDs. */
+export type Id = string;
+
+export const ID_BYTES = 16;
+export const ID_MIN: Id = "\x00".repeat(ID_BYTES);
+export const ID_MAX: Id = "\xff".repeat(ID_BYTES);
+
+const PART_MAX = 2n ** 64n - 1n;
+const TEXT_LENGTH_MAX = 127;
+/** As C's `strtoull` reads it, which Redis uses: leading blanks, a plus sign and leading zeros are fine. */
+const PART = /^[ \t-\r]*\+?(\d+)$/;
+
+const scratch = new Uint8Array(ID_BYTES);
+const view = new DataView(scratch.buffer);
+
+/** Both parts fit into 64 bits. */
+export function idFrom(ms: bigint, sequence: bigint): Id {
+  view.setBigUint64(0, ms);
+  view.setBigUint64(8, sequence);
+  return readBinary(scratch);
+}
+
+/** The inverse of {@link idFrom}. */
+export function partsOf(id: Id): [ms: bigint, sequence: bigint] {
+  writeBinary(id, scratch, 0);
+  return [view.getBigUint64(0), view.getBigUint64(8)];
+}
+
+/** As replies spell it, such as `1526919030474-55`. */
+export function formatId(id: Id): string {
+  const [ms, sequence] = partsOf(id);
+  return `${ms}-${sequence}`;
+}
+
+/** The next possible ID; undefined after the last. */
+export function idAfter(id: Id): Id | undefined {
+  if (id === ID_MAX) return undefined;
+  const [ms, sequence] = partsOf(id);
+  return sequence < PART_MAX ? idFrom(ms, sequence + 1n) : idFrom(ms + 1n, 0n);
+}
+
+function idBefore(id: Id): Id | undefined {
+  if (id === ID_MIN) return undefined;
+  const [ms, sequence] = partsOf(id);
+  return sequence > 0n ? idFrom(ms, sequence - 1n) : idFrom(ms - 1n, PART_MAX);
+}
+
+function partOf(text: string): bigint | undefined {
+  const digits = PART.exec(text)?.[1];
+  const value = digits === undefined ? undefined : BigInt(digits);
+  return value !== undefined && value <= PART_MAX ? value : undefined;
+}
+
+/** The ID that `ms-sequence` or `ms` spells; undefined for another text. */
+export function idOf(text: string, defaultSequence = 0n): Id | undefined {
+  if (text.length > TEXT_LENGTH_MAX) return undefined;
+  const dash = text.indexOf("-");
+  const ms = partOf(dash < 0 ? text : text.slice(0, dash));
+  const sequence = dash < 0 ? defaultSequence : partOf(text.slice(dash + 1));
+  return ms === undefined || sequence === undefined ? undefined : idFrom(ms, sequence);
+}
+
+/** As {@link idOf}, but throws the error reply. */
+export function parseId(text: string, defaultSequence = 0n): Id {
+  return idOf(text, defaultSequence) ?? fail("ERR Invalid stream ID specified as stream command argument");
+}
+
+/** An ID, or `-` and `+` for the lowest and the highest. */
+export function parseBound(text: string, defaultSequence = 0n): Id {
+  return text === "-" ? ID_MIN : text === "+" ? ID_MAX : parseId(text, defaultSequence);
+}
+
+/** The first ID of a range. `(` excludes the ID behind it. */
+export function parseStart(text: string): Id {
+  if (!text.startsWith("(")) return parseBound(text);
+  return idAfter(parseId(text.slice(1))) ?? fail("ERR invalid start ID for the interval");
+}
+
+/** The last ID of a range. `(` excludes the ID behind it. */
+export function parseEnd(text: string): Id {
+  if (!text.startsWith("(")) return parseBound(text, PART_MAX);
+  return idBefore(parseId(text.slice(1), PART_MAX)) ?? fail("ERR invalid end ID for the interval");
+}
+
+function fail(message: string): never {
+  throw new CommandError(message);
+}

@@ -1,0 +1,181 @@
+/** The commands on a group's pending entries: XACK, XPENDING, XCLAIM and XAUTOCLAIM. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { INT64_MAX, parseInt64, parseInteger, parseIntegerIn } from "../numbers.ts";
+import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { Allowance } from "./allowance.ts";
+import { type Consumer, Group, type Pending, requireGroup } from "./group.ts";
+import { formatId, type Id, ID_MIN, idOf, parseEnd, parseId, parseStart } from "./ids.ts";
+import { entryReply, Stream } from "./stream.ts";
+
+const AUTOCLAIM_COUNT = 100;
+/** XAUTOCLAIM looks at this many pending entries for each that it may claim. */
+const LOOKS_PER_CLAIM = 10;
+
+function xack(session: Session, args: Args): Reply {
+  const stream = new Stream(session, args[1]!);
+  const group = Group.find(stream, args[2]!);
+  if (group === undefined) return 0;
+  const { length } = args.slice(3).map((text) => parseId(text)).filter((id) => group.acknowledge(id));
+  if (length > 0) stream.save();
+  return length;
+}
+
+/** The clock of the node that delivered the entry may have been ahead. */
+function idleMs({ nowMs }: Stream, { deliveredMs }: Pending): number {
+  return Math.max(0, nowMs - deliveredMs);
+}
+
+function summary(group: Group): Reply {
+  const bounds = group.pendingBounds();
+  if (bounds === undefined) return [0, null, null, NULL_ARRAY];
+  const counts = group.consumers().map((consumer) => [consumer.name, String(group.pendingCount(consumer))]);
+  return [group.pendingCount(), ...bounds.map(formatId), counts.filter(([, count]) => count !== "0")];
+}
+
+function xpending(session: Session, args: Args): Reply {
+  const open = () => requireGroup(new Stream(session, args[1]!), args[2]!);
+  if (args.length === 3) return summary(open());
+  if (args.length < 6 || args.length > 9) throw syntaxError();
+  const hasIdle = args[3]!.toLowerCase() === "idle";
+  const idleMsMin = hasIdle ? parseInteger(args[4]!) : 0;
+  const [startText, endText, countText, name] = args.slice(hasIdle ? 5 : 3);
+  if (countText === undefined) throw syntaxError();
+  const [count, start, end] = [parseInteger(countText), parseStart(startText!), parseEnd(endText!)];
+  const group = open();
+  const consumer = name === undefined ? undefined : group.consumer(name);
+  const found: Reply[] = [];
+  if (count <= 0 || name !== undefined && consumer === undefined) return found;
+  for (const pending of group.pendingRange(consumer, start, end)) {
+    const idle = idleMs(group.stream, pending);
+    if (idle < idleMsMin) continue;
+    if (found.push([formatId(pending.id), pending.consumer.name, idle, pending.deliveries]) === count) break;
+  }
+  return found;
+}
+
+/** One XCLAIM or XAUTOCLAIM. */
+class Claim {
+  readonly claimed: Reply[] = [];
+  /** Pending entries whose entry no longer exists. They are pending no more. */
+  readonly dropped: string[] = [];
+  deliveredMs: number;
+  /** Undefined: a claim counts as a delivery, unless it returns only IDs. */
+  deliveries: bigint | undefined;
+  isForced = false;
+  isJustId = false;
+  /** It is created with its first entry. */
+  #consumer: Consumer | undefined;
+
+  constructor(
+    private readonly group: Group,
+    private readonly name: string,
+    private readonly idleMsMin: number,
+  ) {
+    this.deliveredMs = group.stream.nowMs;
+  }
+
+  get count(): number {
+    return this.claimed.length + this.dropped.length;
+  }
+
+  /** @param fields of the entry, if it exists */
+  attempt(id: Id, pending: Pending | undefined, fields: string | undefined): void {
+    const { group } = this;
+    if (fields === undefined) {
+      if (group.acknowledge(id)) this.dropped.push(formatId(id));
+      return;
+    }
+    if (pending === undefined ? !this.isForced : !this.isDue(pending)) return;
+    const deliveries = this.deliveries ?? (pending?.deliveries ?? 1n) + (this.isJustId ? 0n : 1n);
+    const consumer = this.#consumer ??= group.meet(this.name);
+    group.setPending({ id, consumer, deliveredMs: this.deliveredMs, deliveries });
+    this.claimed.push(this.isJustId ? formatId(id) : entryReply({ key: id, value: fields }));
+  }
+
+  isDue(pending: Pending): boolean {
+    return idleMs(this.group.stream, pending) >= this.idleMsMin;
+  }
+}
+
+/** Sets the options of XCLAIM. Returns the ID of `LASTID`. */
+function parseClaimOptions(claim: Claim, words: Args, nowMs: number): Id {
+  let lastId = ID_MIN;
+  for (let at = 0; at < words.length; at++) {
+    const option = words[at]!.toUpperCase();
+    const hasValue = at + 1 < words.length;
+    const integer = () => parseInt64(words[++at]!, `ERR Invalid ${option} option argument for XCLAIM`);
+    if (option === "FORCE") claim.isForced = true;
+    else if (option === "JUSTID") claim.isJustId = true;
+    else if (option === "LASTID" && hasValue) lastId = parseId(words[++at]!);
+    else if (option === "RETRYCOUNT" && hasValue) {
+      const count = integer();
+      claim.deliveries = count < 0n ? undefined : count;
+    } else if ((option === "IDLE" || option === "TIME") && hasValue) {
+      const ms = option === "IDLE" ? nowMs - Number(integer()) : Number(integer());
+      claim.deliveredMs = ms < 0 || ms > nowMs ? nowMs : ms;
+    } else throw new CommandError(`ERR Unrecognized XCLAIM option '${words[at]}'`);
+  }
+  return lastId;
+}
+
+function xclaim(session: Session, args: Args): Reply {
+  const stream = new Stream(session, args[1]!);
+  const group = requireGroup(stream, args[2]!);
+  const claim = new Claim(
+    group,
+    args[3]!,
+    parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XCLAIM"),
+  );
+  const ids: Id[] = [];
+  for (let id; (id = idOf(args[5 + ids.length] ?? "")) !== undefined;) ids.push(id);
+  const lastId = parseClaimOptions(claim, args.slice(5 + ids.length), stream.nowMs);
+  const movesOn = lastId > group.lastId;
+  if (movesOn) {
+    group.lastId = lastId;
+    group.store();
+  }
+  for (const id of ids) claim.attempt(id, group.pending(id), stream.entries.get(id));
+  if (movesOn || claim.count > 0) stream.save();
+  return claim.claimed;
+}
+
+function xautoclaim(session: Session, args: Args): Reply {
+  const idleMsMin = parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
+  const start = parseStart(args[5]!);
+  let [count, isJustId] = [AUTOCLAIM_COUNT, false];
+  for (let at = 6; at < args.length; at++) {
+    const option = args[at]!.toLowerCase();
+    if (option === "justid") isJustId = true;
+    else if (option !== "count" || at + 1 === args.length) throw syntaxError();
+    else count = parseIntegerIn(args[++at]!, 1, INT64_MAX / 16n, "ERR COUNT must be > 0");
+  }
+  const stream = new Stream(session, args[1]!);
+  const group = requireGroup(stream, args[2]!);
+  const claim = Object.assign(new Claim(group, args[3]!, idleMsMin), { isJustId });
+  const allowance = new Allowance(args[3]!);
+  const chosen: [Pending, string | undefined][] = [];
+  let [cursor, looks] = [ID_MIN, count * LOOKS_PER_CLAIM];
+  for (const pending of group.pendingRange(undefined, start)) {
+    cursor = pending.id;
+    if (chosen.length === count || looks-- === 0) break;
+    const fields = stream.entries.get(pending.id);
+    const isChosen = fields === undefined || claim.isDue(pending);
+    if (!allowance.take(isChosen && !isJustId ? fields : "")) break;
+    if (isChosen) chosen.push([pending, fields]);
+    cursor = ID_MIN;
+  }
+  for (const [pending, fields] of chosen) claim.attempt(pending.id, pending, fields);
+  if (claim.count > 0) stream.save();
+  return [formatId(cursor), claim.claimed, claim.dropped];
+}
+
+const spec = { keys: [1, 1, 1], group: "stream" } as const;
+
+export const STREAM_PENDING_COMMANDS: readonly RedisCommand[] = [
+  { ...spec, name: "xack", arity: -4, flags: ["write", "fast"], run: xack },
+  { ...spec, name: "xpending", arity: -3, flags: ["readonly"], run: xpending },
+  { ...spec, name: "xclaim", arity: -6, flags: ["write", "fast"], run: xclaim },
+  { ...spec, name: "xautoclaim", arity: -6, flags: ["write", "fast"], run: xautoclaim },
+];

@@ -1,0 +1,197 @@
+/** XREAD and XREADGROUP. */
+
+import type { Entry } from "../../tree/page.ts";
+import { readAll } from "../access.ts";
+import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
+import { syntaxError } from "../errors.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { Allowance } from "./allowance.ts";
+import { Group, requireGroup } from "./group.ts";
+import { formatId, type Id, ID_MAX, idAfter, parseId } from "./ids.ts";
+import { Progress } from "./progress.ts";
+import { entryReply, Stream } from "./stream.ts";
+
+/** The most entries for a client that has blocked without `COUNT`, as in Redis. */
+const WOKEN_COUNT = 1000;
+
+/** The number of arguments of each option. */
+const OPTIONS: ReadonlyMap<string, number> = new Map([["block", 1], ["count", 1], ["group", 2], [
+  "noack",
+  0,
+]]);
+
+interface Request {
+  count: number;
+  /** Undefined: it does not block. */
+  timeoutMs?: number;
+  reader?: readonly [group: string, consumer: string];
+  isNoAck: boolean;
+  keys: Args;
+  ids: Args;
+}
+
+function parseRequest(args: Args, isForGroup: boolean): Request {
+  const request: Request = { count: Infinity, isNoAck: false, keys: [], ids: [] };
+  let at = 1;
+  while (args[at]?.toLowerCase() !== "streams") {
+    const option = args[at]?.toLowerCase() ?? "";
+    const words = 1 + (OPTIONS.get(option) ?? Infinity);
+    if (at + words > args.length) throw syntaxError();
+    if (option === "block") request.timeoutMs = parseTimeoutMs(args[at + 1]!);
+    else if (option === "count") request.count = Math.max(0, parseInteger(args[at + 1]!)) || Infinity;
+    else if (!isForGroup) {
+      throw new CommandError(
+        `ERR The ${option.toUpperCase()} option is only supported by XREADGROUP. You called XREAD instead.`,
+      );
+    } else if (option === "group") request.reader = [args[at + 1]!, args[at + 2]!];
+    else request.isNoAck = true;
+    at += words;
+  }
+  const streams = (args.length - at - 1) / 2;
+  if (streams === 0) throw syntaxError();
+  if (!Number.isInteger(streams)) {
+    throw new CommandError(
+      "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+    );
+  }
+  return { ...request, keys: args.slice(at + 1, -streams), ids: args.slice(-streams) };
+}
+
+function parseTimeoutMs(text: string): number {
+  const ms = parseInteger(text, "ERR timeout is not an integer or out of range");
+  if (ms < 0) throw new CommandError("ERR timeout is negative");
+  return Math.min(ms, Number.MAX_SAFE_INTEGER);
+}
+
+function findKeys(args: Args): readonly string[] {
+  let at = 1;
+  while (OPTIONS.has(args[at]?.toLowerCase() ?? "")) at += 1 + OPTIONS.get(args[at]!.toLowerCase())!;
+  const streams = (args.length - at - 1) / 2;
+  return args[at]?.toLowerCase() === "streams" && Number.isInteger(streams)
+    ? args.slice(at + 1, at + 1 + streams)
+    : [];
+}
+
+/** A key that is named twice is opened once. */
+function opener(session: Session): (key: string) => Stream {
+  const opened = new Map<string, Stream>();
+  return (key) => opened.get(key) ?? opened.set(key, new Stream(session, key)).get(key)!;
+}
+
+/**
+ * @param found by stream; undefined for one that has nothing to say
+ * @param retry the words of further tries, before the options that both commands have
+ */
+function outcome(
+  { protocol }: Session,
+  { keys, ids, count, timeoutMs }: Request,
+  found: readonly (Reply[] | undefined)[],
+  retry: Args,
+): Reply | Blocked {
+  const pairs = found.flatMap((entries, i) => entries === undefined ? [] : [[keys[i]!, entries]]);
+  if (pairs.length > 0) return protocol === 3 ? { type: "map", items: pairs.flat() } : pairs;
+  if (timeoutMs === undefined) return NULL_ARRAY;
+  const most = String(count === Infinity ? WOKEN_COUNT : Math.min(count, Number.MAX_SAFE_INTEGER));
+  const options = ["count", most, "block", String(timeoutMs), "streams"];
+  return new Blocked([...new Set(keys)], timeoutMs, NULL_ARRAY, [...retry, ...options, ...keys, ...ids]);
+}
+
+function xread(session: Session, args: Args): Reply | Blocked {
+  const request = parseRequest(args, false);
+  readAll(session, request.keys);
+  const reads = request.ids.map((text, i) => {
+    const stream = new Stream(session, request.keys[i]!);
+    if (text === ">") {
+      throw new CommandError(
+        "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+      );
+    }
+    return { stream, after: text === "$" ? stream.lastId : parseId(text) };
+  });
+  const found = reads.map(({ stream, after }) => {
+    const from = stream.rankAfter(after);
+    if (from === stream.length) return undefined;
+    return Array.from(stream.entries.ascending(from, from + request.count), entryReply);
+  });
+  return outcome(session, { ...request, ids: reads.map(({ after }) => formatId(after)) }, found, ["xread"]);
+}
+
+function xreadgroup(session: Session, args: Args): Reply | Blocked {
+  const request = parseRequest(args, true);
+  if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
+  const [groupName, consumerName] = request.reader;
+  readAll(session, request.keys);
+  const open = opener(session);
+  const reads = request.ids.map((text, i) => {
+    const stream = open(request.keys[i]!);
+    requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
+    return { stream, after: parseGroupId(text) };
+  });
+  const delivery = { ...request, consumerName, allowance: new Allowance(consumerName) };
+  const found = reads.map(({ stream, after }) => {
+    const group = requireGroup(stream, groupName);
+    const entries = after === ID_MAX ? deliverNew(group, delivery) : deliverAgain(group, after, delivery);
+    if (entries !== undefined) stream.save();
+    return entries;
+  });
+  const retry = ["xreadgroup", "group", ...request.reader, ...request.isNoAck ? ["noack"] : []];
+  return outcome(session, request, found, retry);
+}
+
+/** `>` is the highest ID, as in Redis. */
+function parseGroupId(text: string): Id {
+  if (text !== "$") return text === ">" ? ID_MAX : parseId(text);
+  throw new CommandError(
+    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
+      "specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
+  );
+}
+
+interface Delivery extends Request {
+  readonly consumerName: string;
+  readonly allowance: Allowance;
+}
+
+/** Changes nothing if there is nothing new, so that a client that waits logs nothing. */
+function deliverNew(
+  group: Group,
+  { count, isNoAck, consumerName, allowance }: Delivery,
+): Reply[] | undefined {
+  const { stream } = group;
+  const from = stream.rankAfter(group.lastId);
+  const entries: Entry[] = [];
+  for (const entry of stream.entries.ascending(from, from + count)) {
+    if (!allowance.take(entry.value)) break;
+    entries.push(entry);
+  }
+  if (entries.length === 0) return undefined;
+  const [consumer, progress] = [group.meet(consumerName), new Progress(stream)];
+  for (const { key: id } of entries) {
+    progress.advance(group, id);
+    if (!isNoAck) group.setPending({ id, consumer, deliveredMs: stream.nowMs, deliveries: 1n });
+  }
+  group.store();
+  return entries.map(entryReply);
+}
+
+/** The consumer's own pending entries. An empty reply means that there are no more, so each stream gives at least one. */
+function deliverAgain(group: Group, after: Id, { count, consumerName, allowance }: Delivery): Reply[] {
+  const { stream } = group;
+  const due = [];
+  for (const pending of group.pendingRange(group.meet(consumerName), idAfter(after))) {
+    const value = stream.entries.get(pending.id);
+    if (!allowance.take(value) && due.length > 0) break;
+    if (due.push({ pending, value }) === count) break;
+  }
+  return due.map(({ pending, value }) => {
+    if (value === undefined) return [formatId(pending.id), NULL_ARRAY];
+    group.setPending({ ...pending, deliveredMs: stream.nowMs, deliveries: pending.deliveries + 1n });
+    return entryReply({ key: pending.id, value });
+  });
+}
+
+export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
+  { name: "xread", arity: -4, flags: ["readonly", "blocking"], findKeys, group: "stream", run: xread },
+  { name: "xreadgroup", arity: -7, flags: ["write", "blocking"], findKeys, group: "stream", run: xreadgroup },
+];

@@ -1,0 +1,80 @@
+/** A stream: a collection whose tree maps IDs to fields, with counters in its header. Its index has the groups. */
+
+import { RowType } from "../../rows.ts";
+import type { Entry } from "../../tree/page.ts";
+import type { Tree } from "../../tree/tree.ts";
+import { openCollection, type StoredCollection } from "../collection.ts";
+import type { Session } from "../command.ts";
+import type { Reply } from "../reply.ts";
+import { formatId, type Id, ID_MAX, ID_MIN } from "./ids.ts";
+import { decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
+
+/** Nothing is written before {@link save}. Open a key only once at a time. */
+export class Stream {
+  /** No entry has a higher ID, and the next one must have. */
+  lastId: Id = ID_MIN;
+  /** The highest ID that XDEL has deleted. Trimming does not count. */
+  maxDeletedId: Id = ID_MIN;
+  /** The number of entries ever added. */
+  added = 0n;
+  /** The last number given to a group or a consumer. */
+  lastNumber = 0;
+  readonly entries: Tree;
+  readonly index: Tree;
+  readonly #stored: StoredCollection;
+
+  /** An empty stream if the key does not exist. Throws WRONGTYPE. */
+  constructor(readonly session: Session, readonly key: string) {
+    const { tree, index, header, exists } = this.#stored = openCollection(session, key, RowType.Stream);
+    [this.entries, this.index] = [tree, index];
+    if (!exists) return;
+    const [lastId, maxDeletedId, added, lastNumber] = decodeWords(header);
+    this.lastId = storedId(lastId);
+    this.maxDeletedId = storedId(maxDeletedId);
+    this.added = storedInteger(added);
+    this.lastNumber = Number(storedInteger(lastNumber));
+  }
+
+  get exists(): boolean {
+    return this.#stored.exists;
+  }
+
+  get length(): number {
+    return this.entries.count;
+  }
+
+  /** `0-0` if the stream is empty. */
+  get firstId(): Id {
+    return this.entries.at(0)?.key ?? ID_MIN;
+  }
+
+  /** Unix time in whole milliseconds. */
+  get nowMs(): number {
+    return Math.floor(this.session.nowMs);
+  }
+
+  /** The number of entries up to and including this ID. A reader that is up to date reads no page. */
+  rankAfter(id: Id): number {
+    return id >= this.lastId ? this.length : this.entries.rankOf(`${id}\0`);
+  }
+
+  /** Up to `count` entries from `start` to `end`, both included. */
+  range(start: Id, end: Id, count: number, isReverse: boolean): Iterable<Entry> {
+    const from = start === ID_MIN ? 0 : this.entries.rankOf(start);
+    const to = end === ID_MAX ? this.length : this.rankAfter(end);
+    return isReverse
+      ? this.entries.descending(Math.max(from, to - count), to)
+      : this.entries.ascending(from, Math.min(to, from + count));
+  }
+
+  /** @param events keyspace notifications */
+  save(...events: string[]): void {
+    this.#stored.header = encodeWords([this.lastId, this.maxDeletedId, this.added, this.lastNumber]);
+    this.#stored.save(...events);
+  }
+}
+
+/** An entry as its ID and its fields. */
+export function entryReply({ key, value }: Entry): Reply {
+  return [formatId(storedId(key)), decodeWords(value)];
+}

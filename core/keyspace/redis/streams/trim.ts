@@ -1,0 +1,78 @@
+/** The trimming options of XADD and XTRIM. */
+
+import type { Args } from "../command.ts";
+import { parseInteger } from "../numbers.ts";
+import { CommandError } from "../reply.ts";
+import { type Id, parseId } from "./ids.ts";
+import type { Stream } from "./stream.ts";
+
+/** `~` trims in steps of the size of Redis' nodes: this many entries, or fewer if they exceed the bytes. */
+const STEP_ENTRIES_MAX = 100;
+const STEP_BYTES_MAX = 4096;
+/** The most entries that `~` trims at once, unless `LIMIT` is given. */
+const DEFAULT_LIMIT = 10_000;
+
+/** Collects the options, and then applies them. */
+export class Trim {
+  #keep: { readonly length: number } | { readonly fromId: Id } | undefined;
+  #isApproximate = false;
+  /** 0: none. */
+  #limit: number | undefined;
+
+  /** Reads an option at this position. Returns the number of its words; 0 if there is none. */
+  parse(args: Args, at: number): number {
+    const [option, next] = [args[at]!.toLowerCase(), args[at + 1]];
+    if (next === undefined) return 0;
+    if (option === "limit") {
+      this.#limit = parseNonNegative(next, "LIMIT");
+      return 2;
+    }
+    if (option !== "maxlen" && option !== "minid") return 0;
+    if (this.#keep !== undefined) {
+      throw misuse("MAXLEN and MINID options at the same time are not compatible");
+    }
+    const words = (next === "~" || next === "=") && at + 2 < args.length ? 3 : 2;
+    const threshold = args[at + words - 1]!;
+    this.#isApproximate = words === 3 && next === "~";
+    this.#keep = option === "maxlen"
+      ? { length: parseNonNegative(threshold, "MAXLEN") }
+      : { fromId: parseId(threshold) };
+    return words;
+  }
+
+  /** Refuses options that do not go together. */
+  check(isRequired: boolean): void {
+    if (this.#keep === undefined) {
+      if (this.#limit) throw misuse("LIMIT cannot be used without specifying a trimming strategy");
+      if (isRequired) throw misuse("XTRIM must be called with a trimming strategy");
+    }
+    if (this.#limit !== undefined && !this.#isApproximate) {
+      throw misuse("LIMIT cannot be used without the special ~ option");
+    }
+  }
+
+  /** Returns the number of entries deleted. */
+  apply({ entries }: Stream): number {
+    const keep = this.#keep;
+    if (keep === undefined) return 0;
+    let count = "length" in keep ? Math.max(0, entries.count - keep.length) : entries.rankOf(keep.fromId);
+    if (this.#isApproximate) count = Math.min(count, (this.#limit ?? DEFAULT_LIMIT) || Infinity);
+    if (this.#isApproximate && count > 0 && count < entries.count) {
+      // The newest entry stands for all: its page is at hand, so most calls read nothing at the old end.
+      const fitting = Math.floor(STEP_BYTES_MAX / entries.at(entries.count - 1)!.value.length);
+      count -= count % Math.max(1, Math.min(fitting, STEP_ENTRIES_MAX));
+    }
+    entries.deleteRange(0, count);
+    return count;
+  }
+}
+
+function parseNonNegative(text: string, option: string): number {
+  const value = parseInteger(text);
+  if (value < 0) throw new CommandError(`ERR The ${option} argument must be >= 0.`);
+  return value;
+}
+
+function misuse(what: string): CommandError {
+  return new CommandError(`ERR syntax error, ${what}`);
+}

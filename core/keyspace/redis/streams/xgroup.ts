@@ -1,0 +1,92 @@
+/** XGROUP: creates and deletes groups and consumers. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { subcommandSyntaxError } from "../errors.ts";
+import { parseInt64 } from "../numbers.ts";
+import { CommandError, OK, type Reply } from "../reply.ts";
+import { withSubcommands } from "../subcommands.ts";
+import { Group, requireGroupOfKey } from "./group.ts";
+import { parseBound, parseId } from "./ids.ts";
+import { Stream } from "./stream.ts";
+
+function open(session: Session, args: Args, mayCreate = false): Stream {
+  const stream = new Stream(session, args[2]!);
+  if (stream.exists || mayCreate) return stream;
+  throw new CommandError(
+    "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM " +
+      "option to create an empty stream automatically.",
+  );
+}
+
+function parseOptions(args: Args, isCreate: boolean): { mayCreate: boolean; entriesRead: bigint | null } {
+  let [mayCreate, entriesRead] = [false, -1n];
+  for (let at = 5; at < args.length; at++) {
+    const option = args[at]!.toLowerCase();
+    if (option === "mkstream" && isCreate) mayCreate = true;
+    else if (option === "entriesread" && at + 1 < args.length) entriesRead = parseInt64(args[++at]!);
+    else throw subcommandSyntaxError(args);
+    if (entriesRead < -1n) throw new CommandError("ERR value for ENTRIESREAD must be positive or -1");
+  }
+  return { mayCreate, entriesRead: entriesRead === -1n ? null : entriesRead };
+}
+
+function create(session: Session, args: Args): Reply {
+  const { mayCreate, entriesRead } = parseOptions(args, true);
+  const stream = open(session, args, mayCreate);
+  if (args.length > 8) throw subcommandSyntaxError(args);
+  const lastId = args[4] === "$" ? stream.lastId : parseId(args[4]!);
+  if (Group.find(stream, args[3]!) !== undefined) {
+    throw new CommandError("BUSYGROUP Consumer Group name already exists");
+  }
+  Group.create(stream, args[3]!, lastId, entriesRead);
+  stream.save("xgroup-create");
+  return OK;
+}
+
+function setId(session: Session, args: Args): Reply {
+  const { entriesRead } = parseOptions(args, false);
+  const stream = open(session, args);
+  const group = requireGroupOfKey(stream, args[3]!);
+  if (args.length > 7) throw subcommandSyntaxError(args);
+  group.lastId = args[4] === "$" ? stream.lastId : parseBound(args[4]!);
+  group.entriesRead = entriesRead;
+  group.store();
+  stream.save("xgroup-setid");
+  return OK;
+}
+
+function destroy(session: Session, args: Args): Reply {
+  const group = Group.find(open(session, args), args[3]!);
+  if (group === undefined) return 0;
+  group.destroy();
+  group.stream.save("xgroup-destroy");
+  return 1;
+}
+
+function createConsumer(session: Session, args: Args): Reply {
+  const group = requireGroupOfKey(open(session, args), args[3]!);
+  if (group.consumer(args[4]!) !== undefined) return 0;
+  group.meet(args[4]!);
+  group.stream.save();
+  return 1;
+}
+
+function deleteConsumer(session: Session, args: Args): Reply {
+  const group = requireGroupOfKey(open(session, args), args[3]!);
+  const consumer = group.consumer(args[4]!);
+  if (consumer === undefined) return 0;
+  const pending = group.deleteConsumer(consumer);
+  group.stream.save("xgroup-delconsumer");
+  return pending;
+}
+
+export const XGROUP_COMMAND: RedisCommand = withSubcommands<Session, Reply>(
+  { name: "xgroup", arity: -2, flags: ["write"], keys: [2, 2, 1], group: "stream" },
+  {
+    "create": { arity: -5, usage: "<key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]", run: create },
+    "createconsumer": { arity: 5, usage: "<key> <group> <consumer>", run: createConsumer },
+    "delconsumer": { arity: 5, usage: "<key> <group> <consumer>", run: deleteConsumer },
+    "destroy": { arity: 4, usage: "<key> <group>", run: destroy },
+    "setid": { arity: -5, usage: "<key> <group> <id|$> [ENTRIESREAD <count>]", run: setId },
+  },
+);

@@ -1,0 +1,120 @@
+/** XINFO: describes a stream, its groups and their consumers. */
+
+import type { Args, RedisCommand, Session } from "../command.ts";
+import { noSuchKey, subcommandSyntaxError } from "../errors.ts";
+import { parseInteger } from "../numbers.ts";
+import type { Reply } from "../reply.ts";
+import { withSubcommands } from "../subcommands.ts";
+import { type Consumer, Group, requireGroupOfKey } from "./group.ts";
+import { formatId } from "./ids.ts";
+import { Progress } from "./progress.ts";
+import { entryReply, Stream } from "./stream.ts";
+
+/** The length of each list of `FULL`, unless `COUNT` is given. */
+const FULL_COUNT = 10;
+
+function map(properties: Readonly<Record<string, Reply>>): Reply {
+  return { type: "map", items: Object.entries(properties).flat() };
+}
+
+function open(session: Session, args: Args): Stream {
+  const stream = new Stream(session, args[2]!);
+  if (!stream.exists) throw noSuchKey();
+  return stream;
+}
+
+function positionOf(group: Group, progress: Progress): Record<string, Reply> {
+  return {
+    "last-delivered-id": formatId(group.lastId),
+    "entries-read": group.entriesRead,
+    "lag": progress.lag(group),
+  };
+}
+
+function groups(session: Session, args: Args): Reply {
+  const stream = open(session, args);
+  const progress = new Progress(stream);
+  return Group.all(stream).map((group) =>
+    map({
+      name: group.name,
+      consumers: group.consumerCount,
+      pending: group.pendingCount(),
+      ...positionOf(group, progress),
+    })
+  );
+}
+
+function consumers(session: Session, args: Args): Reply {
+  const group = requireGroupOfKey(open(session, args), args[3]!);
+  return group.consumers().map((consumer) =>
+    map({
+      name: consumer.name,
+      pending: group.pendingCount(consumer),
+      idle: Math.max(0, group.stream.nowMs - consumer.seenMs),
+    })
+  );
+}
+
+function countersOf(stream: Stream): Record<string, Reply> {
+  // kv has no radix tree. Tools that show these two get what Redis would have, roughly, for short entries.
+  const nodes = Math.ceil(stream.length / 100);
+  return {
+    "length": stream.length,
+    "radix-tree-keys": nodes,
+    "radix-tree-nodes": nodes + 1,
+    "last-generated-id": formatId(stream.lastId),
+    "max-deleted-entry-id": formatId(stream.maxDeletedId),
+    "entries-added": stream.added,
+    "recorded-first-entry-id": formatId(stream.firstId),
+  };
+}
+
+function fullGroup(group: Group, progress: Progress, count: number): Reply {
+  const pendingOf = (owner?: Consumer) => ({
+    "pel-count": group.pendingCount(owner),
+    "pending": Array.from(group.pendingRange(owner).take(count), (pending) => {
+      const { id, consumer, deliveredMs, deliveries } = pending;
+      return [formatId(id), ...owner === undefined ? [consumer.name] : [], deliveredMs, deliveries];
+    }),
+  });
+  return map({
+    name: group.name,
+    ...positionOf(group, progress),
+    ...pendingOf(),
+    consumers: group.consumers().map((each) =>
+      map({ "name": each.name, "seen-time": each.seenMs, ...pendingOf(each) })
+    ),
+  });
+}
+
+function describe(session: Session, args: Args): Reply {
+  const stream = open(session, args);
+  if (args.length === 3) {
+    const [first, last] = [stream.entries.at(0), stream.entries.at(stream.length - 1)];
+    return map({
+      ...countersOf(stream),
+      "groups": Group.count(stream),
+      "first-entry": first === undefined ? null : entryReply(first),
+      "last-entry": last === undefined ? null : entryReply(last),
+    });
+  }
+  const hasCount = args.length === 6 && args[4]!.toLowerCase() === "count";
+  if (args[3]!.toLowerCase() !== "full" || args.length > 4 && !hasCount) throw subcommandSyntaxError(args);
+  const given = hasCount ? parseInteger(args[5]!) : -1;
+  const count = given < 0 ? FULL_COUNT : given === 0 || given > 2 ** 32 ? Infinity : given;
+  const progress = new Progress(stream);
+  return map({
+    ...countersOf(stream),
+    entries: Array.from(stream.entries.ascending(0, count), entryReply),
+    groups: Group.all(stream).map((group) => fullGroup(group, progress, count)),
+  });
+}
+
+export const XINFO_COMMAND: RedisCommand = withSubcommands<Session, Reply>(
+  { name: "xinfo", arity: -2, flags: ["readonly"], keys: [2, 2, 1], group: "stream" },
+  {
+    "consumers": { arity: 4, usage: "<key> <group>", run: consumers },
+    "groups": { arity: 3, usage: "<key>", run: groups },
+    "stream": { arity: -3, usage: "<key> [FULL [COUNT <count>]]", run: describe },
+  },
+);

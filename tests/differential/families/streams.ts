@@ -1,0 +1,161 @@
+/** Streams and consumer groups. IDs are explicit and small, because the two servers' clocks differ. */
+
+import type { Dice, Words } from "../dice.ts";
+import { type Case, type Family, normalized } from "../family.ts";
+import type { Resp } from "../resp.ts";
+
+const LAST = "18446744073709551615";
+const ODD_IDS = [
+  "",
+  "x",
+  "-",
+  "+",
+  "1-",
+  "-1",
+  "1-2-3",
+  "007-+1",
+  " 5",
+  "0",
+  "0-0",
+  "$",
+  ">",
+  `${LAST}0`,
+  "3-*",
+  "(",
+];
+/** An hour. Entries are idle for much less, or, by `IDLE` and `TIME`, for much more. */
+const LONG_MS = 3_600_000;
+
+const key = (d: Dice) => d.key("stream");
+const group = (d: Dice) => d.pick(["g", "g", "g", "g", "", "other"]);
+const consumer = (d: Dice) => d.pick(["ann", "bob", "", "block", "c".repeat(600)]);
+const idleMin = (d: Dice) => d.pick([0, 0, 0, -1, LONG_MS, LONG_MS, "x"]);
+const fields = (d: Dice) => d.repeat(1, 3, () => [d.text(3), d.text()]);
+
+function id(d: Dice): string {
+  if (d.chance(0.03)) return d.pick(ODD_IDS);
+  const ms = d.int(0, d.pick([2, 9]));
+  return d.chance(0.2) ? `${ms}` : `${ms}-${d.chance(0.02) ? LAST : d.int(0, d.pick([3, 40]))}`;
+}
+
+function bound(d: Dice, open: string): string {
+  if (d.chance(0.02)) return d.pick(["(0-0", `(${LAST}-${LAST}`, "(-", "(+"]);
+  return d.chance(0.5) ? open : (d.chance(0.3) ? "(" : "") + id(d);
+}
+
+/** `~` trims by the layout of each server, so it comes only where nothing is to be trimmed. */
+function trimming(d: Dice): Words {
+  if (d.chance(0.1)) return ["maxlen", "~", 1_000_000, ...d.maybe("limit", d.integer(-1, 5))];
+  if (d.chance(0.05)) return d.pick([["limit", 0], ["limit", 1], ["maxlen", 1, "minid", 1], ["maxlen", "="]]);
+  return d.chance(0.6)
+    ? ["MAXLEN", ...d.maybe("="), d.integer(-1, d.pick([10, 200]))]
+    : ["minid", ...d.maybe("="), id(d)];
+}
+
+function streams(d: Dice, usual: string): Words {
+  const keys = d.repeat(1, 2, () => key(d));
+  const ids = keys.map(() => d.chance(0.6) ? usual : id(d));
+  return ["STREAMS", ...keys, ...ids, ...d.chance(0.02) ? ["odd"] : []];
+}
+
+/** Times agree if both are short, or both long. The sizes of Redis' radix tree do not count. */
+function timeless(words: Words): Case {
+  const blur = (reply: Resp, name?: string | null, isTime = false): Resp => {
+    const { mark, text, items } = reply;
+    if (items !== undefined) {
+      const isPending = /^\d+-\d+$/.test(items[0]?.text ?? "") && items.at(-1)!.mark === ":";
+      return {
+        mark,
+        items: items.map((item, i) => blur(item, items[i - 1]?.text, isPending && i === items.length - 2)),
+      };
+    }
+    if (mark !== ":") return reply;
+    if (name?.startsWith("radix-tree")) return { mark, text: "" };
+    if (!isTime && name !== "idle" && name !== "seen-time") return reply;
+    const ms = Number(text);
+    return { mark, text: String(Math.min(ms, Math.abs(Date.now() - ms)) >= LONG_MS) };
+  };
+  return normalized(words, (reply) => blur(reply));
+}
+
+const add = (d: Dice) => ["xadd", key(d), d.chance(0.7) ? `${d.int(0, 9)}-*` : id(d), ...fields(d)];
+const create = (d: Dice) => [
+  ...["xgroup", "CREATE", key(d), group(d), d.pick(["0", "$", id(d)])],
+  ...d.options(2, "mkstream", ["entriesread", d.integer(-2, 9)]),
+];
+const readGroup = (d: Dice) => [
+  ...["xreadgroup", "GROUP", group(d), consumer(d)],
+  ...d.options(2, ["count", d.integer(-1, 9)], ["count", 30], "noack", ["block", d.pick([-1, "x"])]),
+  ...streams(d, ">"),
+];
+
+export default {
+  generators: [
+    add,
+    add,
+    (d) => {
+      const [target, ms] = [key(d), d.int(0, 9)];
+      return {
+        steps: Array.from({ length: d.int(1, 40) }, () => ["xadd", target, `${ms}-*`, "f", d.member()]),
+      };
+    },
+    (
+      d,
+    ) => ["xadd", key(d), ...d.options(2, "nomkstream", trimming(d)), "9-*", ...fields(d), ...d.maybe("odd")],
+    (d) => ["xtrim", key(d), ...trimming(d), ...d.chance(0.05) ? ["bogus"] : []],
+    (d) => ["xdel", key(d), ...d.repeat(1, 8, () => id(d))],
+    (d) => ["xlen", key(d)],
+    (d) => ["xrange", key(d), bound(d, "-"), bound(d, "+"), ...d.options(1, ["count", d.int64(-1, 9)])],
+    (d) => ["xrevrange", key(d), bound(d, "+"), bound(d, "-"), ...d.options(1, ["COUNT", d.int64(-1, 9)])],
+    (d) => [
+      "xread",
+      ...d.options(2, ["count", d.int64(-1, 9)], ["block", 1], ...d.chance(0.1) ? ["noack"] : []),
+      ...streams(d, d.pick(["0", "$"])),
+    ],
+    (d) => [
+      ...["xsetid", key(d), d.chance(0.02) ? `${LAST}-${LAST}` : id(d)],
+      ...d.options(2, ["entriesadded", d.integer(-1, 99)], ["maxdeletedid", id(d)]),
+    ],
+    create,
+    (d) => ["xgroup", "create", key(d), "g", "0", "mkstream"],
+    (d) => [
+      ...["xgroup", "setid", key(d), group(d), d.pick(["0", "$", id(d)])],
+      ...d.options(1, ["entriesread", d.integer(-2, 9)]),
+    ],
+    (d) =>
+      d.chance(0.2)
+        ? ["xgroup", "destroy", key(d), group(d)]
+        : ["xgroup", d.pick(["createconsumer", "delconsumer"]), key(d), group(d), consumer(d)],
+    readGroup,
+    readGroup,
+    (d) => ["xreadgroup", "group", "g", consumer(d), "count", d.int(1, 9), "streams", key(d), ">"],
+    (d) => ["xack", key(d), group(d), ...d.repeat(1, 8, () => id(d))],
+    (d) => ["xpending", key(d), group(d)],
+    (d) =>
+      timeless([
+        ...["xpending", key(d), group(d), ...d.maybe("idle", idleMin(d))],
+        ...[bound(d, "-"), bound(d, "+"), d.int64(-1, 20), ...d.maybe(consumer(d))],
+      ]),
+    (d) => [
+      ...["xclaim", key(d), group(d), consumer(d), idleMin(d), ...d.repeat(1, 6, () => id(d))],
+      ...d.options(
+        3,
+        "force",
+        "justid",
+        ["idle", d.pick([0, -5, 2 * LONG_MS, "x"])],
+        ["time", d.pick([-1, 2 * LONG_MS, 9e12])],
+        ["retrycount", d.int64(-1, 5)],
+        ["lastid", id(d)],
+      ),
+    ],
+    (d) => [
+      ...["xautoclaim", key(d), group(d), consumer(d), idleMin(d), bound(d, "-")],
+      ...d.options(2, "justid", ["count", d.integer(0, 4)]),
+    ],
+    (d) => ["xinfo", "groups", key(d)],
+    (d) => timeless(["xinfo", "consumers", key(d), group(d)]),
+    (d) =>
+      timeless(["xinfo", "stream", key(d), ...d.maybe("full", ...d.options(1, ["count", d.int64(-1, 3)]))]),
+  ],
+  inspect: (key) => [timeless(["xinfo", "stream", key, "full", "count", 0])],
+} satisfies Family;
