@@ -38,7 +38,7 @@ export function refusalOf(
   if (row === undefined) return unknownCommand(args);
   const { name, flags } = row.command;
   if (!hasArity(row.command, args)) return wrongArity(name).message;
-  const own = row.where === "here" ? row.command.refusal?.(args) : undefined;
+  const own = row.command.refusal?.(args);
   if (own !== undefined) return own;
   if (!session.isAuthenticated && !flags.includes("no_auth")) return "NOAUTH Authentication required.";
   if (session.protocol === 2 && session.isSubscribed && !WHILE_SUBSCRIBED.test(name)) {

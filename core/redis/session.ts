@@ -24,8 +24,6 @@ export interface SessionCommand extends CommandSpec {
   readonly run: (session: ClientSession, args: Args) => Outcome;
   /** If it says so, the command neither waits for earlier ones nor holds later ones back. */
   readonly isPipelined?: (session: ClientSession) => boolean;
-  /** The error for a call that is refused even before it is queued in a MULTI. */
-  readonly refusal?: (args: Args) => string | undefined;
 }
 
 /** A row of either command table. */

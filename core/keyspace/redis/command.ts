@@ -12,6 +12,8 @@ export interface Session extends Context {
   /** `SELECT` changes it, within a MULTI or a script. */
   db: number;
   protocol: Protocol;
+  /** The command has blocked, and this is a further try. */
+  isWoken: boolean;
   /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */
   call(args: Args): Reply;
   /** The row of a command, by its name in any case. */
@@ -47,6 +49,8 @@ export interface CommandSpec {
   readonly findKeys?: (args: Args) => readonly string[];
   /** Its section in Redis' documentation, such as `string`. */
   readonly group: string;
+  /** The error for a call that is refused even before it is queued in a MULTI. */
+  readonly refusal?: (args: Args) => string | undefined;
 }
 
 export interface RedisCommand extends CommandSpec {

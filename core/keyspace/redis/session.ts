@@ -20,6 +20,7 @@ export function openSession(
     db,
     protocol,
     scripts,
+    isWoken: false,
     commandNamed: (name) => REDIS_COMMANDS.get(name.toLowerCase()),
     call(args) {
       const reply = dispatch(session, args);
@@ -67,6 +68,7 @@ export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args
   const { rows } = context;
   const protocol = unit.protocol === 3 ? 3 : 2;
   const session = openSession(context, unit.db, protocol, unit.scripts.map((text) => readBinary(text)));
+  session.isWoken = unit.awaited !== undefined;
   const completion: Completion = { replies: [], aborted: false, blocked: undefined };
   // All are read, so that one trial run finds all that are missing.
   const unchanged = unit.watched.map(({ db, key, position }) =>

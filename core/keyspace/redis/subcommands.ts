@@ -42,6 +42,5 @@ export function withSubcommands<S, Result>(
     if (refused !== undefined) throw new CommandError(refused);
     return all.get(nameIn(args))!.run(session, args);
   };
-  const row = { ...spec, refusal, run };
-  return row;
+  return { ...spec, refusal, run };
 }

@@ -137,6 +137,24 @@ Deno.test("streams: a blocked XREAD resolves $ once", () => {
   );
 });
 
+Deno.test("streams: a blocked XREADGROUP writes nothing, and learns that its group or key has gone", () => {
+  const redis = filled(1);
+  redis.call("xgroup create s g $");
+  const before = [...redis.keys.values()][0];
+  const { retry } = blocked(redis, "xreadgroup noack block 0 group g c streams s >");
+  assert([...redis.keys.values()][0] === before);
+  redis.session.isWoken = true;
+  redis.call("xadd s 2 f v");
+  assertEquals([idsRead(redis.call(...retry!)), redis.call("xpending s g - + 9")], [["2-0"], []]);
+  redis.call("xgroup destroy s g");
+  assertEquals(
+    redis.call(...retry!),
+    "-NOGROUP the consumer group this client was blocked on no longer exists",
+  );
+  redis.call("set s text");
+  assertEquals(redis.call(...retry!), "-UNBLOCKED the stream key no longer exists");
+});
+
 Deno.test("streams: a long backlog is delivered in parts, and short commands stay cheap beside it", () => {
   const length = 15_000;
   const redis = filled(length);

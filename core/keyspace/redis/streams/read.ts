@@ -1,6 +1,7 @@
 /** XREAD and XREADGROUP. */
 
 import type { Entry } from "../../tree/page.ts";
+import { RowType } from "../../rows.ts";
 import { readAll } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -121,10 +122,16 @@ function xreadgroup(session: Session, args: Args): Reply | Blocked {
   const request = parseRequest(args, true);
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
-  readAll(session, request.keys);
+  const rows = readAll(session, request.keys);
   const open = opener(session);
   const reads = request.ids.map((text, i) => {
+    if (session.isWoken && rows[i]?.type !== RowType.Stream) {
+      throw new CommandError("UNBLOCKED the stream key no longer exists");
+    }
     const stream = open(request.keys[i]!);
+    if (session.isWoken && Group.find(stream, groupName) === undefined) {
+      throw new CommandError("NOGROUP the consumer group this client was blocked on no longer exists");
+    }
     requireGroup(stream, groupName, " in XREADGROUP with GROUP option");
     return { stream, after: parseGroupId(text) };
   });
