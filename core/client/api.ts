@@ -138,7 +138,8 @@ export interface Lock extends AsyncDisposable {
 export type Change =
   | { readonly type: "ready" }
   | { readonly type: "gap" }
-  | { readonly type: "put" } & Listed
+  /** `collection` is the type of a key that is no string, in a watch of `Databases`. Its value is then empty. */
+  | { readonly type: "put"; readonly collection?: string } & Listed
   | {
     readonly type: "delete";
     readonly key: Uint8Array;
@@ -157,6 +158,56 @@ export interface ListOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /** If some slots cannot be read, yield all other keys before throwing. */
   readonly partial?: boolean;
+}
+
+/** A key of any type. `value` is empty for a collection, and unless it was asked for. */
+export interface KeyInfo extends Listed {
+  /** As Redis' TYPE names it. */
+  readonly type: string;
+  /** The length of a string's value; 0 for a collection. */
+  readonly bytes: number;
+}
+
+/** The keys that share a prefix, which ends in a separator. */
+export interface Directory {
+  readonly directory: Uint8Array;
+  /** At any depth, as far as the caller may read them. */
+  readonly keys: number;
+}
+
+export interface BrowseOptions extends CallOptions {
+  /** The `next` of the page before. */
+  readonly from?: Uint8Array | undefined;
+  /** ASCII characters. Keys that have one of them after the prefix are folded into directories. Default: none. */
+  readonly separators?: string;
+  /** The maximum number of entries. A page has at most 1000, and may have fewer although more follow. */
+  readonly limit?: number;
+  /** Include the values of strings. */
+  readonly values?: boolean;
+  /** If some slots cannot be read, return the keys of the others, with `failure`. */
+  readonly partial?: boolean;
+}
+
+export interface BrowsePage {
+  /** In byte order. */
+  readonly entries: readonly (KeyInfo | Directory)[];
+  /** Undefined after the last page. */
+  readonly next: Uint8Array | undefined;
+  readonly failure: KvError | undefined;
+}
+
+/** Keys of all types, in any of Redis' databases. The calls reject with "refused" while some server is of an older release. */
+export interface Databases {
+  /** One page of the keys under a prefix that the caller may read. Rejects with "forbidden" if it may read none. */
+  browse(db: number, prefix: Key, options?: BrowseOptions): Promise<BrowsePage>;
+  /** Undefined: the key does not exist. `value`: include the value of a string. */
+  describe(
+    db: number,
+    key: Key,
+    options?: CallOptions & { readonly value?: boolean },
+  ): Promise<KeyInfo | undefined>;
+  /** As `Client.watch`. Every write of a collection is a put. */
+  watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }
 
 /** A server's replicas, according to the ring. */
@@ -289,6 +340,8 @@ export interface Client {
    * not thrown.
    */
   status(): Promise<ClusterStatus>;
+
+  readonly databases: Databases;
 
   /** Administrative requests. */
   readonly admin: Admin;

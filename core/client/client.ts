@@ -7,6 +7,7 @@ import type {
   Client,
   ClientOptions,
   ClusterStatus,
+  Databases,
   FilledRow,
   GetOptions,
   Key,
@@ -25,6 +26,7 @@ import type {
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
+import { browse, describe, ringWithDatabases } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
 import { count, list, type ListContext } from "./lists.ts";
@@ -72,6 +74,19 @@ class KvClient implements Client {
   readonly #timeoutMs: number;
   readonly #closing = new AbortController();
   #watchWarningMs = -Infinity;
+  readonly databases: Databases = {
+    browse: (db, prefix, options = {}) =>
+      this.#scoped(
+        options,
+        (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options),
+      ),
+    describe: (db, key, options) =>
+      this.#scoped(
+        options,
+        (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options?.value ?? false),
+      ),
+    watch: (db, what, options) => this.#watchDatabase(checkedDatabase(db), what, options),
+  };
 
   constructor(private readonly options: ClientOptions) {
     const { clock, random, log } = options;
@@ -166,12 +181,30 @@ class KvClient implements Client {
   }
 
   watch(what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterableIterator<Change> {
+    return this.#watch(what, options, {});
+  }
+
+  async *#watchDatabase(
+    db: number,
+    what: Key | { readonly prefix: Key },
+    options?: CallOptions,
+  ): AsyncGenerator<Change> {
+    // An older node would ignore the database, and report the keys of database 0.
+    await this.#scoped(options, ringWithDatabases);
+    yield* this.#watch(what, options, { db });
+  }
+
+  #watch(
+    what: Key | { readonly prefix: Key },
+    options: CallOptions | undefined,
+    where: { readonly db?: number },
+  ): Watch {
     const context = { ...this.#context(options), stalled: (error: KvError) => this.#warnOfStall(error) };
     if (typeof what === "object" && "prefix" in what) {
       const slotsOf = ({ slots }: Ring) => slots.keys();
       return new Watch(
         context,
-        { range: rangeOfPrefix(what.prefix), slotsOf, hides: isTicket },
+        { ...where, range: rangeOfPrefix(what.prefix), slotsOf, hides: isTicket },
         options?.signal,
       );
     }
@@ -179,7 +212,7 @@ class KvClient implements Client {
     checkSizes(key, NO_VALUE);
     const range = { from: key, until: Buffer.concat([key, ZERO]) };
     const slotsOf = ({ settings }: Ring) => [slotOf(fnv1a32(key), settings.msn)];
-    return new Watch(context, { range, slotsOf, hides: () => false }, options?.signal);
+    return new Watch(context, { ...where, range, slotsOf, hides: () => false }, options?.signal);
   }
 
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
@@ -334,6 +367,12 @@ function boundOf(key: Key, what: string): Uint8Array {
 
 function rangeOfPrefix(prefix: Key): Range {
   return rangeOf(boundOf(prefix, "the prefix"));
+}
+
+/** The servers know how many there are. */
+function checkedDatabase(db: number): number {
+  if (db === db >>> 0) return db;
+  throw new KvError("invalid", `${db} is not the number of a database`);
 }
 
 function checkedTimeoutMs(timeoutMs: number): number {

@@ -113,7 +113,8 @@ async function nextPages(
   deadlineMs: number,
 ): Promise<{ readonly cursors: Cursor[]; readonly failure: KvError | undefined }> {
   const from = known(next, "where the next page begins");
-  const { parts, failure } = await askOwners(context, kv.list, { ...query, from }, slots, deadlineMs);
+  const request = (slots: number[]) => ({ ...query, from, slots });
+  const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {
     const listed = entries.map(({ key, value, version, ttlMs }) =>
       ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs }
@@ -127,13 +128,14 @@ async function nextPages(
 export async function count(context: ListContext, range: Range): Promise<number> {
   const deadlineMs = deadlineOf(context);
   const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  const query = { ...range, limit: 0, keysOnly: true, withoutWaiters: true };
-  const { parts, failure } = await askOwners(context, kv.count, query, [...ring.slots.keys()], deadlineMs);
+  const request = (slots: number[]) => ({ ...range, slots, limit: 0, keysOnly: true, withoutWaiters: true });
+  const { parts, failure } = await askOwners(context, kv.count, request, [...ring.slots.keys()], deadlineMs);
   if (failure !== undefined) throw failure;
   return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
 }
 
-function deadlineOf({ clock, timeoutMs }: ListContext): number {
+/** When a call that begins now times out. */
+export function deadlineOf({ clock, timeoutMs }: ListContext): number {
   return clock.monotonicMs() + timeoutMs;
 }
 
@@ -147,10 +149,10 @@ interface Part<R> {
  * Asks the owners until one reply covers each slot. A refused slot may have moved, so each retry follows the newest ring.
  * If the deadline passes first, `failure` names the missing slots.
  */
-async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>(
+export async function askOwners<Q, R extends { readonly refused: readonly ErrorDetail[] }>(
   context: ListContext,
-  method: Method<ListRequest, R>,
-  query: Query,
+  method: Method<Q, R>,
+  requestFor: (slots: number[]) => NoInfer<Q>,
   slots: readonly number[],
   deadlineMs: number,
 ): Promise<{ readonly parts: readonly Part<R>[]; readonly failure: KvError | undefined }> {
@@ -163,7 +165,7 @@ async function askOwners<R extends { readonly refused: readonly ErrorDetail[] }>
   const ask = async (address: string, slots: number[]) => {
     try {
       const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
-      const reply = await callOwner(context, address, method, { ...query, slots }, timeoutMs);
+      const reply = await callOwner(context, address, slots, method, requestFor(slots), timeoutMs);
       const refused = new Set(reply.refused.map(({ slot }) => slot));
       const covered = slots.filter((slot) => !refused.has(slot));
       for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
@@ -202,19 +204,20 @@ function timeoutError(missing: number[], reasons: ReadonlyMap<number | undefined
  * Calls one owner. It stops waiting when the signal aborts, or when the ring gives one of the slots to another node:
  * otherwise a frozen owner would use up the whole timeout, although its successor could reply.
  */
-async function callOwner<R>(
+async function callOwner<Q, R>(
   context: ListContext,
   address: string,
-  method: Method<ListRequest, R>,
-  request: ListRequest,
+  slots: readonly number[],
+  method: Method<Q, R>,
+  request: Q,
   timeoutMs: number,
 ): Promise<R> {
   const { clock, signal, source, transport } = context;
   const abandoned = deferred<never>();
   const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
   const check = () => {
-    const owned = byOwner(ringOf(context), request.slots).get(address) ?? [];
-    if (owned.length < request.slots.length) return abandon();
+    const owned = byOwner(ringOf(context), slots).get(address) ?? [];
+    if (owned.length < slots.length) return abandon();
     void source.ask();
     cancel = clock.after(OWNER_CHECK_MS, check);
   };

@@ -17,7 +17,14 @@ import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
 import { addressOf, type Ring } from "../ring/ring.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
-import type { SlotNews, Stretch, WatchPlace, WatchReply, WatchRequest } from "../../proto/gen/kv/v1/kv.ts";
+import type {
+  ListedEntry,
+  SlotNews,
+  Stretch,
+  WatchPlace,
+  WatchReply,
+  WatchRequest,
+} from "../../proto/gen/kv/v1/kv.ts";
 
 /** The watch checks this often whether slots have new owners, and retries those that failed. */
 const CHECK_PERIOD_MS = 100;
@@ -41,6 +48,8 @@ export interface WatchTarget {
   /** The slots that can have keys of the range. */
   readonly slotsOf: (ring: Ring) => Iterable<number>;
   readonly hides: (key: Uint8Array) => boolean;
+  /** The Redis database. With it, collections are reported too. */
+  readonly db?: number;
 }
 
 interface WatchedSlot {
@@ -202,7 +211,9 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
   }
 
   #send({ stream, acknowledged }: Feed, places: WatchPlace[]): void {
-    stream.send({ ...this.target.range, anyOrder: false, places, taken: acknowledged });
+    const { range, db } = this.target;
+    const typed = db === undefined ? {} : { db, types: true };
+    stream.send({ ...range, ...typed, anyOrder: false, places, taken: acknowledged });
   }
 
   /** Resolves pending calls of {@link next}. */
@@ -297,9 +308,10 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     // The owner starts over if its log does not reach back to the watch's position.
     const continues = stretch === undefined || readBinary(stretch.from) === readBinary(before.below);
     if (before.lsn > 0 && !continues) this.#gap();
-    for (const { key, value, version, deleted, expired, ttlMs } of changes) {
+    for (const change of changes) {
+      const { key, version, deleted, expired } = change;
       if (deleted) this.#deleted(watched, readBinary(key), copyOf(key), version, expired);
-      else this.#put(watched, key, value, version, ttlMs);
+      else this.#put(watched, change);
     }
     if (stretch !== undefined) this.#takeStretch(watched, stretch, place.lsn);
   }
@@ -321,16 +333,24 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
         this.#deleted(watched, name, bytesFromBinary(name), lsn, false);
       }
     }
-    for (const { key, value, version, ttlMs } of entries) this.#put(watched, key, value, version, ttlMs);
+    for (const entry of entries) this.#put(watched, entry);
   }
 
-  #put(watched: WatchedSlot, key: Uint8Array, value: Uint8Array, version: number, ttlMs: number): void {
+  #put(watched: WatchedSlot, { key, value, version, ttlMs, type }: ListedEntry): void {
     const name = readBinary(key);
     if (watched.versions.get(name) === version || this.target.hides(key)) return;
     watched.versions.set(name, version);
     if (name > watched.highest) watched.highest = name;
     const ttl = ttlMs === 0 ? {} : { ttlMs };
-    this.#changes.push({ type: "put", key: copyOf(key), value: copyOf(value), version, ...ttl });
+    const collection = type === undefined ? {} : { collection: type };
+    this.#changes.push({
+      type: "put",
+      key: copyOf(key),
+      value: copyOf(value),
+      version,
+      ...ttl,
+      ...collection,
+    });
   }
 
   #deleted(

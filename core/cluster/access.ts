@@ -16,6 +16,7 @@ const AUDIENCES: Readonly<Record<string, "anybody" | "users" | "admins">> = {
   "kv.v1.Redis": "users",
   "kv.v1.Routing": "users",
   "kv.v1.Databases": "users",
+  "kv.v1.History": "users",
   "kv.v1.Admin": "admins",
 };
 

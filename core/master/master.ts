@@ -1,6 +1,7 @@
 /** The master process: its election, its services, and its loop over the coordinator. */
 
 import { RingAccess } from "../cluster/access.ts";
+import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import {
   ensurePresence,
@@ -181,6 +182,7 @@ export class Master implements SessionUser {
       ping: () => this.#ping(),
       status: () => this.#status(),
     });
+    bindHistory(services, this.#rings, this.options.world.clock);
     bindKeyCalls(services, this.#rings, this.options.world);
     this.#health.bind(services);
     services.unary(cluster.propose, async (request) => {

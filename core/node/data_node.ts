@@ -1,6 +1,7 @@
 /** The life cycle of a data node or standby, and the services that it binds. */
 
 import { RingAccess } from "../cluster/access.ts";
+import { bindHistory } from "../cluster/history.ts";
 import { bindKeyCalls } from "../cluster/key_calls.ts";
 import type { NodeRole } from "../cluster/registry.ts";
 import { bindRouting, RingKeeper, SavedRing, VERSION } from "../cluster/rings.ts";
@@ -15,6 +16,7 @@ import { Lists } from "./lists.ts";
 import { holdings, MasterCalls, Membership, UNLISTED } from "./membership.ts";
 import { OperateStream } from "./operate_stream.ts";
 import { NodeSlots } from "./slots.ts";
+import { HISTORY_STEPS, STATUS_STEPS } from "./traffic.ts";
 import { UnaryCalls } from "./unary_calls.ts";
 import { waitingKeys } from "./waiting_keys.ts";
 import { advertisedFor } from "../platform/address.ts";
@@ -55,6 +57,8 @@ interface DataNodeOptions extends ServerOptions {
   readonly directory: string;
   /** The node's role as long as the ring does not say otherwise. */
   readonly role: NodeRole;
+  /** The address of the Redis port in the same process, for the status. */
+  readonly redisAddress?: () => Address | undefined;
 }
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
@@ -247,6 +251,12 @@ export class DataNode {
       ping: () => this.#ping(),
       status: (caller) => this.#status(caller),
     });
+    bindHistory(
+      services,
+      this.#rings,
+      clock,
+      () => senders.metrics.traffic.read(clock.monotonicMs(), HISTORY_STEPS),
+    );
     this.#health.bind(services);
     services.unary(cluster.offerRing, (message) => {
       this.#master?.offer(message);
@@ -378,7 +388,11 @@ export class DataNode {
       minInSync,
       transferBytesPerSecond,
       longestPauseMs: replica.watch.time.longestPauseMs,
-      traffic: this.#slots.senders.metrics.traffic(clock.monotonicMs()),
+      traffic: this.#slots.senders.metrics.traffic.read(clock.monotonicMs(), STATUS_STEPS),
+      name: this.options.directory.split("/").findLast((part) => part !== "" && part !== "."),
+      freeBytes: this.#slots.engine.freeBytes,
+      storedBytes: this.#slots.storedBytes(),
+      redis: this.options.redisAddress?.(),
       masters: [...this.#membership?.masters ?? []],
       halted: "",
     };

@@ -1,18 +1,26 @@
-/** The List and Count calls of a data node. */
+/** The calls of a data node that read keys in order: List, Count and Browse. Describe is the same for one key. */
 
+import { Browsing, checkDatabase } from "./browse.ts";
+import { KeyMerge } from "./key_merge.ts";
 import { listedEntry } from "./listed.ts";
 import type { Settle } from "./settle.ts";
-import { RowType } from "../keyspace/rows.ts";
+import { RowType, TYPE_NAMES } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Call, Caller, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
-import { checkSlots } from "../ring/keys.ts";
+import { checkSlots, fnv1a32, slotOf } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
-import { kv } from "../rpc/messages.ts";
+import { databases, kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
+import type {
+  BrowsedEntry,
+  BrowseReply,
+  BrowseRequest,
+  DescribeRequest,
+} from "../../proto/gen/kv/v1/databases.ts";
 import type {
   CountReply,
   ErrorDetail,
@@ -34,6 +42,7 @@ const SORT_WAIT_MS = 1000;
 const SORT_WAIT_SHARE = 0.75;
 
 const EMPTY = new Uint8Array(0);
+const DIRECTORY = { type: "", version: 0, ttlMs: 0, bytes: 0, value: EMPTY };
 
 /** The part of `Ownership` that lists need. */
 type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
@@ -42,7 +51,7 @@ type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
 
 /**
  * Lists and counts the keys of the slots that this node owns. An expired key is included until its delete commits.
- * Both see database 0 only. A count includes collections; a list has them on request.
+ * List and Count see database 0 only. A count includes collections; a list has them on request.
  */
 export class Lists {
   constructor(
@@ -55,6 +64,8 @@ export class Lists {
   bind(services: Services): void {
     services.unary(kv.list, (request, caller, call) => this.list(request, caller, call));
     services.unary(kv.count, (request, caller, call) => this.count(request, caller, call));
+    services.unary(databases.browse, (request, caller, call) => this.browse(request, caller, call));
+    services.unary(databases.describe, (request, caller, call) => this.describe(request, caller, call));
   }
 
   async list(request: ListRequest, caller: Caller, call: Call): Promise<ListReply> {
@@ -86,21 +97,67 @@ export class Lists {
     return { keys, refused: [...refused.values()] };
   }
 
+  async browse(request: BrowseRequest, caller: Caller, call: Call): Promise<BrowseReply> {
+    checkSlots(request.slots, this.msn);
+    const browsing = new Browsing(this.engine, request, caller);
+    const asked = this.#owned(request.slots);
+    await this.#sort(asked, call, request.db);
+    await this.#settle(asked, browsing.span.from, browsing.span.until, call, request.db);
+    await this.#confirm(asked);
+    const page = this.#foldedPage(request, browsing, asked);
+    const refused = this.#checkLeases(asked);
+    const entries: BrowsedEntry[] = [];
+    for (const parts of page.entries) {
+      const given = parts.filter(({ slot }) => !refused.has(slot)).map(({ entry }) => entry);
+      if (given[0] !== undefined) {
+        entries.push({
+          ...given[0],
+          keys: given.reduce((sum, { keys }) => sum + keys, 0),
+        });
+      }
+    }
+    return { entries, next: page.next, refused: [...refused.values()] };
+  }
+
+  /** Needs no sorted index. */
+  async describe({ db, key, value }: DescribeRequest, caller: Caller, call: Call): Promise<BrowseReply> {
+    checkDatabase(db);
+    const refusal = caller.refusal("read", key);
+    if (refusal !== undefined) throw refusal;
+    const [slot, name] = [slotOf(fnv1a32(key), this.msn), readBinary(shortened(key))];
+    const asked = this.#owned([slot]);
+    await this.#settle(asked, name, `${name}\0`, call, db);
+    await this.#confirm(asked);
+    const entries: BrowsedEntry[] = [];
+    asked.attempt(slot, () => {
+      if (this.engine.rowInfo(slot, db, name) !== undefined) {
+        entries.push(this.#described(slot, db, name, value));
+      }
+    });
+    const refused = [...this.#checkLeases(asked).values()];
+    return { entries: refused.length > 0 ? [] : entries, next: EMPTY, refused };
+  }
+
   /** Validates the request and checks the caller's rights. Throws KvError `invalid` or `forbidden`. */
   #admit(request: ListRequest, caller: Caller): { asked: AskedSlots; from: string; until: string } {
     checkSlots(request.slots, this.msn);
     const [from, until] = [shortened(request.from), shortened(request.until)];
     const refusal = caller.refusalOfAll(from, until);
     if (refusal !== undefined) throw refusal;
-    const asked = new AskedSlots(request.slots.length > 0 ? request.slots : [...this.slots.owned]);
+    return { asked: this.#owned(request.slots), from: readBinary(from), until: readBinary(until) };
+  }
+
+  /** No slots means all that this node owns. */
+  #owned(slots: readonly number[]): AskedSlots {
+    const asked = new AskedSlots(slots.length > 0 ? slots : [...this.slots.owned]);
     for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot));
-    return { asked, from: readBinary(from), until: readBinary(until) };
+    return asked;
   }
 
   /** Waits a limited time for the slots to be sorted. After that, or once the caller has gone, no further slot is begun. */
-  async #sort({ slots, refused }: AskedSlots, call: Call): Promise<void> {
+  async #sort({ slots, refused }: AskedSlots, call: Call, space = 0): Promise<void> {
     const { engine } = this;
-    const unsorted = slots.filter((slot) => !refused.has(slot) && !engine.isOrdered(slot));
+    const unsorted = slots.filter((slot) => !refused.has(slot) && !engine.isOrdered(slot, space));
     if (unsorted.length === 0) return;
     const waitMs = Math.min(SORT_WAIT_MS, SORT_WAIT_SHARE * call.timeLeftMs());
     const late = Promise.withResolvers<void>();
@@ -109,17 +166,17 @@ export class Lists {
     const isWanted = () => isWaiting && call.timeLeftMs() > 0;
     await Promise.race([
       late.promise,
-      Promise.all(unsorted.map((slot) => engine.order(slot, isWanted))),
+      Promise.all(unsorted.map((slot) => engine.order(slot, isWanted, space))),
     ]);
     isWaiting = false;
     cancel();
   }
 
   /** Waits for the keys of the range that transactions of other slots are using. */
-  async #settle(asked: AskedSlots, from: string, until: string, call: Call): Promise<void> {
+  async #settle(asked: AskedSlots, from: string, until: string, call: Call, space = 0): Promise<void> {
     const isWanted = () => call.timeLeftMs() > 0;
     const waits = asked.slots.filter((slot) => !asked.refused.has(slot)).flatMap((slot) =>
-      this.settle(slot, { space: 0, from, until }, isWanted)?.catch((error) => asked.refuse(slot, error)) ??
+      this.settle(slot, { space, from, until }, isWanted)?.catch((error) => asked.refuse(slot, error)) ??
         []
     );
     await Promise.all(waits);
@@ -172,9 +229,60 @@ export class Lists {
         entries.push({ slot, entry });
         bytes += key.length + entry.value.length;
       });
-      if (asked.refused.has(slot)) merge.dropCurrent();
+      if (asked.refused.has(slot)) merge.continueWith();
     }
     return { entries, next: EMPTY };
+  }
+
+  /** Each entry has a part for every slot that contributes to it. A directory costs one step per slot, whatever its size. */
+  #foldedPage({ db, limit, values }: BrowseRequest, browsing: Browsing, asked: AskedSlots): FoldedPage {
+    const { limits: { listedMax }, options: { clock } } = this.engine;
+    const entriesMax = Math.min(limit || Infinity, values ? listedMax : KEYS_PER_ENTRY * listedMax);
+    const merge = new KeyMerge();
+    for (const slot of asked.slots) asked.attempt(slot, () => merge.add(slot, browsing.keys(slot)));
+    const entries: Listed<BrowsedEntry>[][] = [];
+    const untilMs = clock.monotonicMs() + PAGE_MS;
+    let [last, bytes] = ["", 0];
+    for (const { key, slot } of merge) {
+      const directory = browsing.directoryOf(key);
+      const name = directory ?? key;
+      if (name !== last) {
+        const isLate = entries.length > 0 && clock.monotonicMs() >= untilMs;
+        if (entries.length === entriesMax || bytes >= PAGE_BYTES || isLate) {
+          return { entries, next: bytesFromBinary(name) };
+        }
+        entries.push([]);
+        last = name;
+        bytes += name.length;
+      }
+      asked.attempt(slot, () => {
+        const entry = directory === undefined
+          ? this.#described(slot, db, key, values)
+          : { ...DIRECTORY, key: bytesFromBinary(directory), keys: browsing.count(slot, directory) };
+        entries.at(-1)!.push({ slot, entry });
+        bytes += entry.value.length;
+      });
+      if (asked.refused.has(slot)) merge.continueWith();
+      else if (directory !== undefined) merge.continueWith(browsing.keys(slot, directory));
+    }
+    return { entries, next: EMPTY };
+  }
+
+  #described(slot: number, db: number, key: string, withValue: boolean): BrowsedEntry {
+    const { engine } = this;
+    const { type, version, expiresAtMs } = known(engine.rowInfo(slot, db, key), "the row of a browsed key");
+    const isString = type === RowType.String;
+    return {
+      key: bytesFromBinary(key),
+      keys: 0,
+      type: TYPE_NAMES[type],
+      version,
+      ttlMs: this.#ownerOf(slot).wireTtlMs(expiresAtMs),
+      bytes: isString ? engine.valueBytes(slot, db, key) : 0,
+      value: isString && withValue
+        ? known(engine.readUncached(slot, key, db), "a browsed value").value
+        : EMPTY,
+    };
   }
 
   /** Undefined for a collection that the request does not ask for. */
@@ -193,62 +301,20 @@ function shortened(bound: Uint8Array): Uint8Array {
   return bound.subarray(0, KEY_BYTES_MAX + 1);
 }
 
-/** The next key of a slot, and its remaining keys. */
-interface Head {
-  readonly slot: number;
-  key: string;
-  keys: Iterator<string>;
-}
-
-/** Merges the sorted keys of several slots. It reads one key ahead in each. */
-class KeyMerge {
-  /** A binary heap with the lowest key first, once the iteration has begun. */
-  readonly #heads: Head[] = [];
-
-  add(slot: number, keys: Iterator<string>): void {
-    const first = keys.next();
-    if (!first.done) this.#heads.push({ slot, key: first.value, keys });
-  }
-
-  *[Symbol.iterator](): Generator<Readonly<Head>> {
-    const heads = this.#heads;
-    for (let at = (heads.length >> 1) - 1; at >= 0; at--) this.#siftDown(at);
-    for (let head = heads[0]; head !== undefined; head = heads[0]) {
-      yield head;
-      const next = head.keys.next();
-      if (!next.done) head.key = next.value;
-      else if (heads.length > 1) heads[0] = heads.pop()!;
-      else return;
-      this.#siftDown(0);
-    }
-  }
-
-  /** Skips the remaining keys of the slot whose key was yielded last. */
-  dropCurrent(): void {
-    this.#heads[0]!.keys = [].values();
-  }
-
-  #siftDown(at: number): void {
-    const heads = this.#heads;
-    const head = heads[at]!;
-    for (let child = 2 * at + 1; child < heads.length; at = child, child = 2 * at + 1) {
-      if (child + 1 < heads.length && heads[child + 1]!.key < heads[child]!.key) child++;
-      if (head.key < heads[child]!.key) break;
-      heads[at] = heads[child]!;
-    }
-    heads[at] = head;
-  }
-}
-
 interface Page {
   readonly entries: readonly Listed[];
   /** The first key of the next page; empty after the last page. */
   readonly next: Uint8Array;
 }
 
-interface Listed {
+interface FoldedPage {
+  readonly entries: readonly (readonly Listed<BrowsedEntry>[])[];
+  readonly next: Uint8Array;
+}
+
+interface Listed<Entry = ListedEntry> {
   readonly slot: number;
-  readonly entry: ListedEntry;
+  readonly entry: Entry;
 }
 
 /** The slots of one request. Those that cannot be read are left out, each with the reason. */

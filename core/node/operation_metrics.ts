@@ -1,8 +1,9 @@
 /** Counts and latencies of the operations that a node has served, for /metrics and `kv status`. */
 
+import { TrafficSteps } from "./traffic.ts";
 import { commandOf, COMMANDS } from "../keyspace/commands.ts";
 import { Histogram, type Metric } from "../platform/metrics.ts";
-import { ErrorCode, Outcome, type Reply, type Traffic } from "../../proto/gen/kv/v1/kv.ts";
+import { ErrorCode, Outcome, type Reply } from "../../proto/gen/kv/v1/kv.ts";
 
 /** The part of a reply that is counted. */
 export type Counted = Pick<Reply, "error" | "outcome" | "found">;
@@ -25,24 +26,11 @@ const NOT_FOUND = 15;
 const FIRST_ERROR = 16;
 const PLACES = 64;
 
-/** The operations of a few seconds. */
-class Step {
-  reads = 0;
-  writes = 0;
-  readonly times = new Histogram();
-
-  constructor(readonly number: number) {}
-}
-
-const STEP_MS = 5000;
-const STEPS = 60;
-
 /** Counts completed operations, and their latencies. */
 export class OperationMetrics {
   readonly #counts = new Float64Array(CODES * PLACES);
   readonly #times = Array.from({ length: CODES }, () => new Histogram());
-  /** The latest steps that had operations; the newest last. */
-  #steps: Step[] = [];
+  readonly traffic = new TrafficSteps();
 
   add(
     code: number,
@@ -74,34 +62,15 @@ export class OperationMetrics {
   }
 
   #count(code: number, isRead: boolean, place: number, ms: number, nowMs: number): void {
-    const step = this.#stepAt(nowMs);
-    if (isRead) step.reads++;
-    else step.writes++;
-    step.times.observe(ms);
+    // A wrong owner is a matter of routing, which applications never see.
+    this.traffic.add(
+      isRead,
+      place >= FIRST_ERROR && place !== FIRST_ERROR + ErrorCode.WRONG_OWNER,
+      ms,
+      nowMs,
+    );
     this.#counts[code * PLACES + place]!++;
     this.#times[code]!.observe(ms);
-  }
-
-  #stepAt(nowMs: number): Step {
-    const number = Math.floor(nowMs / STEP_MS);
-    const last = this.#steps.at(-1);
-    if (last?.number === number) return last;
-    const step = new Step(number);
-    this.#steps = [...this.#steps.slice(1 - STEPS), step];
-    return step;
-  }
-
-  /** The last five minutes, without the current step. */
-  traffic(nowMs: number): Traffic {
-    const now = Math.floor(nowMs / STEP_MS);
-    const known = new Map(this.#steps.map((step) => [step.number, step]));
-    const steps = Array.from({ length: STEPS }, (_, i) => known.get(now - STEPS + i));
-    return {
-      stepMs: STEP_MS,
-      reads: steps.map((step) => step?.reads ?? 0),
-      writes: steps.map((step) => step?.writes ?? 0),
-      slowMs: steps.map((step) => step?.times.quantileMs(0.99) ?? 0),
-    };
   }
 
   metrics(): Metric[] {

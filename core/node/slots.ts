@@ -161,6 +161,13 @@ export class NodeSlots {
     });
   }
 
+  /** The bytes of keys and values in all its replicas. */
+  storedBytes(): number {
+    let bytes = 0;
+    for (let slot = 0; slot < this.engine.options.settings.msn; slot++) bytes += this.engine.slot(slot).bytes;
+    return bytes;
+  }
+
   /** The node's replicas of these slots, for operators. */
   states(slots: readonly number[]): CopyState[] {
     return slots.map((slot) => {

@@ -1,5 +1,6 @@
 /** The server side of `KV.Watch`: an initial listing of a key range, then its committed changes. */
 
+import { checkDatabase } from "./browse.ts";
 import { listedEntry } from "./listed.ts";
 import type { Settle } from "./settle.ts";
 import { type Effect, isKeySpace, RowType, Space } from "../keyspace/rows.ts";
@@ -112,7 +113,7 @@ class WatchStream implements Incoming<WatchRequest> {
   #types = false;
   /** It gets collections as they are stored. */
   #pages = false;
-  /** The spaces that it watches. */
+  /** The spaces that it watches. Only an unordered watch has more than one. */
   #spaces: readonly number[] = [0];
   readonly #slots = new Map<number, SlotWatch>();
   /** Watches that may have something to send. */
@@ -133,7 +134,7 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken, anyOrder, types, rows, pages }: WatchRequest): void {
+  message({ from, until, places, taken, anyOrder, types, db = 0, rows, pages }: WatchRequest): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
@@ -149,7 +150,8 @@ class WatchStream implements Incoming<WatchRequest> {
         throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
       }
       this.#pages = pages === true;
-      if (rows) this.#spaces = pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
+      checkDatabase(db);
+      this.#spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
     }
     checkSlots(places.map(({ slot }) => slot), this.watches.msn);
     this.#taken = Math.max(this.#taken, taken);
@@ -273,8 +275,10 @@ class WatchStream implements Incoming<WatchRequest> {
       const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
       if (!this.#isSettled(watch)) return undefined;
       if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
-      if (!this.#anyOrder && !engine.isOrdered(slot)) {
-        void engine.order(slot, () => this.#slots.get(slot) === watch).then(() => this.wake(watch));
+      if (!this.#anyOrder && !engine.isOrdered(slot, this.#spaces[0])) {
+        void engine.order(slot, () => this.#slots.get(slot) === watch, this.#spaces[0]).then(() =>
+          this.wake(watch)
+        );
         return undefined;
       }
       const changes = this.#changes(watch, owner, budget);
@@ -303,7 +307,11 @@ class WatchStream implements Incoming<WatchRequest> {
   #isSettled(watch: SlotWatch): boolean {
     if (watch.settled instanceof KvError) throw watch.settled;
     if (watch.settled !== "no") return watch.settled === "yes";
-    const range = { space: this.#spaces.length > 1 ? undefined : 0, from: this.#from, until: this.#until };
+    const range = {
+      space: this.#spaces.length > 1 ? undefined : this.#spaces[0],
+      from: this.#from,
+      until: this.#until,
+    };
     const waiting = this.watches.settle(watch.slot, range, () => this.#slots.get(watch.slot) === watch);
     watch.settled = waiting === undefined ? "yes" : "waiting";
     void waiting?.then(() => "yes" as const, asKvError).then((settled) => {
@@ -391,12 +399,12 @@ class WatchStream implements Incoming<WatchRequest> {
     const entries: ListedEntry[] = [];
     let next: string | undefined;
     let visited = 0;
-    for (const key of engine.keysFrom(watch.slot, from, this.#until)) {
+    for (const key of engine.keysFrom(watch.slot, from, this.#until, this.#spaces[0])) {
       if (visited++ > 0 && budget.isSpent) {
         next = key;
         break;
       }
-      const entry = known(engine.readUncached(watch.slot, key), "the entry of a listed key");
+      const entry = known(engine.readUncached(watch.slot, key, this.#spaces[0]), "the entry of a listed key");
       if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs)));
       budget.spend(key.length + entry.value.length);
     }

@@ -18,14 +18,6 @@ export class Histogram {
     this.#sumMs += ms;
   }
 
-  /** The upper bound of the bucket that holds this quantile; 0 without observations. */
-  quantileMs(share: number): number {
-    const least = share * this.#counts.reduce((sum, each) => sum + each, 0);
-    let count = 0;
-    const bucket = this.#counts.findIndex((here) => (count += here) >= least);
-    return least === 0 ? 0 : BOUNDS_MS[bucket] ?? 2 * BOUNDS_MS.at(-1)!;
-  }
-
   /** The cumulative count of each bucket, then the sum and the total count. */
   samples(): [suffix: string, labels: Labels, value: number][] {
     let count = 0;

@@ -1,7 +1,7 @@
 /** Users and their rights. They are stored in the ring, so every server can check them locally. */
 
 import { type Range, rangeOf } from "./keys.ts";
-import { readBinary } from "../platform/bytes.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
@@ -95,6 +95,15 @@ export class UserRights implements Caller {
     const applicable = this.#rules.slice(0, place + 1).filter(overlaps);
     const isAllowed = place >= 0 && applicable.every(({ access }) => access >= REQUIRED_ACCESS[kind]);
     return isAllowed ? undefined : this.#refuse(`${kind} all of these keys`);
+  }
+
+  /** The ranges of the keys that the user may read: ascending and disjoint, as binary strings. */
+  readable(): { readonly from: string; readonly until: string }[] {
+    const bounds = [...new Set(["\0", ...this.#rules.flatMap(({ from, until }) => [from, until])])]
+      .filter((bound) => bound !== "").sort();
+    // The same rule applies to all keys between two bounds.
+    return bounds.map((from, i) => ({ from, until: bounds[i + 1] ?? "" }))
+      .filter(({ from }) => this.refusal("read", bytesFromBinary(from)) === undefined);
   }
 
   #refuse(what: string): KvError {

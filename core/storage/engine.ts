@@ -18,6 +18,7 @@ import { SCAN_END } from "./entries/key_index.ts";
 import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
 import type { SlotDigest, SlotState, SlotView } from "./entries/slot_state.ts";
+import type { KeyOrder } from "./entries/key_order.ts";
 import { Sorter } from "./entries/sorter.ts";
 import { checkIdentity, type Identity, lockDirectory, nextIncarnation, writeIdentity } from "./identity.ts";
 import { IncomingSnapshot, OutgoingSnapshot, type ReplacingParts } from "./snapshot.ts";
@@ -326,6 +327,13 @@ export class Engine {
     return row < 0 ? undefined : this.#infoOf(row);
   }
 
+  /** The length of a committed row's value; 0 if there is no such row. */
+  valueBytes(slot: number, space: number, key: string): number {
+    const { entries } = this.recovered;
+    const row = entries.rowOf(this.#intact(slot), space, key);
+    return row < 0 ? 0 : entries.places.valueBytes(row);
+  }
+
   #infoOf(row: number): RowInfo {
     const { places } = this.recovered.entries;
     return {
@@ -456,16 +464,16 @@ export class Engine {
   }
 
   /** Whether the slot has its sorted index, which {@link keysFrom} needs. It loses it when its replica is replaced. */
-  isOrdered(slot: number): boolean {
-    return this.#slot(slot).order.isComplete;
+  isOrdered(slot: number, space = 0): boolean {
+    return this.#slot(slot).orderOf(space)?.isComplete ?? false;
   }
 
   /**
    * Builds the slot's sorted index in the background. Slots are sorted one after the other. If `isWanted` returns false when
    * it is this slot's turn, the promise resolves and the slot stays unsorted.
    */
-  order(slot: number, isWanted: () => boolean = () => true): Promise<void> {
-    return this.#sorter.sort(this.#slot(slot), isWanted);
+  order(slot: number, isWanted: () => boolean = () => true, space = 0): Promise<void> {
+    return this.#sorter.sort(this.#slot(slot), space, isWanted);
   }
 
   /**
@@ -473,8 +481,8 @@ export class Engine {
    *
    * @throws KvError `unavailable` if the slot has no sorted index
    */
-  keysFrom(slot: number, from: string, until: string): Generator<string> {
-    return this.#ordered(slot).order.keysFrom(from, until);
+  keysFrom(slot: number, from: string, until: string, space = 0): Generator<string> {
+    return this.#ordered(slot, space).keysFrom(from, until);
   }
 
   /**
@@ -493,8 +501,8 @@ export class Engine {
   }
 
   /** Counts the keys in [from, until). Throws like {@link keysFrom}. */
-  countKeys(slot: number, from: string, until: string, withoutTickets = false): number {
-    const { order } = this.#ordered(slot);
+  countKeys(slot: number, from: string, until: string, withoutTickets = false, space = 0): number {
+    const order = this.#ordered(slot, space);
     const all = Math.max(0, order.countFrom(from) - (until === "" ? 0 : order.countFrom(until)));
     return withoutTickets ? all - order.countTickets(from, until) : all;
   }
@@ -566,9 +574,9 @@ export class Engine {
     return state;
   }
 
-  #ordered(slot: number): SlotState {
-    const state = this.#intact(slot);
-    if (state.order.isComplete) return state;
+  #ordered(slot: number, space: number): KeyOrder {
+    const order = this.#intact(slot).orderOf(space);
+    if (order?.isComplete) return order;
     throw new KvError("unavailable", "the node is still sorting its keys; try again", { slot });
   }
 

@@ -204,7 +204,7 @@ export class Entries {
     if (row < 0) {
       row = this.places.add(key, slot.slot, tag);
       index.add(hash, row);
-      if (space === 0) slot.order.add(key, row);
+      slot.orderOf(space)?.add(key, row);
       slot.count(space, 1);
     } else {
       this.#discount(slot, key.length, row);
@@ -223,7 +223,7 @@ export class Entries {
   remove(slot: SlotState, space: number, key: string): void {
     const row = slot.indexOf(space)?.delete(key, fnv1a32Binary(key)) ?? -1;
     if (row < 0) return;
-    if (space === 0) slot.order.delete(key, row);
+    slot.orderOf(space)?.delete(key, row);
     slot.count(space, -1);
     this.#discount(slot, key.length, row);
     this.places.release(row);

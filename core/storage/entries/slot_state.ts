@@ -15,8 +15,8 @@ const DELETE_BUCKETS = 256;
 export class SlotState extends SlotLog implements SlotView {
   /** The committed rows of space 0. */
   index: KeyIndex;
-  /** The same rows, sorted by key. */
-  order: KeyOrder;
+  /** By space: the rows sorted by key, once somebody has asked for that. */
+  #orders: (KeyOrder | undefined)[] = [];
   /** The committed rows, by space. Those above 0 are created at first use. #indexes[0] === index */
   #indexes: (KeyIndex | undefined)[];
   rows = 0;
@@ -35,8 +35,16 @@ export class SlotState extends SlotLog implements SlotView {
   constructor(slot: number, places: Places) {
     super(slot);
     this.index = new KeyIndex(places);
-    this.order = new KeyOrder(this.index);
     this.#indexes = [this.index];
+  }
+
+  /** Undefined if nobody has begun to sort the space. */
+  orderOf(space: number): KeyOrder | undefined {
+    return this.#orders[space];
+  }
+
+  orderFor(space: number): KeyOrder {
+    return this.#orders[space] ??= new KeyOrder(this.indexFor(space));
   }
 
   /** Undefined if the space has never had a row. */
@@ -74,7 +82,7 @@ export class SlotState extends SlotLog implements SlotView {
   /** Empties the indexes. The caller has released their rows. */
   resetIndexes(): void {
     this.index = new KeyIndex(this.index.places);
-    this.order = new KeyOrder(this.index);
+    this.#orders = [];
     this.#indexes = [this.index];
     this.rows = this.keys = this.collections = 0;
   }

@@ -18,17 +18,17 @@ export class Sorter {
   constructor(private readonly clock: Clock) {}
 
   /** See `Engine.order`. A build that has begun is finished, so that callers with short timeouts make progress too. */
-  sort(slot: SlotState, isWanted: () => boolean): Promise<void> {
-    if (slot.order.isComplete) return Promise.resolve();
+  sort(slot: SlotState, space: number, isWanted: () => boolean): Promise<void> {
+    if (slot.orderOf(space)?.isComplete) return Promise.resolve();
     return this.#queue = this.#queue.then(async () => {
-      while (!slot.order.isComplete && isWanted()) await this.#build(slot);
+      while (!slot.orderOf(space)?.isComplete && isWanted()) await this.#build(slot, space);
     });
   }
 
   /** Gives up if the slot's replica is replaced meanwhile. */
-  async #build(slot: SlotState): Promise<void> {
+  async #build(slot: SlotState, space: number): Promise<void> {
     const { clock } = this;
-    const { order } = slot;
+    const order = slot.orderFor(space);
     let sinceMs = clock.monotonicMs() - this.#workedMs;
     let unread = COST_PER_READING;
     for (const cost of order.build()) {
@@ -37,7 +37,7 @@ export class Sorter {
       if (clock.monotonicMs() - sinceMs < TURN_MS) continue;
       this.#workedMs = 0;
       await clock.sleep(0);
-      if (slot.order !== order) return;
+      if (slot.orderOf(space) !== order) return;
       sinceMs = clock.monotonicMs();
     }
     this.#workedMs = clock.monotonicMs() - sinceMs;

@@ -28,7 +28,6 @@ import { TransactionRunner, type TransactionStore } from "../../../core/client/t
 import { Outcome } from "../../../proto/gen/kv/v1/kv.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
-import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { createRing, type NodeRef, type Ring, type RingNode } from "../../../core/ring/ring.ts";
 import { withUserChange } from "../../../core/ring/users.ts";
 import type { CopyState } from "../../../proto/gen/kv/v1/admin.ts";
@@ -103,6 +102,11 @@ export class FakeClient implements Client {
       return await this.ring();
     },
   };
+  readonly databases: Client["databases"] = {
+    browse: () => Promise.reject(new Error("the fake has no databases")),
+    describe: () => Promise.reject(new Error("the fake has no databases")),
+    watch: (_db, what, options) => this.watch(what, options),
+  };
   /** Thrown by the operations on these keys. */
   readonly failing = new Map<string, Error>();
   readonly #watches = new Set<FakeWatch>();
@@ -166,10 +170,8 @@ export class FakeClient implements Client {
     return Promise.reject(new Error("the fake has only database 0"));
   }
 
-  async snapshot(slot: number): Promise<Listed[]> {
-    const { settings: { msn } } = await this.ring();
-    const all = await Array.fromAsync(this.list(""));
-    return all.filter(({ key }) => slotOf(fnv1a32(key), msn) === slot);
+  snapshot(): Promise<{ isOfOneMoment: boolean }> {
+    return Promise.reject(new Error("the fake has no slots"));
   }
 
   async *list(prefix: Key, { limit = Infinity, after = "", keysOnly = false }: ListOptions = {}) {

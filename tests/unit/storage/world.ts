@@ -181,7 +181,7 @@ export async function written(engine: Engine, write: () => void): Promise<void> 
 
 /** The committed entries in the order of their keys. */
 export function listed(engine: Engine, slot: number) {
-  const { order } = engine.slot(slot) as SlotState;
+  const order = (engine.slot(slot) as SlotState).orderFor(0);
   if (!order.isComplete) order.build().toArray();
   return engine.keysFrom(slot, "", "").toArray().map((key) => ({ key, ...engine.read(slot, key)! }));
 }

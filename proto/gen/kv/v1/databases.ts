@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import * as _m0 from "../../../wire.ts";
+import { ErrorDetail } from "./kv.ts";
 
 export interface ScanRequest {
   slots: number[];
@@ -48,6 +49,50 @@ export interface SizesReply {
   keys: number[];
   expiring: number[];
   slotsDone: number;
+}
+
+export interface BrowseRequest {
+  /** Empty: all that the node owns. */
+  slots: number[];
+  db: number;
+  prefix: Uint8Array;
+  /** The `next` of the page before; empty for the first page. */
+  from: Uint8Array;
+  /** Keys that have one of these bytes after the prefix are folded into a directory, which ends at the first of them. */
+  separators: Uint8Array;
+  /** The maximum number of entries; 0: as many as fit in a page. */
+  limit: number;
+  /** Include the values of strings. */
+  values: boolean;
+}
+
+export interface DescribeRequest {
+  db: number;
+  key: Uint8Array;
+  /** Include the value of a string. */
+  value: boolean;
+}
+
+/** As ListReply. */
+export interface BrowseReply {
+  entries: BrowsedEntry[];
+  next: Uint8Array;
+  refused: ErrorDetail[];
+}
+
+/** A key, or a directory. */
+export interface BrowsedEntry {
+  key: Uint8Array;
+  /** Of a directory: its keys that the caller may read, at any depth. 0 for a key, which has the other fields. */
+  keys: number;
+  /** As Redis' TYPE names it. */
+  type: string;
+  version: number;
+  /** As in GetReply. */
+  ttlMs: number;
+  /** Of a string: the length of its value, and the value if it was asked for. */
+  bytes: number;
+  value: Uint8Array;
 }
 
 export interface FillRequest {
@@ -416,6 +461,327 @@ export const SizesReply = {
   },
 };
 
+function createBaseBrowseRequest(): BrowseRequest {
+  return {
+    slots: [],
+    db: 0,
+    prefix: _m0.EMPTY_BYTES,
+    from: _m0.EMPTY_BYTES,
+    separators: _m0.EMPTY_BYTES,
+    limit: 0,
+    values: false,
+  };
+}
+
+export const BrowseRequest = {
+  encode(message: BrowseRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.db !== 0) {
+      writer.uint32(16).uint32(message.db);
+    }
+    if (message.prefix.length !== 0) {
+      writer.uint32(26).bytes(message.prefix);
+    }
+    if (message.from.length !== 0) {
+      writer.uint32(34).bytes(message.from);
+    }
+    if (message.separators.length !== 0) {
+      writer.uint32(42).bytes(message.separators);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(48).uint32(message.limit);
+    }
+    if (message.values !== false) {
+      writer.uint32(56).bool(message.values);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: BrowseRequest): BrowseRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowseRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.db = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.prefix = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.from = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.separators = reader.bytes();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.limit = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+
+          message.values = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseDescribeRequest(): DescribeRequest {
+  return { db: 0, key: _m0.EMPTY_BYTES, value: false };
+}
+
+export const DescribeRequest = {
+  encode(message: DescribeRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.db !== 0) {
+      writer.uint32(8).uint32(message.db);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.value !== false) {
+      writer.uint32(24).bool(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: DescribeRequest): DescribeRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDescribeRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.db = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.value = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseBrowseReply(): BrowseReply {
+  return { entries: [], next: _m0.EMPTY_BYTES, refused: [] };
+}
+
+export const BrowseReply = {
+  encode(message: BrowseReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.entries) {
+      BrowsedEntry.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.next.length !== 0) {
+      writer.uint32(18).bytes(message.next);
+    }
+    for (const v of message.refused) {
+      ErrorDetail.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: BrowseReply): BrowseReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowseReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.entries.push(BrowsedEntry.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.next = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseBrowsedEntry(): BrowsedEntry {
+  return { key: _m0.EMPTY_BYTES, keys: 0, type: "", version: 0, ttlMs: 0, bytes: 0, value: _m0.EMPTY_BYTES };
+}
+
+export const BrowsedEntry = {
+  encode(message: BrowsedEntry, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    if (message.type !== "") {
+      writer.uint32(26).string(message.type);
+    }
+    if (message.version !== 0) {
+      writer.uint32(32).uint64(message.version);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(40).uint64(message.ttlMs);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(48).uint32(message.bytes);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(58).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: BrowsedEntry): BrowsedEntry {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowsedEntry();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.keys = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.type = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.version = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.ttlMs = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+
+          message.bytes = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.value = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseFillRequest(): FillRequest {
   return { rows: [] };
 }
@@ -775,6 +1141,27 @@ export const DatabasesDefinition = {
       requestType: SizesRequest,
       requestStream: false,
       responseType: SizesReply,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * One page of the keys below a prefix, in byte order, like KV.List. It leaves out the keys that the caller may not
+     * read, and is FORBIDDEN if that is all of the prefix.
+     */
+    browse: {
+      name: "Browse",
+      requestType: BrowseRequest,
+      requestStream: false,
+      responseType: BrowseReply,
+      responseStream: false,
+      options: {},
+    },
+    /** One key of any type. The reply has no entry if it does not exist. Send it to the owner of the key's slot. */
+    describe: {
+      name: "Describe",
+      requestType: DescribeRequest,
+      requestStream: false,
+      responseType: BrowseReply,
       responseStream: false,
       options: {},
     },

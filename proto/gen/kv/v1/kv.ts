@@ -356,7 +356,11 @@ export interface WatchRequest {
     | boolean
     | undefined;
   /** With `rows` and the range of all keys: send collections as they are stored, with their pages as rows of space 16. */
-  pages?: boolean | undefined;
+  pages?:
+    | boolean
+    | undefined;
+  /** Without `rows`: the Redis database to watch instead of 0. Read only from the first message. */
+  db?: number | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -566,7 +570,20 @@ export interface StatusReply {
     | number
     | undefined;
   /** Data nodes and standbys; absent if no key waits. */
-  waiting?: WaitingKeys | undefined;
+  waiting?:
+    | WaitingKeys
+    | undefined;
+  /**
+   * Data nodes and standbys: the last part of the data directory's path, its disk's free space, and the bytes of the
+   * keys and values in all replicas.
+   */
+  name?: string | undefined;
+  freeBytes?: number | undefined;
+  storedBytes?:
+    | number
+    | undefined;
+  /** The address of its port for Redis clients, if it has one. */
+  redis?: string | undefined;
 }
 
 /** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
@@ -595,6 +612,12 @@ export interface Traffic {
   writes: number[];
   /** The 99th percentile of latency; 0 if there were no operations. */
   slowMs: number[];
+  /** The 50th percentile. Older servers send neither this field nor the following ones. */
+  medianMs: number[];
+  /** Those of the operations that failed or were refused, other than with WRONG_OWNER. */
+  errors: number[];
+  /** Since the end of the last step. */
+  endedAgoMs?: number | undefined;
 }
 
 function createBaseErrorDetail(): ErrorDetail {
@@ -2246,6 +2269,7 @@ function createBaseWatchRequest(): WatchRequest {
     types: undefined,
     rows: undefined,
     pages: undefined,
+    db: undefined,
   };
 }
 
@@ -2274,6 +2298,9 @@ export const WatchRequest = {
     }
     if (message.pages !== undefined) {
       writer.uint32(64).bool(message.pages);
+    }
+    if (message.db !== undefined) {
+      writer.uint32(72).uint32(message.db);
     }
     return writer;
   },
@@ -2341,6 +2368,13 @@ export const WatchRequest = {
           }
 
           message.pages = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -3580,6 +3614,10 @@ function createBaseStatusReply(): StatusReply {
     keyBytesMax: undefined,
     valueBytesMax: undefined,
     waiting: undefined,
+    name: undefined,
+    freeBytes: undefined,
+    storedBytes: undefined,
+    redis: undefined,
   };
 }
 
@@ -3655,6 +3693,18 @@ export const StatusReply = {
     }
     if (message.waiting !== undefined) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
+    }
+    if (message.name !== undefined) {
+      writer.uint32(266).string(message.name);
+    }
+    if (message.freeBytes !== undefined) {
+      writer.uint32(273).double(message.freeBytes);
+    }
+    if (message.storedBytes !== undefined) {
+      writer.uint32(280).uint64(message.storedBytes);
+    }
+    if (message.redis !== undefined) {
+      writer.uint32(290).string(message.redis);
     }
     return writer;
   },
@@ -3844,6 +3894,34 @@ export const StatusReply = {
 
           message.waiting = WaitingKeys.decode(reader, reader.uint32(), message.waiting);
           continue;
+        case 33:
+          if (tag !== 266) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 34:
+          if (tag !== 273) {
+            break;
+          }
+
+          message.freeBytes = reader.double();
+          continue;
+        case 35:
+          if (tag !== 280) {
+            break;
+          }
+
+          message.storedBytes = reader.uint64();
+          continue;
+        case 36:
+          if (tag !== 290) {
+            break;
+          }
+
+          message.redis = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -4012,7 +4090,7 @@ export const WaitingKey = {
 };
 
 function createBaseTraffic(): Traffic {
-  return { stepMs: 0, reads: [], writes: [], slowMs: [] };
+  return { stepMs: 0, reads: [], writes: [], slowMs: [], medianMs: [], errors: [], endedAgoMs: undefined };
 }
 
 export const Traffic = {
@@ -4035,6 +4113,19 @@ export const Traffic = {
       writer.double(v);
     }
     writer.ldelim();
+    writer.uint32(42).fork();
+    for (const v of message.medianMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    writer.uint32(50).fork();
+    for (const v of message.errors) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.endedAgoMs !== undefined) {
+      writer.uint32(57).double(message.endedAgoMs);
+    }
     return writer;
   },
 
@@ -4112,6 +4203,53 @@ export const Traffic = {
           }
 
           break;
+        case 5:
+          if (tag === 41) {
+            reader.countElement();
+            message.medianMs.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 42) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.medianMs.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 6:
+          if (tag === 48) {
+            reader.countElement();
+            message.errors.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 50) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.errors.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+
+          message.endedAgoMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }

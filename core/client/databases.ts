@@ -1,0 +1,83 @@
+/** Reads of keys of any type in any Redis database. The members of collections need Redis commands. */
+
+import { abortable } from "./abort.ts";
+import type { BrowseOptions, BrowsePage, KeyInfo } from "./api.ts";
+import { askOwners, deadlineOf, type ListContext } from "./lists.ts";
+import { KvError } from "../platform/errors.ts";
+import { fnv1a32, slotOf } from "../ring/keys.ts";
+import { type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { databases } from "../rpc/messages.ts";
+import type { BrowsedEntry } from "../../proto/gen/kv/v1/databases.ts";
+
+const EMPTY = new Uint8Array(0);
+const LIMIT = 1000;
+
+/** The ring, if all its nodes know the calls on databases. Rejects with KvError `refused` otherwise. */
+export async function ringWithDatabases({ source, timeoutMs, signal }: ListContext): Promise<Ring> {
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  if (ring.level >= TRANSACTIONS_LEVEL) return ring;
+  const way = "finish the upgrade (see kv status)";
+  throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
+}
+
+/** See `Databases.browse`. */
+export async function browse(
+  context: ListContext,
+  db: number,
+  prefix: Uint8Array,
+  options: BrowseOptions,
+): Promise<BrowsePage> {
+  const { limit = LIMIT, values = false, partial = false } = options;
+  if (!Number.isInteger(limit) || limit < 1) {
+    throw new KvError("invalid", `limit ${limit} is not a number of keys`);
+  }
+  const deadlineMs = deadlineOf(context);
+  const slots = [...(await ringWithDatabases(context)).slots.keys()];
+  const separators = Buffer.from(options.separators ?? "");
+  const query = {
+    db,
+    prefix,
+    from: options.from ?? EMPTY,
+    separators,
+    limit: Math.min(limit, LIMIT),
+    values,
+  };
+  const request = (slots: number[]) => ({ ...query, slots });
+  const { parts, failure } = await askOwners(context, databases.browse, request, slots, deadlineMs);
+  if (failure !== undefined && (!partial || parts.length === 0)) throw failure;
+  // Beyond the shortest page, some owner's entries are missing.
+  const [end] = parts.map(({ reply }) => reply.next).filter(({ length }) => length > 0).sort(Buffer.compare);
+  const sorted = parts.flatMap(({ reply }) => reply.entries)
+    .filter(({ key }) => end === undefined || Buffer.compare(key, end) < 0)
+    .sort((a, b) => Buffer.compare(a.key, b.key));
+  const merged: BrowsedEntry[] = [];
+  for (const entry of sorted) {
+    const last = merged.at(-1);
+    if (last !== undefined && Buffer.compare(last.key, entry.key) === 0) last.keys += entry.keys;
+    else merged.push({ ...entry });
+  }
+  const entries = merged.slice(0, limit).map((entry) =>
+    entry.keys > 0 ? { directory: entry.key, keys: entry.keys } : infoOf(entry)
+  );
+  return { entries, next: merged[limit]?.key ?? end, failure };
+}
+
+/** See `Databases.describe`. */
+export async function describe(
+  context: ListContext,
+  db: number,
+  key: Uint8Array,
+  value: boolean,
+): Promise<KeyInfo | undefined> {
+  const deadlineMs = deadlineOf(context);
+  const slot = slotOf(fnv1a32(key), (await ringWithDatabases(context)).settings.msn);
+  const request = () => ({ db, key, value });
+  const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
+  if (failure !== undefined) throw failure;
+  const entry = parts[0]?.reply.entries[0];
+  return entry && infoOf(entry);
+}
+
+function infoOf({ key, type, version, ttlMs, bytes, value }: BrowsedEntry): KeyInfo {
+  return { key, type, version, bytes, value, ...ttlMs === 0 ? {} : { ttlMs } };
+}

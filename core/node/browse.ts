@@ -1,0 +1,94 @@
+/** What a `Browse` call sees: the keys below a prefix that the caller may read, folded into directories. */
+
+import { DATABASES } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX } from "../platform/limits.ts";
+import type { Caller } from "../platform/ports.ts";
+import { rangeOf } from "../ring/keys.ts";
+import { UserRights } from "../ring/users.ts";
+import type { Engine } from "../storage/engine.ts";
+import type { BrowseRequest } from "../../proto/gen/kv/v1/databases.ts";
+
+/** The keys in [from, until), as binary strings. An empty `until` means no bound. */
+interface Span {
+  readonly from: string;
+  readonly until: string;
+}
+
+/** One request's view of a database. */
+export class Browsing {
+  /** From the request's position to the end of its prefix. */
+  readonly span: Span;
+  /** The parts of the span that the caller may read, ascending. */
+  readonly #readable: readonly Span[];
+  readonly #separators: string;
+
+  /** @throws KvError `invalid`; or `forbidden` if the caller may read no key with the prefix */
+  constructor(private readonly engine: Engine, private readonly request: BrowseRequest, caller: Caller) {
+    const { db, prefix, from, separators } = request;
+    checkDatabase(db);
+    if (prefix.length > KEY_BYTES_MAX || from.length > KEY_BYTES_MAX + 1 || separators.length > 256) {
+      throw new KvError("invalid", `a prefix or position has at most ${KEY_BYTES_MAX} bytes, as a key does`);
+    }
+    const whole = spanOf(readBinary(prefix));
+    const allowed = within(caller instanceof UserRights ? caller.readable() : [whole], whole);
+    if (allowed.length === 0) {
+      const message =
+        `the user ${caller.name} may not read keys with this prefix. An admin can allow it: kv user allow`;
+      throw new KvError("forbidden", message);
+    }
+    this.span = { from: higher(whole.from, readBinary(from)), until: whole.until };
+    this.#readable = within(allowed, this.span);
+    this.#separators = readBinary(separators);
+  }
+
+  /** The slot's keys in byte order, without those of this directory and before it. Valid for this turn only. */
+  *keys(slot: number, afterDirectory?: string): Generator<string> {
+    const from = afterDirectory === undefined ? this.span.from : spanOf(afterDirectory).until;
+    if (from === "") return;
+    for (const span of within(this.#readable, { from, until: "" })) {
+      yield* this.engine.keysFrom(slot, span.from, span.until, this.request.db);
+    }
+  }
+
+  /** The key through its first separator after the prefix; undefined if it has none. */
+  directoryOf(key: string): string | undefined {
+    if (this.#separators === "") return undefined;
+    for (let at = this.request.prefix.length; at < key.length; at++) {
+      if (this.#separators.includes(key[at]!)) return key.slice(0, at + 1);
+    }
+    return undefined;
+  }
+
+  /** Counts the slot's keys in a directory, without visiting them. */
+  count(slot: number, directory: string): number {
+    return within(this.#readable, spanOf(directory)).reduce(
+      (sum, { from, until }) => sum + this.engine.countKeys(slot, from, until, false, this.request.db),
+      0,
+    );
+  }
+}
+
+/** @throws KvError `invalid` */
+export function checkDatabase(db: number): void {
+  if (db >= DATABASES) {
+    throw new KvError("invalid", `there is no database ${db}: they are 0 to ${DATABASES - 1}`);
+  }
+}
+
+function spanOf(prefix: string): Span {
+  const { from, until } = rangeOf(bytesFromBinary(prefix));
+  return { from: readBinary(from), until: readBinary(until) };
+}
+
+function within(spans: readonly Span[], bounds: Span): Span[] {
+  return spans.map(({ from, until }) => ({
+    from: higher(from, bounds.from),
+    until: until === "" || bounds.until !== "" && bounds.until < until ? bounds.until : until,
+  })).filter(({ from, until }) => until === "" || from < until);
+}
+
+function higher(a: string, b: string): string {
+  return a > b ? a : b;
+}

@@ -1,0 +1,48 @@
+/** Merges the sorted keys of several slots. */
+
+/** The next key of a slot, and its remaining keys. */
+interface Head {
+  readonly slot: number;
+  key: string;
+  keys: Iterator<string>;
+}
+
+/** It reads one key ahead in each slot. */
+export class KeyMerge {
+  /** A binary heap with the lowest key first, once the iteration has begun. */
+  readonly #heads: Head[] = [];
+
+  add(slot: number, keys: Iterator<string>): void {
+    const first = keys.next();
+    if (!first.done) this.#heads.push({ slot, key: first.value, keys });
+  }
+
+  *[Symbol.iterator](): Generator<Readonly<Head>> {
+    const heads = this.#heads;
+    for (let at = (heads.length >> 1) - 1; at >= 0; at--) this.#siftDown(at);
+    for (let head = heads[0]; head !== undefined; head = heads[0]) {
+      yield head;
+      const next = head.keys.next();
+      if (!next.done) head.key = next.value;
+      else if (heads.length > 1) heads[0] = heads.pop()!;
+      else return;
+      this.#siftDown(0);
+    }
+  }
+
+  /** Replaces the remaining keys of the slot whose key was yielded last. By default there are none. */
+  continueWith(keys: Iterator<string> = [].values()): void {
+    this.#heads[0]!.keys = keys;
+  }
+
+  #siftDown(at: number): void {
+    const heads = this.#heads;
+    const head = heads[at]!;
+    for (let child = 2 * at + 1; child < heads.length; at = child, child = 2 * at + 1) {
+      if (child + 1 < heads.length && heads[child + 1]!.key < heads[child]!.key) child++;
+      if (head.key < heads[child]!.key) break;
+      heads[at] = heads[child]!;
+    }
+    heads[at] = head;
+  }
+}
