@@ -35,11 +35,12 @@ const fields = (d: Dice) => d.repeat(1, 3, () => [d.text(3), d.text()]);
 function id(d: Dice): string {
   if (d.chance(0.03)) return d.pick(ODD_IDS);
   const ms = d.int(0, d.pick([2, 9]));
-  return d.chance(0.2) ? `${ms}` : `${ms}-${d.chance(0.02) ? LAST : d.int(0, d.pick([3, 40]))}`;
+  return d.chance(0.2) ? `${ms}` : `${ms}-${d.int(0, d.pick([3, 40]))}`;
 }
 
+/** Only bounds have the last sequence number: after it, Redis 7.0 gives `XADD ms-*` one of two errors by chance. */
 function bound(d: Dice, open: string): string {
-  if (d.chance(0.02)) return d.pick(["(0-0", `(${LAST}-${LAST}`, "(-", "(+"]);
+  if (d.chance(0.02)) return d.pick(["(0-0", `(${LAST}-${LAST}`, "(-", "(+", `(1-${LAST}`, "(2-0"]);
   return d.chance(0.5) ? open : (d.chance(0.3) ? "(" : "") + id(d);
 }
 

@@ -1,5 +1,6 @@
 /** The commands that add, delete and list the entries of a stream. */
 
+import type { Steps } from "../../steps.ts";
 import { checkElementBytes } from "../collection.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { noSuchKey, syntaxError, wrongArity } from "../errors.ts";
@@ -17,7 +18,7 @@ import {
   parseStart,
   partsOf,
 } from "./ids.ts";
-import { entryReply, Stream } from "./stream.ts";
+import { entryReplies, Stream } from "./stream.ts";
 import { Trim } from "./trim.ts";
 import { encodeWords } from "./words.ts";
 
@@ -85,11 +86,12 @@ function xtrim(session: Session, args: Args): Reply {
   return deleted;
 }
 
-function xdel(session: Session, args: Args): Reply {
+function* xdel(session: Session, args: Args): Steps<Reply> {
   const stream = new Stream(session, args[1]!);
   if (!stream.exists) return 0;
   let deleted = 0;
   for (const id of args.slice(2).map((text) => parseId(text))) {
+    yield;
     if (stream.entries.delete(id) === undefined) continue;
     deleted++;
     if (id > stream.maxDeletedId) stream.maxDeletedId = id;
@@ -108,7 +110,7 @@ function range(isReverse: boolean): RedisCommand["run"] {
     }
     const stream = new Stream(session, args[1]!);
     if (!stream.exists) return [];
-    return count <= 0 ? NULL_ARRAY : Array.from(stream.range(start, end, count, isReverse), entryReply);
+    return count <= 0 ? NULL_ARRAY : entryReplies(stream.range(start, end, count, isReverse));
   };
 }
 

@@ -10,6 +10,7 @@
  */
 
 import { Refusal } from "../../context.ts";
+import type { Steps } from "../../steps.ts";
 import { encodeUint, type Entry } from "../../tree/page.ts";
 import { CommandError } from "../reply.ts";
 import { type Id, ID_BYTES, ID_MAX, ID_MIN } from "./ids.ts";
@@ -115,17 +116,19 @@ export class Group {
   }
 
   /** Deletes its pending entries too, and returns their number. */
-  deleteConsumer(consumer: Consumer): number {
+  *deleteConsumer(consumer: Consumer): Steps<number> {
     const { index } = this.stream;
     const owned = this.#pendingRanks(consumer);
-    const ranks = Array.from(
-      index.ascending(...owned),
-      (entry) => index.rankOf(this.#pendingKey(idIn(entry))),
-    );
+    const ranks: number[] = [];
+    for (const entry of index.ascending(...owned)) {
+      ranks.push(index.rankOf(this.#pendingKey(idIn(entry))));
+      yield;
+    }
     // Neighbors go in one step, and from the end, so that the remaining ranks stay true.
     for (let last = ranks.length - 1, first = last; last >= 0; last = --first) {
       while (ranks[first - 1] === ranks[first]! - 1) first--;
       index.deleteRange(ranks[first]!, ranks[last]! + 1);
+      yield;
     }
     index.deleteRange(...owned);
     index.delete(`${this.#prefix}c${consumer.name}`);

@@ -1,5 +1,6 @@
 /** The commands on a group's pending entries: XACK, XPENDING, XCLAIM and XAUTOCLAIM. */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { INT64_MAX, parseInt64, parseInteger, parseIntegerIn } from "../numbers.ts";
@@ -13,13 +14,17 @@ const AUTOCLAIM_COUNT = 100;
 /** XAUTOCLAIM looks at this many pending entries for each that it may claim. */
 const LOOKS_PER_CLAIM = 10;
 
-function xack(session: Session, args: Args): Reply {
+function* xack(session: Session, args: Args): Steps<Reply> {
   const stream = new Stream(session, args[1]!);
   const group = Group.find(stream, args[2]!);
   if (group === undefined) return 0;
-  const { length } = args.slice(3).map((text) => parseId(text)).filter((id) => group.acknowledge(id));
-  if (length > 0) stream.save();
-  return length;
+  let acknowledged = 0;
+  for (const id of args.slice(3).map((text) => parseId(text))) {
+    if (group.acknowledge(id)) acknowledged++;
+    yield;
+  }
+  if (acknowledged > 0) stream.save();
+  return acknowledged;
 }
 
 /** The clock of the node that delivered the entry may have been ahead. */
@@ -34,7 +39,7 @@ function summary(group: Group): Reply {
   return [group.pendingCount(), ...bounds.map(formatId), counts.filter(([, count]) => count !== "0")];
 }
 
-function xpending(session: Session, args: Args): Reply {
+function* xpending(session: Session, args: Args): Steps<Reply> {
   const open = () => requireGroup(new Stream(session, args[1]!), args[2]!);
   if (args.length === 3) return summary(open());
   if (args.length < 6 || args.length > 9) throw syntaxError();
@@ -48,6 +53,7 @@ function xpending(session: Session, args: Args): Reply {
   const found: Reply[] = [];
   if (count <= 0 || name !== undefined && consumer === undefined) return found;
   for (const pending of group.pendingRange(consumer, start, end)) {
+    yield;
     const idle = idleMs(group.stream, pending);
     if (idle < idleMsMin) continue;
     if (found.push([formatId(pending.id), pending.consumer.name, idle, pending.deliveries]) === count) break;
@@ -120,7 +126,7 @@ function parseClaimOptions(claim: Claim, words: Args, nowMs: number): Id {
   return lastId;
 }
 
-function xclaim(session: Session, args: Args): Reply {
+function* xclaim(session: Session, args: Args): Steps<Reply> {
   const stream = new Stream(session, args[1]!);
   const group = requireGroup(stream, args[2]!);
   const claim = new Claim(
@@ -136,12 +142,15 @@ function xclaim(session: Session, args: Args): Reply {
     group.lastId = lastId;
     group.store();
   }
-  for (const id of ids) claim.attempt(id, group.pending(id), stream.entries.get(id));
+  for (const id of ids) {
+    claim.attempt(id, group.pending(id), stream.entries.get(id));
+    yield;
+  }
   if (movesOn || claim.count > 0) stream.save();
   return claim.claimed;
 }
 
-function xautoclaim(session: Session, args: Args): Reply {
+function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const idleMsMin = parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
   const start = parseStart(args[5]!);
   let [count, isJustId] = [AUTOCLAIM_COUNT, false];
@@ -165,8 +174,12 @@ function xautoclaim(session: Session, args: Args): Reply {
     if (!allowance.take(isChosen && !isJustId ? fields : "")) break;
     if (isChosen) chosen.push([pending, fields]);
     cursor = ID_MIN;
+    yield;
   }
-  for (const [pending, fields] of chosen) claim.attempt(pending.id, pending, fields);
+  for (const [pending, fields] of chosen) {
+    claim.attempt(pending.id, pending, fields);
+    yield;
+  }
   if (claim.count > 0) stream.save();
   return [formatId(cursor), claim.claimed, claim.dropped];
 }

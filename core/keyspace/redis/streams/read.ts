@@ -1,7 +1,8 @@
 /** XREAD and XREADGROUP. */
 
-import type { Entry } from "../../tree/page.ts";
 import { RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
+import type { Entry } from "../../tree/page.ts";
 import { readAll } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -11,7 +12,7 @@ import { Allowance } from "./allowance.ts";
 import { Group, requireGroup } from "./group.ts";
 import { formatId, type Id, ID_MAX, idAfter, parseId } from "./ids.ts";
 import { Progress } from "./progress.ts";
-import { entryReply, Stream } from "./stream.ts";
+import { entryReplies, entryReply, Stream } from "./stream.ts";
 
 /** The most entries for a client that has blocked without `COUNT`, as in Redis. */
 const WOKEN_COUNT = 1000;
@@ -98,7 +99,7 @@ function outcome(
   return new Blocked([...new Set(keys)], timeoutMs, NULL_ARRAY, [...retry, ...options, ...keys, ...ids]);
 }
 
-function xread(session: Session, args: Args): Reply | Blocked {
+function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, false);
   readAll(session, request.keys);
   const reads = request.ids.map((text, i) => {
@@ -110,15 +111,16 @@ function xread(session: Session, args: Args): Reply | Blocked {
     }
     return { stream, after: text === "$" ? stream.lastId : parseId(text) };
   });
-  const found = reads.map(({ stream, after }) => {
+  const found: (Reply[] | undefined)[] = [];
+  for (const { stream, after } of reads) {
     const from = stream.rankAfter(after);
-    if (from === stream.length) return undefined;
-    return Array.from(stream.entries.ascending(from, from + request.count), entryReply);
-  });
+    const entries = yield* entryReplies(stream.entries.ascending(from, from + request.count));
+    found.push(entries.length > 0 ? entries : undefined);
+  }
   return outcome(session, { ...request, ids: reads.map(({ after }) => formatId(after)) }, found, ["xread"]);
 }
 
-function xreadgroup(session: Session, args: Args): Reply | Blocked {
+function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   const request = parseRequest(args, true);
   if (request.reader === undefined) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const [groupName, consumerName] = request.reader;
@@ -136,12 +138,15 @@ function xreadgroup(session: Session, args: Args): Reply | Blocked {
     return { stream, after: parseGroupId(text) };
   });
   const delivery = { ...request, consumerName, allowance: new Allowance(consumerName) };
-  const found = reads.map(({ stream, after }) => {
+  const found: (Reply[] | undefined)[] = [];
+  for (const { stream, after } of reads) {
     const group = requireGroup(stream, groupName);
-    const entries = after === ID_MAX ? deliverNew(group, delivery) : deliverAgain(group, after, delivery);
+    const entries = yield* after === ID_MAX
+      ? deliverNew(group, delivery)
+      : deliverAgain(group, after, delivery);
     if (entries !== undefined) stream.save();
-    return entries;
-  });
+    found.push(entries);
+  }
   const retry = ["xreadgroup", "group", ...request.reader, ...request.isNoAck ? ["noack"] : []];
   return outcome(session, request, found, retry);
 }
@@ -161,10 +166,10 @@ interface Delivery extends Request {
 }
 
 /** Changes nothing if there is nothing new, so that a client that waits logs nothing. */
-function deliverNew(
+function* deliverNew(
   group: Group,
   { count, isNoAck, consumerName, allowance }: Delivery,
-): Reply[] | undefined {
+): Steps<Reply[] | undefined> {
   const { stream } = group;
   const from = stream.rankAfter(group.lastId);
   const entries: Entry[] = [];
@@ -177,25 +182,36 @@ function deliverNew(
   for (const { key: id } of entries) {
     progress.advance(group, id);
     if (!isNoAck) group.setPending({ id, consumer, deliveredMs: stream.nowMs, deliveries: 1n });
+    yield;
   }
   group.store();
-  return entries.map(entryReply);
+  return yield* entryReplies(entries);
 }
 
 /** The consumer's own pending entries. An empty reply means that there are no more, so each stream gives at least one. */
-function deliverAgain(group: Group, after: Id, { count, consumerName, allowance }: Delivery): Reply[] {
+function* deliverAgain(
+  group: Group,
+  after: Id,
+  { count, consumerName, allowance }: Delivery,
+): Steps<Reply[]> {
   const { stream } = group;
   const due = [];
   for (const pending of group.pendingRange(group.meet(consumerName), idAfter(after))) {
     const value = stream.entries.get(pending.id);
     if (!allowance.take(value) && due.length > 0) break;
     if (due.push({ pending, value }) === count) break;
+    yield;
   }
-  return due.map(({ pending, value }) => {
-    if (value === undefined) return [formatId(pending.id), NULL_ARRAY];
+  const replies: Reply[] = [];
+  for (const { pending, value } of due) {
+    replies.push(
+      value === undefined ? [formatId(pending.id), NULL_ARRAY] : entryReply({ key: pending.id, value }),
+    );
+    if (value === undefined) continue;
     group.setPending({ ...pending, deliveredMs: stream.nowMs, deliveries: pending.deliveries + 1n });
-    return entryReply({ key: pending.id, value });
-  });
+    yield;
+  }
+  return replies;
 }
 
 export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [

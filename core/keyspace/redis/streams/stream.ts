@@ -1,6 +1,7 @@
 /** A stream: a collection whose tree maps IDs to fields, with counters in its header. Its index has the groups. */
 
 import { RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import type { Entry } from "../../tree/page.ts";
 import type { Tree } from "../../tree/tree.ts";
 import { openCollection, type StoredCollection } from "../collection.ts";
@@ -77,4 +78,14 @@ export class Stream {
 /** An entry as its ID and its fields. */
 export function entryReply({ key, value }: Entry): Reply {
   return [formatId(storedId(key)), decodeWords(value)];
+}
+
+/** The entries as a reply, one per step. */
+export function* entryReplies(entries: Iterable<Entry>): Steps<Reply[]> {
+  const replies: Reply[] = [];
+  for (const entry of entries) {
+    replies.push(entryReply(entry));
+    yield;
+  }
+  return replies;
 }

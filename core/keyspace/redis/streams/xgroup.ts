@@ -1,5 +1,6 @@
 /** XGROUP: creates and deletes groups and consumers. */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { subcommandSyntaxError } from "../errors.ts";
 import { parseInt64 } from "../numbers.ts";
@@ -71,16 +72,16 @@ function createConsumer(session: Session, args: Args): Reply {
   return 1;
 }
 
-function deleteConsumer(session: Session, args: Args): Reply {
+function* deleteConsumer(session: Session, args: Args): Steps<Reply> {
   const group = requireGroupOfKey(open(session, args), args[3]!);
   const consumer = group.consumer(args[4]!);
   if (consumer === undefined) return 0;
-  const pending = group.deleteConsumer(consumer);
+  const pending = yield* group.deleteConsumer(consumer);
   group.stream.save("xgroup-delconsumer");
   return pending;
 }
 
-export const XGROUP_COMMAND: RedisCommand = withSubcommands<Session, Reply>(
+export const XGROUP_COMMAND: RedisCommand = withSubcommands<Session, Steps<Reply>>(
   { name: "xgroup", arity: -2, flags: ["write"], keys: [2, 2, 1], group: "stream" },
   {
     "create": { arity: -5, usage: "<key> <group> <id|$> [MKSTREAM] [ENTRIESREAD <count>]", run: create },

@@ -1,5 +1,6 @@
 /** XINFO: describes a stream, its groups and their consumers. */
 
+import { collected, type Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { noSuchKey, subcommandSyntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
@@ -8,7 +9,7 @@ import { withSubcommands } from "../subcommands.ts";
 import { type Consumer, Group, requireGroupOfKey } from "./group.ts";
 import { formatId } from "./ids.ts";
 import { Progress } from "./progress.ts";
-import { entryReply, Stream } from "./stream.ts";
+import { entryReplies, entryReply, Stream } from "./stream.ts";
 
 /** The length of each list of `FULL`, unless `COUNT` is given. */
 const FULL_COUNT = 10;
@@ -69,25 +70,32 @@ function countersOf(stream: Stream): Record<string, Reply> {
   };
 }
 
-function fullGroup(group: Group, progress: Progress, count: number): Reply {
-  const pendingOf = (owner?: Consumer) => ({
-    "pel-count": group.pendingCount(owner),
-    "pending": Array.from(group.pendingRange(owner).take(count), (pending) => {
-      const { id, consumer, deliveredMs, deliveries } = pending;
-      return [formatId(id), ...owner === undefined ? [consumer.name] : [], deliveredMs, deliveries];
-    }),
-  });
-  return map({
-    name: group.name,
-    ...positionOf(group, progress),
-    ...pendingOf(),
-    consumers: group.consumers().map((each) =>
-      map({ "name": each.name, "seen-time": each.seenMs, ...pendingOf(each) })
-    ),
-  });
+function* fullPending(
+  group: Group,
+  owner: Consumer | undefined,
+  count: number,
+): Steps<Record<string, Reply>> {
+  const replies = group.pendingRange(owner).take(count).map(({ id, consumer, deliveredMs, deliveries }) => [
+    formatId(id),
+    ...owner === undefined ? [consumer.name] : [],
+    deliveredMs,
+    deliveries,
+  ]);
+  return { "pel-count": group.pendingCount(owner), "pending": yield* collected(replies) };
 }
 
-function describe(session: Session, args: Args): Reply {
+function* fullGroup(group: Group, progress: Progress, count: number): Steps<Reply> {
+  const consumers: Reply[] = [];
+  for (const each of group.consumers()) {
+    consumers.push(
+      map({ "name": each.name, "seen-time": each.seenMs, ...yield* fullPending(group, each, count) }),
+    );
+  }
+  const pending = yield* fullPending(group, undefined, count);
+  return map({ name: group.name, ...positionOf(group, progress), ...pending, consumers });
+}
+
+function* describe(session: Session, args: Args): Steps<Reply> {
   const stream = open(session, args);
   if (args.length === 3) {
     const [first, last] = [stream.entries.at(0), stream.entries.at(stream.length - 1)];
@@ -103,14 +111,13 @@ function describe(session: Session, args: Args): Reply {
   const given = hasCount ? parseInteger(args[5]!) : -1;
   const count = given < 0 ? FULL_COUNT : given === 0 || given > 2 ** 32 ? Infinity : given;
   const progress = new Progress(stream);
-  return map({
-    ...countersOf(stream),
-    entries: Array.from(stream.entries.ascending(0, count), entryReply),
-    groups: Group.all(stream).map((group) => fullGroup(group, progress, count)),
-  });
+  const entries = yield* entryReplies(stream.entries.ascending(0, count));
+  const groups: Reply[] = [];
+  for (const group of Group.all(stream)) groups.push(yield* fullGroup(group, progress, count));
+  return map({ ...countersOf(stream), entries, groups });
 }
 
-export const XINFO_COMMAND: RedisCommand = withSubcommands<Session, Reply>(
+export const XINFO_COMMAND: RedisCommand = withSubcommands<Session, Steps<Reply>>(
   { name: "xinfo", arity: -2, flags: ["readonly"], keys: [2, 2, 1], group: "stream" },
   {
     "consumers": { arity: 4, usage: "<key> <group>", run: consumers },
