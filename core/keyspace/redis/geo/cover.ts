@@ -1,9 +1,8 @@
-/** Finds the members in an area, by reading only the cells of the grid that the area touches. */
+/** Finds the candidates for a search: the members in the cells of the grid that the area touches. */
 
-import type { Context } from "../../context.ts";
 import type { Scored } from "../zsets/encoding.ts";
 import type { SortedSet } from "../zsets/sorted_set.ts";
-import { type Cell, cellOf, cornerOf, FINEST_LEVEL, pointOf, scoresOf } from "./grid.ts";
+import { type Cell, cellOf, cornerOf, FINEST_LEVEL, scoresOf } from "./grid.ts";
 import type { Area } from "./shapes.ts";
 
 const HALF_EQUATOR = 20_037_726.37;
@@ -19,8 +18,8 @@ const NEIGHBORS = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1
 /** In the order of their scores. */
 const QUARTERS = [[0, 0], [0, 1], [1, 0], [1, 1]] as const;
 
-/** Lazy, so that a caller who has enough reads no further. */
-export function* membersIn(context: Context, set: SortedSet, area: Area): Generator<Scored> {
+/** All members in the area, and some around it. Lazy, so that a caller who has enough reads no further. */
+export function* membersNear(set: SortedSet, area: Area): Generator<Scored> {
   function* visit(cell: Cell, divisions: number): Generator<Scored> {
     if (!touches(area, cell)) return;
     const [low, high] = scoresOf(cell);
@@ -32,10 +31,7 @@ export function* membersIn(context: Context, set: SortedSet, area: Area): Genera
       }
       return;
     }
-    for (const entry of set.range(from, to)) {
-      context.spend(1);
-      if (area.contains(pointOf(entry.score))) yield entry;
-    }
+    yield* set.range(from, to);
   }
   for (const cell of cellsAround(area)) yield* visit(cell, 0);
 }
@@ -52,8 +48,7 @@ function cellsAround(area: Area): Cell[] {
   }
   // Points at exactly the greatest longitude or latitude lie beyond the grid. This loop also visits what it adds.
   for (const { column, row } of cells.values()) {
-    if (column === side - 1) add(side, row);
-    if (column === 0) add(side, row);
+    if (column === 0 || column === side - 1) add(side, row);
     if (row === side - 1) add(column, side);
   }
   return [...cells.values()];

@@ -1,12 +1,13 @@
 /** GEOSEARCH and its older forms, the GEORADIUS family. */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseDouble, parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import type { Scored } from "../zsets/encoding.ts";
 import { SortedSet, storeSortedSet } from "../zsets/sorted_set.ts";
-import { membersIn } from "./cover.ts";
+import { membersNear } from "./cover.ts";
 import { type Point, pointOf } from "./grid.ts";
 import { type Area, box, circle, distanceBetween } from "./shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
@@ -116,7 +117,7 @@ function checkStore({ destination, flags }: Query, subject: string): void {
   }
 }
 
-function georadius(session: Session, args: Args, byMember: boolean, mayStore: boolean): Reply {
+function georadius(session: Session, args: Args, byMember: boolean, mayStore: boolean): Steps<Reply> {
   const query = new Query(SortedSet.open(session, args[1]!));
   const radiusAt = byMember ? 3 : 4;
   (byMember ? fromMember : fromPoint)(query, args.slice(2));
@@ -127,7 +128,7 @@ function georadius(session: Session, args: Args, byMember: boolean, mayStore: bo
   return answer(session, query, "georadiusstore");
 }
 
-function geosearch(session: Session, args: Args, stores: boolean): Reply {
+function geosearch(session: Session, args: Args, stores: boolean): Steps<Reply> {
   if (stores) session.rows.read(session.db, args[1]!);
   const query = new Query(SortedSet.open(session, args[stores ? 2 : 1]!));
   if (stores) query.destination = args[1]!;
@@ -142,30 +143,39 @@ function geosearch(session: Session, args: Args, stores: boolean): Reply {
   return answer(session, query, "geosearchstore");
 }
 
-function answer(session: Session, query: Query, event: string): Reply {
+function* answer(session: Session, query: Query, event: string): Steps<Reply> {
   const { flags, destination } = query;
   if (flags.has("any") && query.count === Infinity) {
     throw new CommandError("ERR the ANY argument requires COUNT argument");
   }
-  const hits = find(session, query);
+  const hits = yield* find(session, query);
   if (destination !== undefined) {
     const stored = flags.has("storedist") ? hits.map((hit) => ({ ...hit, score: hit.distance })) : hits;
     return storeSortedSet(session, destination, stored, event);
   }
-  return hits.map(({ name, score, distance }) => {
+  const items: Reply[] = [];
+  for (const { name, score, distance } of hits) {
     const details: Reply[] = [];
     if (flags.has("withdist")) details.push(distanceReply(distance));
     if (flags.has("withhash")) details.push(Math.trunc(score));
     if (flags.has("withcoord")) details.push(pointReply(pointOf(score)));
-    return details.length === 0 ? name : [name, ...details];
-  });
+    items.push(details.length === 0 ? name : [name, ...details]);
+    session.spend(details.length);
+    yield;
+  }
+  return items;
 }
 
-function find(session: Session, { set, center, shape, flags, count, order }: Query): Hit[] {
+function* find(session: Session, { set, center, shape, flags, count, order }: Query): Steps<Hit[]> {
   if (center === undefined || shape === undefined) return [];
   const hits: Hit[] = [];
-  for (const { name, score } of membersIn(session, set, shape.around(center.point))) {
-    hits.push({ name, score, distance: distanceBetween(center.point, pointOf(score)) / shape.unit });
+  const area = shape.around(center.point);
+  for (const { name, score } of membersNear(set, area)) {
+    session.spend(1);
+    yield;
+    const point = pointOf(score);
+    if (!area.contains(point)) continue;
+    hits.push({ name, score, distance: distanceBetween(center.point, point) / shape.unit });
     if (hits.length === count && flags.has("any")) break;
   }
   // COUNT alone means the nearest ones.

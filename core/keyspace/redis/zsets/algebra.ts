@@ -1,6 +1,7 @@
 /** Union, intersection and difference of sorted sets. A plain set counts as a sorted set whose scores are 1. */
 
 import { type Row, RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -94,69 +95,85 @@ function smallestFirst(inputs: readonly Input[]): Input[] {
   return inputs.toSorted((a, b) => a.source.size - b.source.size);
 }
 
-function* union(session: Session, { inputs, aggregate }: Request): Generator<Scored> {
+function* union(session: Session, { inputs, aggregate }: Request): Steps<Scored[]> {
   const scores = new Map<string, number>();
   for (const { source, weight } of smallestFirst(inputs)) {
-    session.spend(source.size >> 1);
     for (const { name, score } of source) {
       const [sofar, next] = [scores.get(name), orZero(score * weight)];
       scores.set(name, sofar === undefined ? next : aggregate(sofar, next));
+      session.spend(1);
+      yield;
     }
   }
-  for (const [name, score] of scores) yield { name, score };
+  return Array.from(scores, ([name, score]) => ({ name, score }));
 }
 
-function* intersection(session: Session, { inputs, aggregate, limit }: Request): Generator<Scored> {
+function* intersection(session: Session, { inputs, aggregate, limit }: Request): Steps<Scored[]> {
   const [first, ...others] = smallestFirst(inputs);
-  const lookUps = others.map(({ source }) => lookUpIn(source, limit === 0 ? first!.source.size : limit));
+  const lookUps = yield* lookUpsIn(session, others, limit === 0 ? first!.source.size : limit);
+  const found: Scored[] = [];
   for (const { name, score } of first!.source) {
-    session.spend(others.length);
     let sofar = orZero(score * first!.weight);
     const isInAll = lookUps.every((lookUp, i) => {
       const next = lookUp(name);
       if (next !== undefined) sofar = aggregate(sofar, next * others[i]!.weight);
       return next !== undefined;
     });
-    if (isInAll) yield { name, score: sofar };
+    if (isInAll && found.push({ name, score: sofar }) === limit) break;
+    yield;
   }
+  return found;
 }
 
-function* difference(session: Session, { inputs: [first, ...others] }: Request): Generator<Scored> {
-  const lookUps = others.map(({ source }) => lookUpIn(source, first!.source.size));
+function* difference(session: Session, { inputs: [first, ...others] }: Request): Steps<Scored[]> {
+  const lookUps = yield* lookUpsIn(session, others, first!.source.size);
+  const found: Scored[] = [];
   for (const entry of first!.source) {
-    session.spend(others.length);
-    if (lookUps.every((lookUp) => lookUp(entry.name) === undefined)) yield entry;
+    if (lookUps.every((lookUp) => lookUp(entry.name) === undefined)) found.push(entry);
+    yield;
   }
+  return found;
 }
+
+type LookUp = (name: string) => number | undefined;
 
 /** Reading a member in order costs about this many times less than looking one up. */
-const LOOK_UP_COST = 8;
+const LOOK_UP_COST = 4;
 
-/** Reads the whole source once if that is cheaper than the expected number of look-ups. */
-function lookUpIn(source: Source, expected: number): (name: string) => number | undefined {
-  if (source.size >= expected * LOOK_UP_COST) return (name) => source.scoreOf(name);
-  const scores = new Map(Array.from(source, ({ name, score }) => [name, score]));
-  return (name) => scores.get(name);
+/** Reads a whole source at once if that is cheaper than the expected number of look-ups. */
+function* lookUpsIn(session: Session, inputs: readonly Input[], expected: number): Steps<LookUp[]> {
+  const lookUps: LookUp[] = [];
+  for (const { source } of inputs) {
+    const scores = new Map<string, number>();
+    const isRead = source.size < expected * LOOK_UP_COST;
+    for (const { name, score } of isRead ? source : []) {
+      scores.set(name, score);
+      session.spend(0.5);
+      yield;
+    }
+    lookUps.push((name) => {
+      session.spend(0.5);
+      return isRead ? scores.get(name) : source.scoreOf(name);
+    });
+  }
+  return lookUps;
 }
 
-function zintercard(session: Session, args: Args): Reply {
-  const request = parseRequest(session, args, 1, ["limit"]);
-  let count = 0;
-  for (const _ of intersection(session, request)) if (++count === request.limit) break;
-  return count;
+function* zintercard(session: Session, args: Args): Steps<Reply> {
+  return (yield* intersection(session, parseRequest(session, args, 1, ["limit"]))).length;
 }
 
 /** The command that returns the result, and the one that stores it. */
 function commandsOf(name: string, combine: typeof union, options: readonly string[]): RedisCommand[] {
-  function read(session: Session, args: Args): Reply {
+  function* read(session: Session, args: Args): Steps<Reply> {
     const request = parseRequest(session, args, 1, [...options, "withscores"]);
-    const entries = [...combine(session, request)];
+    const entries = yield* combine(session, request);
     session.spend(entries.length);
-    return membersReply(session, entries.sort(compareScored), request.withScores);
+    return yield* membersReply(session, entries.sort(compareScored), request.withScores);
   }
-  function store(session: Session, args: Args): Reply {
+  function* store(session: Session, args: Args): Steps<Reply> {
     session.rows.read(session.db, args[1]!);
-    const entries = [...combine(session, parseRequest(session, args, 2, options))];
+    const entries = yield* combine(session, parseRequest(session, args, 2, options));
     return storeSortedSet(session, args[1]!, entries, `${name}store`);
   }
   return [{ name, ...READ, run: read }, { name: `${name}store`, ...STORE, run: store }];

@@ -1,5 +1,6 @@
 /** The commands that remove and return the members with the lowest or highest scores. */
 
+import type { Steps } from "../../steps.ts";
 import { readAll } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -29,7 +30,7 @@ function popFirst(session: Session, keys: Args, end: End, count: number): [strin
   return key === undefined ? undefined : [key, pop(SortedSet.open(session, key), end, count)];
 }
 
-function zpop(session: Session, args: Args, end: End): Reply {
+function zpop(session: Session, args: Args, end: End): Reply | Steps<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = parseCount(args[2] ?? "1");
   const popped = pop(SortedSet.open(session, args[1]!), end, count);

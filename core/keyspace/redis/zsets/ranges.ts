@@ -1,5 +1,6 @@
 /** The commands that read, count, store or remove a range of a sorted set. */
 
+import { collected, type Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
@@ -62,15 +63,16 @@ function select(session: Session, words: Args, options: Options): Iterable<Score
   return set.range(first, first + length, isReversed);
 }
 
-function zrange(session: Session, args: Args, form: Form): Reply {
+function zrange(session: Session, args: Args, form: Form): Steps<Reply> {
   const options = parseOptions(args.slice(4), form);
   return membersReply(session, select(session, args.slice(1, 4), options), options.withScores);
 }
 
-function zrangestore(session: Session, args: Args): Reply {
+function* zrangestore(session: Session, args: Args): Steps<Reply> {
   const options = parseOptions(args.slice(5), { withScores: false });
   session.rows.read(session.db, args[1]!);
-  return storeSortedSet(session, args[1]!, [...select(session, args.slice(2, 5), options)], "zrangestore");
+  const members = yield* collected(select(session, args.slice(2, 5), options));
+  return storeSortedSet(session, args[1]!, members, "zrangestore");
 }
 
 function count(session: Session, args: Args, kind: RangeKind): Reply {

@@ -1,5 +1,6 @@
 /** Members with their scores in replies. */
 
+import type { Steps } from "../../steps.ts";
 import type { Session } from "../command.ts";
 import { doubleReply } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
@@ -11,9 +12,18 @@ export function pairOf({ name, score }: Scored): Reply[] {
 }
 
 /** With scores, RESP2 has one flat array and RESP3 an array of pairs. */
-export function membersReply(session: Session, entries: Iterable<Scored>, withScores: boolean): Reply {
-  if (!withScores) return Array.from(entries, ({ name }) => name);
-  const pairs = Array.from(entries, pairOf);
-  session.spend(pairs.length);
-  return session.protocol === 3 ? pairs : pairs.flat();
+export function* membersReply(
+  session: Session,
+  entries: Iterable<Scored>,
+  withScores: boolean,
+): Steps<Reply> {
+  const items: Reply[] = [];
+  for (const entry of entries) {
+    if (withScores) session.spend(1);
+    if (!withScores) items.push(entry.name);
+    else if (session.protocol === 3) items.push(pairOf(entry));
+    else items.push(...pairOf(entry));
+    yield;
+  }
+  return items;
 }
