@@ -51,7 +51,7 @@ export interface Sweep {
 /** The pages of a slot, as the collector sees them. */
 export interface SweptPages {
   /** Whether the page can be read and deleted in this turn. If not, the step ends before it. */
-  isFree(name: string, mustRead: boolean): boolean;
+  isFree(name: string): boolean;
   read(name: string): Uint8Array | undefined;
 }
 
@@ -62,7 +62,7 @@ export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Swe
   while (stack.length > 0 && pages.length < pagesMax) {
     const { number, height } = stack.at(-1)!;
     const name = pageName(id, number);
-    if (!from.isFree(name, height > 0)) break;
+    if (!from.isFree(name)) break;
     stack.pop();
     pages.push(name);
     const bytes = height > 0 ? from.read(name) : undefined;

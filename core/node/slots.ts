@@ -1,6 +1,7 @@
 /** Wires up what a node does with its slots, once its storage is open. */
 
 import { Space } from "../keyspace/rows.ts";
+import { Collector } from "./collector.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./operate_stream.ts";
 import { RedisService } from "./redis/service.ts";
@@ -36,6 +37,7 @@ export class NodeSlots {
   readonly redis: RedisService;
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
+  readonly #collector: Collector;
 
   /** @param began called when a slot has begun to be served */
   constructor(
@@ -55,6 +57,7 @@ export class NodeSlots {
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
     const committed: OwnerParts["committed"] = (slot, records) => {
       this.redis.committed(slot, records);
+      this.#collector.consider(slot);
       return this.watches.committed(slot, records);
     };
     const onBegan: OwnerParts["began"] = (owner) => {
@@ -63,6 +66,7 @@ export class NodeSlots {
     };
     const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
+    this.#collector = new Collector(engine, ownership, world.clock);
     this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
     this.replicator = new Replicator({ ...common, ownership, propose });
@@ -139,6 +143,7 @@ export class NodeSlots {
 
   stop(): void {
     this.transactions.stop();
+    this.#collector.stop();
     this.orphans.stop();
     this.ownership.salvages.stop();
     this.replica.stop();

@@ -263,10 +263,13 @@ export class Tree {
       );
       page = new Page(children.join(""), page.height + 1);
     }
+    // A long entry stays out of the key's row, which every write logs.
+    if (page.height === 0 && page.text.length > PAGE_BYTES) {
+      page = new Page(encodeChild("", page.count, this.pages.add(page)), 1);
+    }
     while (page.height > 0 && page.length === 1) {
       const child = page.childAt(0);
       const only = this.pages.get(child);
-      // A long entry stays out of the key's row, which every write logs.
       if (only.text.length > PAGE_BYTES) break;
       this.pages.delete(child.number);
       page = only;

@@ -1,0 +1,117 @@
+/** Deletes the pages that garbage rows name, for the slots that this node owns. */
+
+import { sweep, type SweptPages } from "../keyspace/garbage.ts";
+import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import { KvError } from "../platform/errors.ts";
+import { throttleAfter } from "../platform/own_time.ts";
+import type { Clock } from "../platform/ports.ts";
+import type { Ownership } from "../replication/ownership.ts";
+import type { SlotOwner } from "../replication/slot_owner.ts";
+import type { Engine } from "../storage/engine.ts";
+import { isFileFree } from "../txn/slot.ts";
+
+/** What one record deletes, unless garbage piles up. */
+const STEP_PAGES = 256;
+/** A step takes from at most so many garbage rows. */
+const STEP_ROWS = 128;
+/** With each so many garbage rows in a slot, steps grow and pauses shrink, so that clients cannot outrun the collector. */
+const ROWS_PER_PRESSURE = 16;
+const PRESSURE_MAX = 16;
+/** After a step, the collector pauses for up to this many times as long as the step took. */
+const THROTTLE_FACTOR = 8;
+/** A slot that takes no writes, or whose file is locked, is tried again after this time. */
+const RETRY_MS = 50;
+
+/**
+ * All its state is in the garbage rows, so the next owner continues where this one stopped. No key reaches these pages, so it
+ * needs no delegation. Without garbage it runs no timer.
+ */
+export class Collector {
+  /** Slots that wait for their next step, in order. */
+  readonly #due = new Set<number>();
+  /** Slots that wait for their last step to commit, or for a retry. None of them is due. */
+  readonly #waiting = new Set<number>();
+  /** By slot: the scan position of its next garbage rows. */
+  readonly #cursors: number[] = [];
+  #isRunning = false;
+  #isStopped = false;
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly ownership: Pick<Ownership, "owners">,
+    private readonly clock: Clock,
+  ) {}
+
+  /** To be called whenever an owner has committed records, which it also does when it begins to serve. */
+  consider(slot: number): void {
+    if (this.#garbageRows(slot) === 0 || this.#waiting.has(slot)) return;
+    this.#due.add(slot);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #garbageRows(slot: number): number {
+    return this.engine.slot(slot).rowsIn(Space.Garbage);
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this;
+    this.#isRunning = true;
+    // The owner is in the middle of a commit.
+    await clock.sleep(0);
+    for (const slot of this.#due) {
+      if (this.#isStopped) return;
+      this.#due.delete(slot);
+      const owner = this.ownership.owners.get(slot);
+      if (owner?.state !== "serving") continue;
+      const pressure = Math.min(1 + Math.floor(this.#garbageRows(slot) / ROWS_PER_PRESSURE), PRESSURE_MAX);
+      const startMs = clock.monotonicMs();
+      this.#step(owner, pressure * STEP_PAGES);
+      await throttleAfter(clock, startMs, THROTTLE_FACTOR / pressure);
+    }
+    this.#isRunning = false;
+  }
+
+  #step(owner: SlotOwner, pagesMax: number): void {
+    const { slot, appender } = owner;
+    const done = () => {
+      this.#waiting.delete(slot);
+      this.consider(slot);
+    };
+    const failed = () => void this.clock.after(RETRY_MS, done);
+    this.#waiting.add(slot);
+    try {
+      const effects = owner.writeRefusal() === undefined ? this.#effects(owner, pagesMax) : undefined;
+      if (effects === undefined) failed();
+      else if (effects.length === 0) done();
+      else appender.whenCommitted(appender.appendEffects(() => effects, true), { done, failed });
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      failed();
+    }
+  }
+
+  /** The deletes of one step; undefined if locked files allow none. */
+  #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
+    const isFree = (name: string) => isFileFree(this.engine, name, "write");
+    const from: SweptPages = { isFree, read: (name) => appender.row(Space.Pages, name).row?.value };
+    const { rows, next } = this.engine.scanRows(slot, Space.Garbage, this.#cursors[slot] ?? 0, STEP_ROWS);
+    const effects: Effect[] = [];
+    for (const { key: name } of rows) {
+      if (!isFree(name)) return effects.length === 0 ? undefined : effects;
+      const value = appender.row(Space.Garbage, name).row?.value;
+      if (value === undefined) continue;
+      const { pages, rest } = sweep({ name, value }, pagesMax - effects.length, from);
+      if (pages.length === 0 && rest !== undefined) return effects.length === 0 ? undefined : effects;
+      for (const key of pages) effects.push({ space: Space.Pages, key, row: undefined, expired: false });
+      const row = rest && { type: RowType.String, value: rest, expiresAtMs: 0 };
+      effects.push({ space: Space.Garbage, key: name, row, expired: false });
+      if (rest !== undefined) return effects;
+    }
+    this.#cursors[slot] = next;
+    return effects;
+  }
+}
