@@ -1,6 +1,8 @@
 /** Copies a collection page by page, under a new ID. */
 
 import { bytesFromBinary } from "../../platform/bytes.ts";
+import { TRANSACTION_BYTES_MAX } from "../../platform/limits.ts";
+import { Refusal } from "../context.ts";
 import { decodeHead, encodeHead } from "./collection.ts";
 import { newCollectionId, pageName, Pages, type PageSource } from "./pages.ts";
 
@@ -13,9 +15,17 @@ export function copyCollection(
   const head = decodeHead(value);
   if (head.id === "") return value;
   const [pages, id] = [new Pages(source, head.id, head.nextNumber), newCollectionId(source)];
+  let bytes = 0;
   for (let level = head.roots.flatMap((root) => root.children()); level.length > 0;) {
     level = level.flatMap((child, i, all) => {
       const page = pages.peek(child, () => all.slice(i + 1));
+      // No record could hold it, so the rest need not be read.
+      if ((bytes += page.text.length) > TRANSACTION_BYTES_MAX) {
+        throw new Refusal(
+          "too-large",
+          `the collection must be copied, and is over the limit of ${TRANSACTION_BYTES_MAX} bytes; move its members in parts`,
+        );
+      }
       write(pageName(id, child.number), bytesFromBinary(page.text));
       return page.children();
     });

@@ -146,7 +146,8 @@ export class Tree {
       for (const [i, span] of spans.entries()) {
         const page = root.height === 0 ? root : this.pages.peek(span, () => spans.slice(i + 1));
         const [low, high] = [Math.max(from - span.rank, 0), Math.min(to - span.rank, span.count)];
-        this.pages.source.spend(1 + ((high - low) >> 3));
+        // The bytes count, so that the budget also bounds the memory of a reply.
+        this.pages.source.spend(1 + ((high - low) >> 3) + (page.text.length >> 7));
         for (let n = 0; n < high - low; n++) {
           yield page.entryAt(isReverse ? high - 1 - n : low + n);
           assert(this.#root === root, "a tree does not change during a scan");

@@ -86,6 +86,7 @@ Deno.test("lists: a command on 200,000 elements touches a few pages, and DEL, SE
   for (const command of ["LPUSH list a", "RPOP list", "LSET list 99999 b", "LRANGE list 70000 70009"]) {
     assert(cost(command) <= 8, `${command} touched ${touched} pages`);
   }
+  assertThrows(() => keyspace.call("COPY list second"), Refusal, "over the limit");
   // It deletes the leaves of two inner pages itself.
   assert(cost("LTRIM list 50000 150000") <= 200, `LTRIM touched ${touched} pages`);
   assertEquals(keyspace.call("LINDEX list 0"), elements(1, 49_999)[0]);

@@ -28,7 +28,9 @@ async function redisWorld(config?: Parameters<typeof world>[0]) {
   /** Pages and garbage rows, on all running nodes. */
   const innerRows = () =>
     stage.cluster.rings.ring!.slots.flatMap(({ isr }, slot) =>
-      isr.map(({ id }) => (stage.cluster.machineOf(id) as Machine<DataNode> | undefined)?.program?.storage.slot(slot))
+      isr.map(({ id }) =>
+        (stage.cluster.machineOf(id) as Machine<DataNode> | undefined)?.program?.storage.slot(slot)
+      )
     ).reduce((sum, view) => sum + (view ? view.rowsIn(Space.Pages) + view.rowsIn(Space.Garbage) : 0), 0);
   return { ...base, call, callAt, innerRows };
 }
@@ -39,7 +41,8 @@ Deno.test("collector: pages go after DEL, overwriting, expiry, trimming, RENAME 
     "DEL": () => call("DEL", "list"),
     "DEL at a holder": () => callAt((slotOf("list") + 1) % 13, "DEL", "list"),
     "expiry": () => call("PEXPIRE", "list", "10"),
-    "expiry in another database": async () => (await call("PEXPIRE", "list", "900"), call("MOVE", "list", "5")),
+    "expiry in another database":
+      async () => (await call("PEXPIRE", "list", "900"), call("MOVE", "list", "5")),
     "LTRIM": () => call("LTRIM", "list", "150", "150"),
     "RENAME": async () => (await call("RENAME", "list", "other"), call("SET", "other", "text")),
     "a native delete": () => run(client.delete("list")),
@@ -66,7 +69,9 @@ Deno.test("collector: the next owner continues where a dead one stopped", async 
 
 Deno.test("collector: a holder without a replica reads, trims and copies a collection of another node", async () => {
   const { stage, call, callAt, innerRows, nodeOf, slotOf } = await redisWorld({ copies: 1, minInSync: 1 });
-  const holder = stage.cluster.rings.ring!.slots.findIndex((_, slot) => nodeOf(slot) !== nodeOf(slotOf("list")));
+  const holder = stage.cluster.rings.ring!.slots.findIndex((_, slot) =>
+    nodeOf(slot) !== nodeOf(slotOf("list"))
+  );
   const all = elements(1000);
   await call("RPUSH", "list", ...all);
   assertEquals(await callAt(holder, "LRANGE", "list", "0", "-1"), all);

@@ -1,12 +1,13 @@
 /** Commands that find the elements of a list by index or by value. */
 
+import type { Steps } from "../../steps.ts";
 import type { Tree } from "../../tree/tree.ts";
 import { checkElementBytes } from "../collection.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { noSuchKey, syntaxError } from "../errors.ts";
 import { parseCount, parseInteger } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
-import { insert, ONE_LIST, openList } from "./list.ts";
+import { elementsOf, insert, ONE_LIST, openList } from "./list.ts";
 
 /** A negative index counts from the end. The result may be out of range. */
 function rankOf({ count }: Tree, index: number): number {
@@ -29,10 +30,10 @@ function lset(session: Session, args: Args): Reply {
   return OK;
 }
 
-function lrange(session: Session, args: Args): Reply {
+function* lrange(session: Session, args: Args): Steps<Reply> {
   const [first, last] = [parseInteger(args[2]!), parseInteger(args[3]!)];
   const { tree } = openList(session, args[1]!);
-  return Array.from(tree.ascending(rankOf(tree, first), rankOf(tree, last) + 1), ({ value }) => value);
+  return yield* elementsOf(tree.ascending(rankOf(tree, first), rankOf(tree, last) + 1));
 }
 
 function ltrim(session: Session, args: Args): Reply {
@@ -47,49 +48,55 @@ function ltrim(session: Session, args: Args): Reply {
   return OK;
 }
 
-/** The ranks of the element, among the `within` elements nearest to the end where the search starts. */
-function* matches(
+interface Search {
+  readonly fromRight?: boolean;
+  /** How many elements are compared at most. */
+  readonly within?: number;
+  /** How many matches are left out first. */
+  readonly skipped?: number;
+  /** How many are wanted; 0: all. */
+  readonly count: number;
+}
+
+/** The ranks of the element, in the order in which they are found. */
+function* search(
   tree: Tree,
   element: string,
-  fromRight: boolean,
-  within = Infinity,
-): Generator<number, void> {
+  { fromRight, within = Infinity, skipped = 0, count }: Search,
+): Steps<number[]> {
+  const ranks: number[] = [];
   let rank = fromRight ? tree.count - 1 : 0;
   for (const { value } of fromRight ? tree.descending(tree.count - within) : tree.ascending(0, within)) {
-    if (value === element) yield rank;
+    if (value === element && skipped-- <= 0 && ranks.push(rank) === count) break;
     rank += fromRight ? -1 : 1;
+    yield;
   }
+  return ranks;
 }
 
-/** The ranks after the first `skipped`, and at most `count` of them unless that is 0. */
-function some(ranks: Iterable<number>, skipped: number, count: number): number[] {
-  const taken: number[] = [];
-  for (const rank of ranks) if (skipped-- <= 0 && taken.push(rank) === count) break;
-  return taken;
-}
-
-function linsert(session: Session, args: Args): Reply {
+function* linsert(session: Session, args: Args): Steps<Reply> {
   const side = ["before", "after"].indexOf(args[2]!.toLowerCase());
   if (side < 0) throw syntaxError();
   const list = openList(session, args[1]!);
   if (!list.exists) return 0;
-  const [pivot] = matches(list.tree, args[3]!, false);
+  const [pivot] = yield* search(list.tree, args[3]!, { count: 1 });
   if (pivot === undefined) return -1;
   insert(list, pivot + side, [args[4]!]);
   list.save("linsert");
   return list.tree.count;
 }
 
-function lrem(session: Session, args: Args): Reply {
+function* lrem(session: Session, args: Args): Steps<Reply> {
   const count = parseInteger(args[2]!);
   const list = openList(session, args[1]!);
-  const ranks = some(matches(list.tree, args[3]!, count < 0), 0, Math.abs(count));
+  const ranks = yield* search(list.tree, args[3]!, { fromRight: count < 0, count: Math.abs(count) });
   // From the right, so that the ranks still to come stay valid; and neighbors in one step.
   if (count >= 0) ranks.reverse();
   for (let first = 0, last = 0; last < ranks.length; last++) {
     if (ranks[last + 1] === ranks[last]! - 1) continue;
     list.tree.deleteRange(ranks[last]!, ranks[first]! + 1);
     first = last + 1;
+    yield;
   }
   if (ranks.length > 0) list.save("lrem");
   return ranks.length;
@@ -104,7 +111,7 @@ function parseMatchNumber(word: string): number {
   );
 }
 
-function lpos(session: Session, args: Args): Reply {
+function* lpos(session: Session, args: Args): Steps<Reply> {
   let [nth, within] = [1, Infinity];
   let count: number | undefined;
   for (let i = 3; i < args.length; i += 2) {
@@ -116,7 +123,12 @@ function lpos(session: Session, args: Args): Reply {
     else throw syntaxError();
   }
   const { tree } = openList(session, args[1]!);
-  const ranks = some(matches(tree, args[2]!, nth < 0, within), Math.abs(nth) - 1, count ?? 1);
+  const ranks = yield* search(tree, args[2]!, {
+    fromRight: nth < 0,
+    within,
+    skipped: Math.abs(nth) - 1,
+    count: count ?? 1,
+  });
   return count === undefined ? ranks[0] ?? null : ranks;
 }
 

@@ -1,6 +1,8 @@
 /** A list is a tree that is used by rank: its keys are empty, and its values are the elements. */
 
 import { RowType } from "../../rows.ts";
+import { finished, type Steps } from "../../steps.ts";
+import type { Entry } from "../../tree/page.ts";
 import { checkElementBytes, openCollection, type StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -23,6 +25,16 @@ export function parseEnd(word: string): End {
   return name === "left" ? "l" : "r";
 }
 
+/** The elements of a scan, one per step. */
+export function* elementsOf(entries: Iterable<Entry>): Steps<string[]> {
+  const elements: string[] = [];
+  for (const { value } of entries) {
+    elements.push(value);
+    yield;
+  }
+  return elements;
+}
+
 /** Inserts the elements so that the first gets this index. */
 export function insert(list: StoredCollection, index: number, elements: readonly string[]): void {
   for (const { length } of elements) checkElementBytes(list.session, length);
@@ -39,7 +51,7 @@ export function push(list: StoredCollection, end: End, elements: readonly string
 export function pop({ tree }: StoredCollection, end: End, count: number): string[] {
   const [from, to] = end === "l" ? [0, count] : [tree.count - count, tree.count];
   const entries = end === "l" ? tree.ascending(from, to) : tree.descending(from, to);
-  const elements = Array.from(entries, ({ value }) => value);
+  const elements = finished(elementsOf(entries));
   tree.deleteRange(from, to);
   return elements;
 }
