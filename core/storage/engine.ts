@@ -249,7 +249,7 @@ export class Engine {
   drop(slot: number): Promise<void> {
     const state = this.#slot(slot);
     return this.#replace(state, "its replica is being deleted", async () => {
-      this.recovered.entries.clear(state);
+      for (const _ of this.recovered.entries.clear(state)) await this.options.clock.sleep(0);
       state.sessions.replace({ forgotten: "", clients: [] });
       state.fuzzyThroughLsn = 0;
       state.resetTo(0, 0);

@@ -1,5 +1,6 @@
 import { assert, known } from "../platform/assert.ts";
 import { Buffer } from "node:buffer";
+import type { Steps } from "../keyspace/steps.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -14,7 +15,7 @@ import {
   readDataHead,
   RESULTS,
 } from "./entries/data_record.ts";
-import type { Entries } from "./entries/entries.ts";
+import { type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { spaceIn } from "./log/effects.ts";
@@ -38,11 +39,16 @@ const RESULTS_BYTES = 1 << 20;
 export class OutgoingSnapshot {
   readonly lsn: number;
   readonly epoch: number;
-  /** Each record is valid until the next one is read. Throws KvError `damaged` if the slot cannot be read. */
+  /**
+   * Each record is valid until the next one is read. Empty ones come while a large slot is put in order. Throws KvError
+   * `damaged` if the slot cannot be read.
+   */
   readonly records: Generator<Uint8Array>;
   readonly #bytes: number;
   /** Pairs of a row and its stretch, sorted by the record's position on disk. */
-  readonly #order: Uint32Array;
+  #order: Uint32Array = new Uint32Array(0);
+  /** Until `#order` is complete. */
+  #ordering: Steps<Uint32Array> | undefined;
   #next = 0;
 
   /** @param since the receiver has all entries through this version, so they are sent without values */
@@ -50,7 +56,8 @@ export class OutgoingSnapshot {
     this.lsn = slot.committedLsn;
     this.epoch = slot.committedEpoch;
     this.#bytes = slot.bytes;
-    this.#order = entries.inOrder(slot);
+    this.#ordering = entries.inOrder(slot);
+    this.#orderMore();
     this.records = this.#encode(since, sessionsToBytes(slot.sessions));
   }
 
@@ -62,12 +69,17 @@ export class OutgoingSnapshot {
   /** An estimate that assumes entries of equal size. */
   get bytesLeft(): number {
     const { length } = this.#order;
-    return length === 0 ? 0 : Math.round(this.#bytes * (1 - this.#next / length));
+    return length === 0 ? this.#bytes : Math.round(this.#bytes * (1 - this.#next / length));
   }
 
   /** The stretch of the next record. Snapshots that are at the same stretch can share a disk read. */
   get stretch(): number {
     return this.#order[this.#next + 1] ?? Infinity;
+  }
+
+  #orderMore(): void {
+    const step = this.#ordering?.next();
+    if (step?.done) [this.#order, this.#ordering] = [step.value, undefined];
   }
 
   *#encode(since: number, results: Uint8Array): Generator<Uint8Array> {
@@ -79,6 +91,7 @@ export class OutgoingSnapshot {
     for (let at = 0; at < results.length; at += RESULTS_BYTES) {
       yield encode(RESULTS, 0, "", results.subarray(at, at + RESULTS_BYTES));
     }
+    for (; this.#ordering !== undefined; this.#orderMore()) yield NOTHING;
     while (this.#next < this.#order.length) {
       const row = this.#order[this.#next]!;
       this.#next += 2;
@@ -200,7 +213,7 @@ export class IncomingSnapshot {
 
   async #replaceEntries({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
     const { slot, parts: { entries, clock, owe } } = this;
-    if (this.since === 0) entries.clear(slot);
+    for (const _ of this.since === 0 ? entries.clear(slot) : []) await clock.sleep(0);
     const oldRows = slot.allRows();
     /** Indexed by row. Higher rows were added by this snapshot. */
     const stays = new Uint8Array((oldRows.at(-1) ?? -1) + 1);
@@ -221,7 +234,12 @@ export class IncomingSnapshot {
       // Yield to the event loop between parts. The sender keeps them small while clients write.
       if (this.#installed < this.#bytes) await clock.sleep(0);
     }
-    for (const row of oldRows) if (stays[row] === 0) entries.drop(slot, row);
+    let dropped = 0;
+    for (const row of oldRows) {
+      if (stays[row] === 1) continue;
+      entries.drop(slot, row);
+      if (++dropped % (STEP_ROWS / 4) === 0) await clock.sleep(0);
+    }
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
     slot.fuzzyThroughLsn = newestLsn;
     slot.resetTo(lsn, epoch);

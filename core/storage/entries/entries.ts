@@ -1,6 +1,7 @@
 /** The committed state of the slots: keys in memory, values in the data files. */
 
 import { DATABASES, RowType } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
@@ -25,6 +26,8 @@ import type { SlotState } from "./slot_state.ts";
 import { Listeners } from "../../platform/listeners.ts";
 
 const NOTHING = new Uint8Array(0);
+/** Work on all rows of a slot pauses after so many: one collection can give a slot millions. */
+export const STEP_ROWS = 4096;
 
 /**
  * The committed entries of all slots. Applying records is deterministic, so replicas with the same log have the same
@@ -111,8 +114,13 @@ export class Entries {
     this.remove(slot, spaceIn(tag), key);
   }
 
-  /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. */
-  clear(slot: SlotState): void {
+  /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. The slot must be busy. */
+  *clear(slot: SlotState): Steps<void> {
+    // These get no tombstones: no checkpoint is taken before the records below.
+    for (const row of slot.rows > STEP_ROWS ? slot.allRows().subarray(STEP_ROWS) : []) {
+      this.remove(slot, spaceIn(this.places.tag(row)), this.places.key(row));
+      if (slot.rows % STEP_ROWS === 0) yield;
+    }
     slot.damage = undefined;
     for (const shard of this.files.shards) {
       if ((shard.older?.size ?? 0) + (shard.current?.size ?? 0) === 0) continue;
@@ -178,16 +186,25 @@ export class Entries {
     return isLive ? row : -1;
   }
 
-  /** Returns pairs of a row and the stretch in which its record starts, sorted by stretch. */
-  inOrder(slot: SlotState): Uint32Array {
-    const order = new BigUint64Array(slot.rows);
-    const pairs = new Uint32Array(order.buffer);
-    let i = 0;
-    for (const row of slot.allRows()) {
-      pairs[i++] = row;
-      pairs[i++] = 2 ** 20 * this.places.file(row) + this.places.offset(row) / STRETCH_BYTES;
+  /** Returns pairs of a row and the stretch in which its record starts, sorted by stretch. The rows are those of the first step. */
+  *inOrder(slot: SlotState): Steps<Uint32Array> {
+    const rows = slot.allRows();
+    const byStretch = new Map<number, number[]>();
+    let steps = 0;
+    for (const row of rows) {
+      const stretch = (2 ** 20 * this.places.file(row) + this.places.offset(row) / STRETCH_BYTES) >>> 0;
+      if (byStretch.get(stretch)?.push(row) === undefined) byStretch.set(stretch, [row]);
+      if (++steps % STEP_ROWS === 0) yield;
     }
-    order.sort();
+    const pairs = new Uint32Array(2 * rows.length);
+    let i = 0;
+    for (const stretch of Uint32Array.from(byStretch.keys()).sort()) {
+      for (const row of byStretch.get(stretch)!) {
+        pairs[i++] = row;
+        pairs[i++] = stretch;
+        if (i % (2 * STEP_ROWS) === 0) yield;
+      }
+    }
     return pairs;
   }
 

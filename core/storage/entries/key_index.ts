@@ -11,6 +11,8 @@ const REMOVED = -1;
 /** Scan positions are below this. */
 export const SCAN_END = 2 ** 32;
 const SCAN_CELLS_PER_ROW = 64;
+/** Marking rows in an array orders them faster than sorting does, unless there are this many other rows for each. */
+const SPARSE_FACTOR = 32;
 
 /**
  * A slot's hash table from keys to rows of {@link Places}, with open addressing and linear probing (Knuth, TAOCP vol.
@@ -55,11 +57,25 @@ export class KeyIndex {
 
   /** A copy of all rows in memory order, which is the fastest order to read them in. */
   rows(): Uint32Array<ArrayBuffer> {
-    const rows = new Uint32Array(this.#size);
-    for (let cell = 0, i = 0; cell < this.#cells.length; cell += 2) {
-      if (this.#cells[cell + 1]! > 0) rows[i++] = this.#cells[cell + 1]! - 1;
+    return KeyIndex.rowsOf([this]);
+  }
+
+  /** As {@link rows}, for several indexes. */
+  static rowsOf(indexes: readonly KeyIndex[]): Uint32Array<ArrayBuffer> {
+    const rows = new Uint32Array(indexes.reduce((sum, { size }) => sum + size, 0));
+    let [i, end] = [0, 0];
+    for (const index of indexes) {
+      const cells = index.#cells;
+      for (let cell = 1; cell < cells.length; cell += 2) {
+        if (cells[cell]! > 0) rows[i++] = cells[cell]! - 1;
+        if (cells[cell]! > end) end = cells[cell]!;
+      }
     }
-    return rows.sort();
+    if (rows.length * SPARSE_FACTOR < end) return rows.sort();
+    const isThere = new Uint8Array(end);
+    for (i = 0; i < rows.length; i++) isThere[rows[i]!] = 1;
+    for (let row = i = 0; row < end; row++) if (isThere[row] === 1) rows[i++] = row;
+    return rows;
   }
 
   /**

@@ -68,15 +68,7 @@ export class SlotState extends SlotLog implements SlotView {
 
   /** A copy of the rows of all spaces, in ascending order. */
   allRows(): Uint32Array {
-    if (this.rows === this.index.size) return this.index.rows();
-    const rows = new Uint32Array(this.rows);
-    let at = 0;
-    for (const index of this.#indexes) {
-      if (index === undefined) continue;
-      rows.set(index.rows(), at);
-      at += index.size;
-    }
-    return rows.sort();
+    return KeyIndex.rowsOf(this.#indexes.filter((index) => index !== undefined));
   }
 
   /** Empties the indexes. The caller has released their rows. */

@@ -181,3 +181,31 @@ Deno.test("rows: a quarantine file has every row, and only strings of space 0 lo
     { key: "s", deleted: true, version: 2, committed: false },
   ]);
 });
+
+Deno.test("rows: a large slot is sent, replaced and dropped in steps, and the result survives a restart", async () => {
+  const disk = newDisk();
+  const [owner, follower] = [await openOn(newDisk(), LARGE), await openOn(disk, LARGE)];
+  const pages = (prefix: string) => Array.from({ length: 10_000 }, (_, i) => effect(`16#${prefix}${i}`, "v"));
+  await commit(owner, ...pages("new"));
+  await commit(follower, ...pages("old"));
+  const { sleep } = disk.clock;
+  const sizesAtPauses = new Set<number>();
+  disk.clock.sleep = (ms) => (sizesAtPauses.add(follower.slot(1).rows), sleep.call(disk.clock, ms));
+  const pausesHalfway = async (work: () => Promise<void>) => {
+    sizesAtPauses.clear();
+    await work();
+    return sizesAtPauses.values().some((rows) => rows > 0 && rows < 10_000);
+  };
+  const send = async (since: number) => {
+    const [snapshot, incoming] = [owner.outgoingSnapshot(1, since), follower.incomingSnapshot(1, since)];
+    incoming.add(Buffer.concat(snapshot.records.map((record) => record.slice()).toArray()));
+    await incoming.install(snapshot);
+    assertEquals(follower.digestAt(1), owner.digestAt(1));
+  };
+  assertEquals(await pausesHalfway(() => send(0)), true);
+  await commit(owner, ...Array.from({ length: 5000 }, (_, i) => effect(`16#new${i}`)));
+  assertEquals(await pausesHalfway(() => send(1)), true);
+  assertEquals(await pausesHalfway(() => follower.drop(1)), true);
+  await follower.close();
+  assertEquals((await openOn(disk, LARGE)).slot(1).rows, 0);
+});
