@@ -12,6 +12,8 @@ export interface Session extends Context {
   /** `SELECT` changes it, within a MULTI or a script. */
   db: number;
   protocol: Protocol;
+  /** Whether a script has called the command. */
+  isInScript: boolean;
   /** The command has blocked, and this is a further try. */
   isWoken: boolean;
   /** Runs another command without a pause, as scripts do. An error becomes its reply, and a command that would block times out. */

@@ -19,6 +19,7 @@ export function openSession(
     ...context,
     db,
     protocol,
+    isInScript: false,
     scripts,
     isWoken: false,
     commandNamed: (name) => REDIS_COMMANDS.get(name.toLowerCase()),

@@ -1,7 +1,9 @@
 /** SORT and SORT_RO. The keys that `BY` and `GET` name are not declared: they are read as a script reads them. */
 
 import { readBinary } from "../../platform/bytes.ts";
-import { type Row, RowType } from "../rows.ts";
+import { RowType } from "../rows.ts";
+import { collected, type Steps } from "../steps.ts";
+import type { Entry } from "../tree/page.ts";
 import { checkElementBytes, newCollection, StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError, wrongType } from "./errors.ts";
@@ -11,6 +13,9 @@ import { inReplyOrder } from "./members/sets.ts";
 import { doubleOf, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { scoredOf } from "./zsets/encoding.ts";
+
+const SORTED_AT_ONCE = 2048;
+const COMPARISON_UNITS = 1 / 16;
 
 interface Options {
   isDescending: boolean;
@@ -78,63 +83,72 @@ function compare<T>(a: T, b: T): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** Equal numbers go by their elements. Equal texts keep their order, and a missing one is the least. */
-function sorted(session: Session, elements: string[], { by, isAlpha, isDescending }: Options): string[] {
-  // All are read before any can fail, so that one trial run finds all keys that are missing.
-  const weights = by === undefined ? elements : elements.map((element) => lookUp(session, by, element));
-  session.spend(Math.ceil(elements.length * Math.log2(elements.length + 1) / 16));
-  const keys = weights.map<string | number>(
-    isAlpha ? (text) => text === null ? "" : `+${text}` : scoreOf,
-  );
-  const sign = isDescending ? -1 : 1;
-  return [...elements.keys()]
-    .sort((a, b) => sign * (compare(keys[a], keys[b]) || (isAlpha ? 0 : compare(elements[a], elements[b]))))
-    .map((index) => elements[index]!);
+/** A stable merge sort that can be paused. */
+function* mergeSorted<T>(items: readonly T[], order: (a: T, b: T) => number): Steps<T[]> {
+  if (items.length <= SORTED_AT_ONCE) return items.toSorted(order);
+  const left = yield* mergeSorted(items.slice(0, items.length >> 1), order);
+  const right = yield* mergeSorted(items.slice(items.length >> 1), order);
+  const merged: T[] = [];
+  for (let i = 0, j = 0; merged.length < items.length;) {
+    const isLeft = j === right.length || i < left.length && order(left[i]!, right[j]!) <= 0;
+    if (merged.push(isLeft ? left[i++]! : right[j++]!) % SORTED_AT_ONCE === 0) yield;
+  }
+  return merged;
 }
 
-/** The elements of a list or sorted set, from rank `from` to before `to`. */
-function range(
+/** Equal numbers go by their elements. Equal texts keep their order, and a missing one is the least. */
+function* sorted(
   session: Session,
-  key: string,
-  row: Row,
-  from: number,
-  to: number,
-  isReverse: boolean,
-): string[] {
-  const { tree } = new StoredCollection(
-    session,
-    key,
-    row.type === RowType.List ? RowType.List : RowType.SortedSet,
-    row,
+  elements: string[],
+  { by, isAlpha, isDescending }: Options,
+): Steps<string[]> {
+  // All are read before any can fail, so that one trial run finds all keys that are missing.
+  const weights = by === undefined
+    ? elements
+    : yield* collected(elements.values().map((element) => lookUp(session, by, element)));
+  const keyOf = (weight: string | null) => !isAlpha ? scoreOf(weight) : weight === null ? "" : `+${weight}`;
+  const keyed = yield* collected(
+    elements.values().map((element, i) => ({ element, key: keyOf(weights[i] ?? null) })),
   );
-  const entries = isReverse ? tree.descending(tree.count - to, tree.count - from) : tree.ascending(from, to);
-  return Array.from(entries, (entry) => row.type === RowType.List ? entry.value : scoredOf(entry).name);
+  const sign = isDescending ? -1 : 1;
+  const ordered = yield* mergeSorted(keyed, (a, b) => {
+    session.spend(COMPARISON_UNITS);
+    return sign * (compare(a.key, b.key) || (isAlpha ? 0 : compare(a.element, b.element)));
+  });
+  return ordered.map(({ element }) => element);
 }
 
 /** The elements within the limit, in their final order. */
-function select(session: Session, key: string, options: Options): string[] {
+function* select(session: Session, key: string, options: Options): Steps<string[]> {
   const row = session.rows.read(session.db, key);
   if (row === undefined) return [];
   const [from, to] = [options.offset, options.offset + options.count];
   if (row.type === RowType.List || row.type === RowType.SortedSet) {
-    if (!options.sorts) return range(session, key, row, from, to, options.isDescending);
-    return sorted(session, range(session, key, row, 0, Infinity, false), options).slice(from, to);
+    const { tree } = new StoredCollection(session, key, row.type, row);
+    const read = (entries: Generator<Entry, void>) =>
+      collected(entries.map((entry) => row.type === RowType.List ? entry.value : scoredOf(entry).name));
+    if (options.sorts) {
+      return (yield* sorted(session, yield* read(tree.ascending()), options)).slice(from, to);
+    }
+    return yield* read(
+      options.isDescending ? tree.descending(tree.count - to, tree.count - from) : tree.ascending(from, to),
+    );
   }
   if (row.type !== RowType.Set) throw wrongType();
-  const members = inReplyOrder(MemberMap.of(session, key, row).names());
-  if (options.sorts) return sorted(session, members, options).slice(from, to);
-  if (options.store === undefined) return members.slice(from, to);
+  const members = inReplyOrder(yield* MemberMap.of(session, key, row).names());
+  if (options.sorts) return (yield* sorted(session, members, options)).slice(from, to);
+  if (options.store === undefined && !session.isInScript) return members.slice(from, to);
   // Redis gives these callers an order that does not depend on its hash table.
-  return sorted(session, members, { ...options, by: undefined, isAlpha: true }).slice(from, to);
+  return (yield* sorted(session, members, { ...options, by: undefined, isAlpha: true })).slice(from, to);
 }
 
-function sort(session: Session, args: Args, mayStore: boolean): Reply {
+function* sort(session: Session, args: Args, mayStore: boolean): Steps<Reply> {
   const options = parseOptions(args, mayStore);
   const { gets, store } = options;
-  const elements = select(session, args[1]!, options);
-  const items = gets.length === 0
-    ? elements
-    : elements.flatMap((element) => gets.map((pattern) => lookUp(session, pattern, element)));
+  const elements = yield* select(session, args[1]!, options);
+  const items = gets.length === 0 ? elements : yield* collected(
+    elements.values().flatMap((element) => gets.map((pattern) => lookUp(session, pattern, element))),
+  );
   if (store === undefined) return items;
   for (const item of items) checkElementBytes(session, item?.length ?? 0);
   const list = newCollection(session, store, RowType.List);

@@ -1,5 +1,6 @@
 /** Members with values, found by name: the content of a hash or set, and the index of a sorted set. */
 
+import { collected, finished, type Steps } from "../steps.ts";
 import type { Collection } from "./collection.ts";
 import { decodeUint, encodeUint, type Entry } from "./page.ts";
 import type { Tree } from "./tree.ts";
@@ -26,6 +27,9 @@ const HASHED = "h";
 const WHOLE_SCAN = { members: 512, bytes: 16 << 10 };
 /** A scan stops short of its count here, well within the limit of a reply. */
 const SCAN_BYTES_MAX = 8 << 20;
+
+/** A tree is built in steps of about this many members. */
+const BUCKET_MEMBERS = 1024;
 
 /** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
 function keyOf(name: string): string {
@@ -62,9 +66,22 @@ export class HashedMembers {
 
   /** Replaces all members, much faster than one by one. The names must differ. */
   fill(members: readonly Member[]): void {
-    const entries = members.map(({ name, value }) => ({ key: keyOf(name), value }));
+    finished(this.fillInSteps(members));
+  }
+
+  /** As {@link fill}. Hashes are uniform, so it can sort and append one range of them at a time. */
+  *fillInSteps(members: readonly Member[]): Steps<void> {
+    const buckets = Array.from({ length: Math.ceil(members.length / BUCKET_MEMBERS) }, (): Entry[] => []);
+    for (const { name, value } of members) {
+      const key = keyOf(name);
+      buckets[Math.floor(decodeUint(key, 0, 2) * buckets.length / 2 ** 16)]!.push({ key, value });
+      yield;
+    }
     this.tree.deleteRange(0, this.tree.count);
-    this.tree.insertAt(0, entries.sort((a, b) => a.key < b.key ? -1 : 1));
+    for (const entries of buckets) {
+      this.tree.insertAt(this.tree.count, entries.sort((a, b) => a.key < b.key ? -1 : 1));
+      yield;
+    }
   }
 
   /** About `count` members whose hashes are not below the cursor. Members with equal hashes come together. */
@@ -115,14 +132,19 @@ export class Members implements Iterable<Member> {
 
   /** Returns whether the member is new. */
   set(name: string, value: string): boolean {
-    return this.setAll([{ name, value }]) === 1;
+    return finished(this.setAll([{ name, value }])) === 1;
   }
 
   /** Of members with the same name, the last one counts. Returns the number of new members. */
-  setAll(members: readonly Member[]): number {
+  *setAll(members: readonly Member[]): Steps<number> {
     const before = this.size;
-    if (this.isListed) this.#setListed(members);
-    else for (const { name, value } of members) this.#hashed.set(name, value);
+    if (this.isListed) yield* this.#setListed(members);
+    else {
+      for (const { name, value } of members) {
+        this.#hashed.set(name, value);
+        yield;
+      }
+    }
     return this.size - before;
   }
 
@@ -134,6 +156,16 @@ export class Members implements Iterable<Member> {
     this.#list().splice(rank, 1);
     this.#tree.deleteRange(rank, rank + 1);
     return true;
+  }
+
+  /** Returns how many of them were there. */
+  *deleteAll(names: readonly string[]): Steps<number> {
+    const before = this.size;
+    for (const name of names) {
+      this.delete(name);
+      yield;
+    }
+    return before - this.size;
   }
 
   /** Deletes all members without reading them. */
@@ -151,8 +183,8 @@ export class Members implements Iterable<Member> {
     for (const entry of this.#tree.ascending()) yield this.#memberOf(entry);
   }
 
-  names(): string[] {
-    return Array.from(this, ({ name }) => name);
+  names(): Steps<string[]> {
+    return collected(this[Symbol.iterator]().map(({ name }) => name));
   }
 
   /** A full scan returns every member that is there from its start to its end. */
@@ -168,16 +200,19 @@ export class Members implements Iterable<Member> {
     return this.#listed ??= [...this.#tree.ascending()];
   }
 
-  #setListed(members: readonly Member[]): void {
+  *#setListed(members: readonly Member[]): Steps<void> {
     const former = this.#list();
     const values = new Map<string, string>();
     for (const { key, value } of former) values.set(key, value);
-    for (const { name, value } of members) values.set(name, value);
+    for (const { name, value } of members) {
+      values.set(name, value);
+      yield;
+    }
     const isShort = ({ name, value }: Member) => Math.max(name.length, value.length) <= LISTED_BYTES_MAX;
     if (values.size > LISTED_MAX || !members.every(isShort)) {
       this.content.header = HASHED;
       this.#listed = undefined;
-      return this.#hashed.fill(Array.from(values, ([name, value]) => ({ name, value })));
+      return yield* this.#hashed.fillInSteps(Array.from(values, ([name, value]) => ({ name, value })));
     }
     const entries = this.#listed = Array.from(values, ([key, value]) => ({ key, value }));
     for (const [rank, { value }] of former.entries()) {

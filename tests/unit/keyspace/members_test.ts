@@ -129,6 +129,13 @@ Deno.test("SORT by texts puts missing weights first, and gives a script a set in
   kv.call("mset w10 b w2 a");
   assertEquals(kv.call("sort s by w* alpha get # get w*"), ["9", null, "2", "a", "10", "b"]);
   assertEquals(kv.call("sort s by nosort"), ["2", "9", "10"]);
+  kv.session.isInScript = true;
+  assertEquals(kv.call("sort s by nosort"), ["10", "2", "9"]);
+});
+
+Deno.test("SORT orders more elements than it sorts in one step", () => {
+  const numbers = names(9000, "");
+  assertEquals(withSet(numbers).call("sort s desc"), numbers.reverse());
 });
 
 Deno.test("OBJECT ENCODING and MEMORY USAGE follow the size of a collection", () => {

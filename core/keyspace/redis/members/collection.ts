@@ -1,6 +1,7 @@
 /** The hash or set at a key. */
 
 import { type Row, RowType } from "../../rows.ts";
+import type { Steps } from "../../steps.ts";
 import { type Member, Members } from "../../tree/member_map.ts";
 import { checkElementBytes, newCollection, openCollection, StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
@@ -39,13 +40,14 @@ export class MemberMap extends Members {
     return super.get(name);
   }
 
-  override setAll(members: readonly Member[]): number {
+  override *setAll(members: readonly Member[]): Steps<number> {
     const { session } = this.stored;
     for (const { name, value } of members) {
       checkElementBytes(session, name.length + value.length);
-      session.spend(1 + (name.length >> 8));
+      session.spend(2 + (name.length >> 8));
+      yield;
     }
-    return super.setAll(members);
+    return yield* super.setAll(members);
   }
 
   /** Writes the changes and sends the notification. A map without members deletes its key. */

@@ -1,6 +1,7 @@
 /** The commands on hashes. */
 
 import { RowType } from "../../rows.ts";
+import { collected, type Steps } from "../../steps.ts";
 import type { Member } from "../../tree/member_map.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { wrongArity } from "../errors.ts";
@@ -14,14 +15,19 @@ import { scanMembers } from "./scan.ts";
 const open = (session: Session, args: Args) => MemberMap.open(session, args[1]!, RowType.Hash);
 
 /** Returns the number of new fields. */
-function setFields(session: Session, args: Args): number {
+function* setFields(session: Session, args: Args): Steps<number> {
   if (args.length % 2 === 1) throw wrongArity(args[0]!.toLowerCase());
   const hash = open(session, args);
   const fields: Member[] = [];
   for (let i = 2; i < args.length; i += 2) fields.push({ name: args[i]!, value: args[i + 1]! });
-  const added = hash.setAll(fields);
+  const added = yield* hash.setAll(fields);
   hash.save("hset");
   return added;
+}
+
+function* hmset(session: Session, args: Args): Steps<Reply> {
+  yield* setFields(session, args);
+  return OK;
 }
 
 function hsetnx(session: Session, args: Args): Reply {
@@ -32,16 +38,16 @@ function hsetnx(session: Session, args: Args): Reply {
   return 1;
 }
 
-function hdel(session: Session, args: Args): Reply {
+function* hdel(session: Session, args: Args): Steps<Reply> {
   const hash = open(session, args);
-  const deleted = args.slice(2).filter((field) => hash.delete(field)).length;
+  const deleted = yield* hash.deleteAll(args.slice(2));
   if (deleted > 0) hash.save("hdel");
   return deleted;
 }
 
-function hmget(session: Session, args: Args): Reply {
+function hmget(session: Session, args: Args): Steps<Reply> {
   const hash = open(session, args);
-  return args.slice(2).map((field) => spendOnRepeat(session, hash.get(field) ?? null));
+  return collected(args.values().drop(2).map((field) => spendOnRepeat(session, hash.get(field) ?? null)));
 }
 
 function hincrby(session: Session, args: Args): Reply {
@@ -66,9 +72,12 @@ function hincrbyfloat(session: Session, args: Args): Reply {
 
 const withValue = ({ name, value }: Member) => [name, value];
 
-function hgetall(session: Session, args: Args): Reply {
+function* hgetall(session: Session, args: Args): Steps<Reply> {
   const items: Reply[] = [];
-  for (const { name, value } of open(session, args)) items.push(name, value);
+  for (const { name, value } of open(session, args)) {
+    items.push(name, value);
+    yield;
+  }
   return { type: "map", items };
 }
 
@@ -88,7 +97,7 @@ const READ_MANY = { ...HASH, flags: ["readonly"] } as const;
 
 export const HASH_COMMANDS: readonly RedisCommand[] = [
   { name: "hset", arity: -4, ...WRITE, run: setFields },
-  { name: "hmset", arity: -4, ...WRITE, run: (session, args) => (setFields(session, args), OK) },
+  { name: "hmset", arity: -4, ...WRITE, run: hmset },
   { name: "hsetnx", arity: 4, ...WRITE, run: hsetnx },
   { name: "hincrby", arity: 4, ...WRITE, run: hincrby },
   { name: "hincrbyfloat", arity: 4, ...WRITE, run: hincrbyfloat },
@@ -109,7 +118,7 @@ export const HASH_COMMANDS: readonly RedisCommand[] = [
     name: "hvals",
     arity: 2,
     ...READ_MANY,
-    run: (session, args) => Array.from(open(session, args), ({ value }) => value),
+    run: (session, args) => collected(Iterator.from(open(session, args)).map(({ value }) => value)),
   },
   { name: "hrandfield", arity: -2, ...READ_MANY, run: hrandfield },
   { name: "hscan", arity: -3, ...READ_MANY, run: hscan },

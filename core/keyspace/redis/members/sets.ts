@@ -1,6 +1,7 @@
 /** The commands on sets. */
 
 import { RowType } from "../../rows.ts";
+import { collected, type Steps } from "../../steps.ts";
 import { readAll, readAllTyped } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -37,16 +38,16 @@ function setReply(names: string[]): Reply {
   return { type: "set", items: inReplyOrder(names) };
 }
 
-function sadd(session: Session, args: Args): Reply {
+function* sadd(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
-  const added = set.setAll(asMembers(args.slice(2)));
+  const added = yield* set.setAll(asMembers(args.slice(2)));
   if (added > 0) set.save("sadd");
   return added;
 }
 
-function srem(session: Session, args: Args): Reply {
+function* srem(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
-  const removed = args.slice(2).filter((name) => set.delete(name)).length;
+  const removed = yield* set.deleteAll(args.slice(2));
   if (removed > 0) set.save("srem");
   return removed;
 }
@@ -62,52 +63,69 @@ function smove(session: Session, args: Args): Reply {
   return 1;
 }
 
-function smismember(session: Session, args: Args): Reply {
+function smismember(session: Session, args: Args): Steps<Reply> {
   const set = open(session, args[1]!);
-  return args.slice(2).map((name) => Number(set.has(name)));
+  return collected(args.values().drop(2).map((name) => Number(set.has(name))));
 }
 
-function spop(session: Session, args: Args): Reply {
+function* smembers(session: Session, args: Args): Steps<Reply> {
+  return setReply(yield* open(session, args[1]!).names());
+}
+
+function* spop(session: Session, args: Args): Steps<Reply> {
   if (args.length > 3) throw syntaxError();
   const count = args.length === 3 ? parseCount(args[2]!) : 1;
   const set = open(session, args[1]!);
   const takesAll = count >= set.size;
   const names = takesAll
-    ? set.names()
-    : distinctRanks(session, set.size, count).map((rank) => set.at(rank).name);
+    ? yield* set.names()
+    : yield* collected(distinctRanks(session, set.size, count).values().map((rank) => set.at(rank).name));
   if (takesAll) set.clear();
-  else for (const name of names) set.delete(name);
+  else yield* set.deleteAll(names);
   if (names.length > 0) set.save("spop");
   return args.length === 3 ? setReply(names) : names[0] ?? null;
 }
 
 /** Walks the smallest set, so the sizes of the others hardly count. */
-function intersection(sets: readonly MemberMap[], limit = Infinity): string[] {
+function* intersection(sets: readonly MemberMap[], limit = Infinity): Steps<string[]> {
   const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
   const names: string[] = [];
   for (const { name } of smallest!) {
     if (others.every((set) => set.has(name)) && names.push(name) >= limit) break;
+    yield;
   }
   return names;
 }
 
-function union(sets: readonly MemberMap[]): string[] {
+function* union(sets: readonly MemberMap[]): Steps<string[]> {
   const names = new Set<string>();
-  for (const set of sets) for (const { name } of set) names.add(name);
-  return [...names];
-}
-
-/** For each further set, walks it or what remains of the first, whichever is smaller. */
-function difference([first, ...others]: readonly MemberMap[]): string[] {
-  const names = new Set(first!.names());
-  for (const set of others) {
-    if (set.size <= names.size) { for (const { name } of set) names.delete(name); }
-    else for (const name of names) if (set.has(name)) names.delete(name);
+  for (const set of sets) {
+    for (const { name } of set) {
+      names.add(name);
+      yield;
+    }
   }
   return [...names];
 }
 
-function sintercard(session: Session, args: Args): Reply {
+/** For each further set, walks it or what remains of the first, whichever is smaller. */
+function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
+  const names = new Set<string>();
+  for (const { name } of first!) {
+    names.add(name);
+    yield;
+  }
+  for (const set of others) {
+    const walksSet = set.size <= names.size;
+    for (const name of walksSet ? Iterator.from(set).map((member) => member.name) : names) {
+      if (walksSet || set.has(name)) names.delete(name);
+      yield;
+    }
+  }
+  return [...names];
+}
+
+function* sintercard(session: Session, args: Args): Steps<Reply> {
   const count = parseIntegerIn(args[1]!, 1, INT64_MAX, "ERR numkeys should be greater than 0");
   if (count > args.length - 2) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
@@ -117,7 +135,7 @@ function sintercard(session: Session, args: Args): Reply {
     if (args[i]!.toLowerCase() !== "limit" || i + 1 === args.length) throw syntaxError();
     limit = parseCount(args[i + 1]!, "ERR LIMIT can't be negative");
   }
-  return intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity).length;
+  return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
 }
 
 const SET = { keys: [1, 1, 1], group: "set" } as const;
@@ -126,16 +144,18 @@ const READ_MANY = { ...SET, flags: ["readonly"] } as const;
 const REMOVE = { ...SET, flags: ["write", "fast"] } as const;
 
 /** A command that combines sets, and its variant that stores the result. */
-function combining(name: string, combine: (sets: readonly MemberMap[]) => string[]): RedisCommand[] {
-  const store = (session: Session, args: Args): Reply => {
+function combining(name: string, combine: (sets: readonly MemberMap[]) => Steps<string[]>): RedisCommand[] {
+  function* store(session: Session, args: Args): Steps<Reply> {
     readAll(session, args.slice(1));
-    const names = combine(openAll(session, args.slice(2)));
+    const names = yield* combine(openAll(session, args.slice(2)));
     const result = MemberMap.replacing(session, args[1]!, RowType.Set);
-    result.setAll(asMembers(names));
+    yield* result.setAll(asMembers(names));
     result.save(`${name}store`);
     return names.length;
-  };
-  const reply = (session: Session, args: Args) => setReply(combine(openAll(session, args.slice(1))));
+  }
+  function* reply(session: Session, args: Args): Steps<Reply> {
+    return setReply(yield* combine(openAll(session, args.slice(1))));
+  }
   const all = { keys: [1, -1, 1], group: "set" } as const;
   return [
     { name, arity: -2, flags: ["readonly"], ...all, run: reply },
@@ -176,12 +196,7 @@ export const SET_COMMANDS: readonly RedisCommand[] = [
     run: (session, args) => Number(open(session, args[1]!).has(args[2]!)),
   },
   { name: "smismember", arity: -3, ...READ, run: smismember },
-  {
-    name: "smembers",
-    arity: 2,
-    ...READ_MANY,
-    run: (session, args) => setReply(open(session, args[1]!).names()),
-  },
+  { name: "smembers", arity: 2, ...READ_MANY, run: smembers },
   { name: "srandmember", arity: -2, ...READ_MANY, run: srandmember },
   { name: "sscan", arity: -3, ...READ_MANY, run: sscan },
   ...combining("sinter", intersection),

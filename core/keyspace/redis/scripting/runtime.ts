@@ -124,6 +124,7 @@ export class Runtime {
   *invoke(session: Session, invocation: Invocation): Steps<Reply> {
     const { db, protocol } = session;
     session.protocol = 2;
+    session.isInScript = true;
     const steps = this.engine.call(invocation.image, session, {
       prepare: (lua) => pushCall(lua, invocation),
       conclude: (lua, ending) => replyOf(lua, ending, session, invocation),
@@ -137,6 +138,7 @@ export class Runtime {
     } finally {
       session.db = db;
       session.protocol = protocol;
+      session.isInScript = false;
     }
   }
 
