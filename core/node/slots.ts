@@ -94,6 +94,7 @@ export class NodeSlots {
     return [
       ...this.senders.metrics.metrics(),
       histogram("kv_log_sync_duration_seconds", "Latency of an fsync of the log.", engine.syncTimes),
+      counter("kv_log_written_bytes_total", "Bytes written to the log.", engine.loggedBytes),
       histogram(
         "kv_replication_wait_seconds",
         "Round-trip time of heartbeats to followers.",

@@ -191,6 +191,11 @@ export class Engine {
     return this.#reserve.freeBytes;
   }
 
+  /** All bytes ever written to the log. */
+  get loggedBytes(): number {
+    return this.#groups.writer.position;
+  }
+
   /** The latency of the log's syncs. */
   get syncTimes(): Histogram {
     return this.#groups.syncTimes;
