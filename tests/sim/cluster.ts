@@ -22,15 +22,18 @@ import {
 import { EMPTY_MANIFEST, encodeManifest, MANIFEST_NAME } from "../../core/storage/checkpoint.ts";
 import { newIdentity, writeIdentity } from "../../core/storage/identity.ts";
 import { hotKey, type Workload, WorkloadClient } from "./client.ts";
+import { CollectionLoad } from "./collections/workload.ts";
 import { History } from "./history.ts";
 import { Invariants } from "./invariants.ts";
 import { Delegations } from "./invariants/delegations.ts";
 import type { LiveNode } from "./invariants/owners.ts";
 import { RingTruth } from "./invariants/ring.ts";
 import { Machine, MachineDisk, type Program, type Surroundings } from "./machine.ts";
-import type { Plan, TransactionPlan } from "./plan.ts";
+import type { Plan } from "./plan.ts";
 import { Programs } from "./programs.ts";
+import { Calls } from "./transactions/calls.ts";
 import { SimFrontEnd } from "./transactions/front_end.ts";
+import type { Surroundings as LoadSurroundings } from "./transactions/surroundings.ts";
 import { TransactionLoad } from "./transactions/workload.ts";
 import { SimClock } from "./world/clock.ts";
 import { SimEnsemble } from "./world/ensemble.ts";
@@ -67,6 +70,9 @@ export class Cluster {
   readonly clients: Machine<WorkloadClient>[];
   readonly frontEnds: Machine<Program>[] = [];
   readonly transactions: TransactionLoad | undefined;
+  readonly collections: CollectionLoad | undefined;
+  /** Of both of these. */
+  readonly calls: Calls;
   readonly delegations: Delegations;
   /** In a run with transactions: every message that is sent. */
   readonly sent = new Emitter<[Sent]>();
@@ -123,7 +129,8 @@ export class Cluster {
       plan,
       history: this.history,
       programs: new Programs(this.history, plan.habits),
-      beginTransactions: (client) => this.transactions?.begin(client),
+      beginTransactions: (client) =>
+        [this.transactions, this.collections].forEach((load) => load?.begin(client)),
       after: (delayMs, act) => this.scheduler.after(delayMs, act),
       masters: this.masters.map((_, i) => `10.0.1.${i + 1}:9666`),
       left: plan.operations,
@@ -136,21 +143,28 @@ export class Cluster {
     };
     this.clients = range(plan.clients).map((i) => this.#client(`client${i}`));
     this.delegations = new Delegations(plan.config.msn);
-    this.transactions = plan.transactions && this.#transactions(plan.transactions);
+    const around = this.#withFrontEnds(plan.transactions?.frontEnds ?? 0);
+    this.calls = new Calls(around);
+    this.transactions = plan.transactions && new TransactionLoad(plan.transactions, around, this.calls);
+    this.collections = plan.collections && new CollectionLoad(plan.collections, around, this.calls);
   }
 
-  #transactions(shape: TransactionPlan): TransactionLoad {
-    this.network.onMessage = (sent) => this.sent.emit(sent);
-    const addresses = range(shape.frontEnds).map((i) => `10.0.5.${i}:6379`);
+  #withFrontEnds(count: number): LoadSurroundings {
+    if (count > 0) this.network.onMessage = (sent) => this.sent.emit(sent);
+    const addresses = range(count).map((i) => `10.0.5.${i}:6379`);
     this.frontEnds.push(...addresses.map((address, i) => this.#frontEnd(`frontend${i + 1}`, address)));
-    return new TransactionLoad(shape, {
+    return {
       plan: this.plan,
       frontEnds: addresses,
       nowMs: () => this.scheduler.nowMs,
-      mayHaveLost: () =>
-        this.slots.some((slot) => this.invariants.truth(slot).lineage > 0 || this.isParted(slot)),
+      mayHaveLost: () => this.mayHaveLost,
       count: (what) => this.count(what),
-    });
+    };
+  }
+
+  /** Whether any slot may have lost acknowledged writes. */
+  get mayHaveLost(): boolean {
+    return this.slots.some((slot) => this.invariants.truth(slot).lineage > 0 || this.isParted(slot));
   }
 
   get slots(): number[] {

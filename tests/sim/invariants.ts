@@ -26,6 +26,9 @@
  * 16  A key is delegated to at most one holder. (delegations.ts)
  * 17  After the faults every transaction completes, and 15 s later no grant and no outbox row is left. (run.ts)
  * 18  Transactions, Redis commands and native calls together are strictly serializable. (core/check)
+ * 19  A queue gives out each element once and in order, and no client stays blocked on one that has elements. Other
+ *     collections agree with a serial replay. (../collections)
+ * 20  At rest all trees are sound, each page belongs to exactly one key, and the disks are within their bound. (space.ts)
  */
 
 import { Copy } from "./invariants/copy.ts";

@@ -236,6 +236,19 @@ export class MachineDisk implements DiskTrouble {
     return this.#disk.copy();
   }
 
+  /**
+   * The size of the log, the data files and incoming snapshots. It leaves out what does not scale down with the settings: the
+   * few other files, and what a segment has grown by to take a large record.
+   */
+  usedBytes(segmentBytes: number): number {
+    const sizeOf = (path: string) =>
+      Math.min(this.#disk.content(path).length, path.includes("/log/") ? segmentBytes : Infinity);
+    return this.#disk.paths().filter((path) => /\/(log|files|incoming)\//.test(path)).reduce(
+      (sum, path) => sum + sizeOf(path),
+      0,
+    );
+  }
+
   /** The names of the quarantined replicas. */
   aside(): string[] {
     return this.#disk.paths().flatMap((path) => /\/aside\/(.*\.jsonl)$/.exec(path)?.[1] ?? []);

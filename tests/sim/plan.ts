@@ -43,6 +43,25 @@ export interface TransactionPlan {
   readonly hasTtls: boolean;
 }
 
+const QUEUE_KINDS = ["list", "moved", "sorted set", "stream", "scripted"] as const;
+export type QueueKind = typeof QUEUE_KINDS[number];
+const COLLECTION_TYPES = ["list", "hash", "set", "zset", "stream"] as const;
+export type CollectionType = typeof COLLECTION_TYPES[number];
+
+/** The queues and collections of a run. They use the front ends of its {@link TransactionPlan}. */
+export interface CollectionPlan {
+  /** Of their keys. It decides the slots. */
+  readonly prefix: string;
+  readonly queues: readonly QueueKind[];
+  /** Of the collections that are renamed, copied, deleted, overwritten and left to expire. */
+  readonly types: readonly CollectionType[];
+  /** A page is split above 1 KiB, so long members make trees of few members. */
+  readonly memberBytes: number;
+  /** Operations in flight per client, besides the blocked ones. */
+  readonly concurrency: number;
+  readonly thinkMs: number;
+}
+
 /** The shape of a run. It is drawn from the seed, so that runs differ in kind and not only in detail. */
 export interface Plan {
   /** A name from {@link PROFILES} or {@link RARE}. */
@@ -82,6 +101,7 @@ export interface Plan {
   /** At the end, cut the power of all nodes at once before everything is read again. */
   readonly finalPowerLoss: boolean;
   readonly transactions?: TransactionPlan | undefined;
+  readonly collections?: CollectionPlan | undefined;
 }
 
 /** For each profile, the probability that a run has a given fault of each group. Other groups are absent. */
@@ -122,6 +142,16 @@ const PROFILES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   membership: { membership: 0.8, aimed: 0.3, process: 0.2 },
 };
 
+const TRANSACTIONS_FAULTS = {
+  network: 0.3,
+  process: 0.25,
+  aimed: 0.4,
+  membership: 0.2,
+  disk: 0.15,
+  clock: 0.1,
+  busy: 0.1,
+};
+
 /**
  * Profiles with special rules.
  *
@@ -132,6 +162,7 @@ const PROFILES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
  * clocks: wall clocks are a minute apart, and no node restarts, so new owners depend on the slot clock.
  * programs: clients use all features, and a few slots hold all keys.
  * transactions: most operations are transactions.
+ * collections: most operations go to queues and other collections.
  */
 const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   operators: { operator: 0.8, disk: 0.4, process: 0.3, network: 0.2 },
@@ -140,15 +171,8 @@ const RARE: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   late: { late: 1, process: 0.2, coordinator: 0.2 },
   clocks: { network: 0.4, coordinator: 0.4, clock: 0.3 },
   programs: { network: 0.3, process: 0.3, membership: 0.3, aimed: 0.3, coordinator: 0.2 },
-  transactions: {
-    network: 0.3,
-    process: 0.25,
-    aimed: 0.4,
-    membership: 0.2,
-    disk: 0.15,
-    clock: 0.1,
-    busy: 0.1,
-  },
+  transactions: TRANSACTIONS_FAULTS,
+  collections: TRANSACTIONS_FAULTS,
 };
 const RARE_SHARE = 0.1;
 /** Of the seeds that no other rare profile has taken. */
@@ -161,8 +185,11 @@ const LATE_WAIT_MS = 2000;
 /** The profile of the seed. It is the first draw from `random`, which goes on to draw the plan. */
 export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): string {
   const usual = random.pick([...Object.keys(PROFILES), "mixed", "everything", "failover"]);
+  // This fork takes none of the seeds in mutants/seeds.json from their profiles.
+  if (seed.fork("pages").chance(RARE_SHARE)) return "collections";
   const shareOf = (name: string) => name === "transactions" ? TRANSACTIONS_PROFILE_SHARE : RARE_SHARE;
-  return Object.keys(RARE).find((name) => seed.fork(name).chance(shareOf(name))) ?? usual;
+  return Object.keys(RARE).find((name) => name !== "collections" && seed.fork(name).chance(shareOf(name))) ??
+    usual;
 }
 
 /** After these faults a slot clock differs from the wall clock, which a restarted cluster relies on. */
@@ -229,12 +256,42 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
     config: { ...plan.config, reads },
     transactions,
     ...profile === "transactions" && mostlyTransactions(plan),
+    ...profile === "collections" &&
+      { ...mostlyTransactions(plan), ...drawCollections(random.fork("collections"), plan) },
+  };
+}
+
+function drawCollections(
+  random: SeededRandom,
+  { faultEveryMs, operations, standbys }: Pick<Plan, "faultEveryMs" | "operations" | "standbys">,
+): Partial<Plan> {
+  const some = <T>(all: readonly T[]) =>
+    random.sample(random.pick([1, 1, 2]), all.length).map((i) => all[i]!);
+  const collections = {
+    prefix: `c${random.below(1000)}`,
+    queues: [
+      ...new Set<QueueKind>([...some(QUEUE_KINDS), ...random.chance(0.3) ? ["scripted" as const] : []]),
+    ],
+    types: some(COLLECTION_TYPES),
+    memberBytes: random.pick([150, 300, 600]),
+    concurrency: random.pick([2, 3]),
+    thinkMs: random.pick([10, 50, 150]),
+  };
+  // Queues need time between faults to fill and drain. Without any fault, less excuses a lost element.
+  const kept = random.chance(0.1) ? [] : [...faultEveryMs];
+  return {
+    collections,
+    faultEveryMs: new Map(kept.map(([name, everyMs]) => [name, 3 * everyMs])),
+    // These operations cost more than others, and so does each replica of them.
+    operations: Math.ceil(0.6 * operations),
+    standbys: Math.min(1, standbys),
   };
 }
 
 function drawTransactions(random: SeededRandom, profile: string): TransactionPlan | undefined {
   const [isOwn, isApart] = [profile === "transactions", profile === "clocks"];
-  if (!isOwn && !random.chance(isApart ? 0.5 : TRANSACTIONS_SHARE)) return undefined;
+  const isBeside = profile === "collections";
+  if (!isOwn && !isBeside && !random.chance(isApart ? 0.5 : TRANSACTIONS_SHARE)) return undefined;
   // Some runs use few ways: a native get recalls its key, so long delegations need runs without it.
   const share = random.pick([0.3, 0.6, 1]);
   const ways = [random.pick(WRITING_WAYS), ...WAYS.filter(() => random.chance(share))];
@@ -243,7 +300,7 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     lists: random.pick([2, 3, 4, 8]),
     ways,
     frontEnds: random.pick([1, 2, 2]),
-    concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick([1, 2]),
+    concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick(isBeside ? [0, 0, 1] : [1, 2]),
     thinkMs: random.pick([10, 50, 150]),
     hasTtls: isApart || random.chance(0.4),
   };
@@ -263,10 +320,15 @@ function mostlyTransactions(
 }
 
 /** Extends the key until it falls into one of the slots, so that lists and watches get several pages per slot. */
-function keyIn(slots: readonly number[], msn: number, key: string): string {
+export function keyIn(slots: readonly number[], msn: number, key: string): string {
   for (let i = 0;; i++) {
-    if (slots.includes(slotOf(fnv1a32Binary(`${key}-${i}`), msn))) return `${key}-${i}`;
+    if (slots.includes(slotOfKey(`${key}-${i}`, msn))) return `${key}-${i}`;
   }
+}
+
+/** The slot of a key. */
+export function slotOfKey(key: string, msn: number): number {
+  return slotOf(fnv1a32Binary(key), msn);
 }
 
 interface FaultKind {

@@ -7,6 +7,7 @@ import { TIMEOUTS_MS } from "./client.ts";
 import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
+import { treeFaults, unreclaimed } from "./invariants/space.ts";
 import { drawOperations, drawPlan } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
 
@@ -38,12 +39,14 @@ const LOAD_MS_PER_OPERATION = 90;
 const RECOVERY_MS_MAX = 120_000;
 /** After the last transaction, all keys are back at their own slots within this time. */
 const DELEGATED_MS_MAX = 15_000;
+/** Likewise, the pages of deleted collections are gone, and the data directories are within their bound. */
+const RECLAIMED_MS_MAX = 30_000;
 
 /** Runs one seed. After the faults end, every key must become writable, and the history must be linearizable. */
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunReport> {
   const random = new SeededRandom(seed);
   const plan = drawPlan(random, options.operations ?? drawOperations(random), FAULTS);
-  if (plan.transactions?.ways.includes("script")) await resetScripting();
+  if (plan.transactions?.ways.includes("script") || plan.collections !== undefined) await resetScripting();
   const cluster = new Cluster(plan, random, options.onTrace);
   const rejected = (event: PromiseRejectionEvent) => {
     event.preventDefault();
@@ -122,27 +125,41 @@ class Run {
     await this.#until(() => false, 1);
   }
 
-  /** Invariant 17. It comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
+  /** Invariants 17, 19 and 20. The first comes before the last reads, which would recall forgotten keys. Any slot may hold a key of any other. */
   async #finishTransactions(): Promise<void> {
     const { cluster } = this;
-    const { transactions, clients, nodes, delegations, scheduler } = cluster;
+    const { transactions, calls, clients, nodes, delegations } = cluster;
     if (transactions === undefined || !cluster.slots.every((slot) => mustBeWritable(cluster, slot))) return;
     const programs = clients.map(({ program }) => program);
-    if (!await this.#until(() => !transactions.isWaiting(programs), RECOVERY_MS_MAX)) {
+    if (!await this.#until(() => !calls.isWaiting(programs), RECOVERY_MS_MAX)) {
       return this.#late("a transaction had no reply");
     }
     const leftovers = () => delegations.leftovers(nodes.flatMap(({ program }) => program ?? []));
-    const untilMs = scheduler.nowMs + DELEGATED_MS_MAX;
-    for (let left = leftovers(); left.length > 0; left = leftovers()) {
-      if (cluster.violations.length > 0) return;
-      if (scheduler.nowMs > untilMs) {
-        return cluster.violated(`${DELEGATED_MS_MAX} ms after the last transaction, ${left.join("; ")}`);
-      }
-      await this.#until(() => false, 250);
-    }
+    if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
+    await this.#complete(transactions.finish(programs[0]!), "transactions still failed");
+    const { collections } = cluster;
+    if (collections === undefined || cluster.mayHaveLost) return;
+    await this.#complete(collections.finish(programs), "commands on collections still failed");
+    if (!await this.#untilNone(leftovers, DELEGATED_MS_MAX)) return;
+    if (!await this.#untilNone(() => unreclaimed(cluster), RECLAIMED_MS_MAX)) return;
+    for (const fault of treeFaults(cluster)) cluster.violated(fault);
+  }
+
+  async #complete(work: Promise<void>, otherwise: string): Promise<void> {
     let isFinished = false;
-    void transactions.finish(programs[0]!).then(() => isFinished = true);
-    if (!await this.#until(() => isFinished, RECOVERY_MS_MAX)) this.#late("transactions still failed");
+    void work.then(() => isFinished = true);
+    if (!await this.#until(() => isFinished, RECOVERY_MS_MAX)) this.#late(otherwise);
+  }
+
+  /** Returns false after a violation. */
+  async #untilNone(leftovers: () => string[], withinMs: number): Promise<boolean> {
+    const { cluster } = this;
+    const untilMs = cluster.scheduler.nowMs + withinMs;
+    for (let left = leftovers(); left.length > 0 && cluster.violations.length === 0; left = leftovers()) {
+      if (cluster.scheduler.nowMs <= untilMs) await this.#until(() => false, 250);
+      else cluster.violated(`${withinMs} ms after the last transaction, ${left.join("; ")}`);
+    }
+    return cluster.violations.length === 0;
   }
 
   /** Every live watch must also deliver the last write of each key. */
@@ -224,6 +241,7 @@ function report(seed: number, cluster: Cluster): RunReport {
       ...checked.violations,
       ...programs,
       ...cluster.transactions?.violations() ?? [],
+      ...cluster.collections?.violations() ?? [],
     ],
     gaveUp: checked.gaveUp,
     operations: history.asked,

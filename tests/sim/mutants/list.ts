@@ -15,6 +15,7 @@
  * - A list omits the slots that have no owner in a stale ring.
  */
 
+import { COLLECTION_MUTANTS } from "./collections.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
@@ -22,6 +23,7 @@ import { TRANSACTION_MUTANTS } from "./transactions.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
+  ...COLLECTION_MUTANTS,
   {
     name: "an in-sync replica is discarded",
     file: "core/replication/progress.ts",

@@ -233,6 +233,36 @@ const ROWS: readonly Row[] = [
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test }, ROWS),
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/long_test.ts" }, [
+    [
+      "a long run survives a write to its key",
+      "long_runs.ts",
+      "this.pending.onWrite ??= ",
+      "",
+      "an update is lost",
+    ],
+    [
+      "a long run survives a write to a key that it holds",
+      "holding.ts",
+      "this.parts.longRuns.changed(rowName(effect.space, effect.key), this.grantor);",
+      ";",
+      "an update is lost",
+    ],
+    [
+      "a long run survives the return of a name",
+      "holding.ts",
+      "this.parts.longRuns.changed(name, this.grantor);",
+      "",
+      "it commits a stale read",
+    ],
+    [
+      "a long run survives a grant of its key",
+      "grantor.ts",
+      "this.parts.longRuns.changed(name, this.parts.owner.slot);",
+      "",
+      "it commits a stale read",
+    ],
+  ]),
   {
     name: "a new owner uses a name before the outbox is delivered",
     file: "core/txn/holding.ts",

@@ -50,7 +50,7 @@ Deno.test("a list, count, dump or watch that follows a transaction has its write
   }
 });
 
-Deno.test("collections are counted, and listed and watched only on request; other databases never show", async () => {
+Deno.test("collections are counted, and listed and watched only on request; pages and other databases never show", async () => {
   const each = await world();
   const { run, complete, slotOf, client, keysBeside, stage, transport, ownerAddress } = each;
   const [a, b, c] = keysBeside("k", "k", 3).sort() as [string, string, string];
@@ -62,6 +62,7 @@ Deno.test("collections are counted, and listed and watched only on request; othe
     command([a, b], (context) => {
       context.rows.write(0, a, rowOf(RowType.Hash));
       context.rows.write(4, c, rowOf(RowType.String));
+      context.rows.writePage(0, a, "page", bytesOf("members"));
       store(context, b, "new");
     }),
   ));

@@ -16,15 +16,20 @@ const B = (A + 1) % 13;
 const [a1, a2, b1] = [keyIn(A, "a"), keyIn(A, "aa"), keyIn(B, "b")];
 const WRITE = { kind: "write" } as const;
 
-/** Reads the key, works for 20 slices, and writes ten times the value plus one. */
-function slowly(key: string, more: Partial<Atomic> = {}, units = 100_000): Atomic & { slices: number } {
+/** Reads the key, works for 20 slices, and writes ten times the value plus one to the target. */
+function slowly(
+  key: string,
+  more: Partial<Atomic> = {},
+  units = 100_000,
+  target = key,
+): Atomic & { slices: number } {
   const atomic = {
     ...command([key], () => {}, { isLong: true, age: 1000, ...more }),
     slices: 0,
     *run(context: Context) {
       const before = numberAt(context, key);
       for (let spent = 0; spent < units; spent += 5000, atomic.slices++) yield context.spend(5000);
-      store(context, key, 10 * before + 1);
+      store(context, target, 10 * before + 1);
       return bytesOf(String(before));
     },
   };
@@ -88,6 +93,18 @@ for (const [where, key] of [["its own slot", a1], ["another slot", b1]] as const
     bench.delays = () => false;
     await bench.pass(2000);
     assertEquals([long.text, (key === a1 ? a : b).stored(key)], ["7", "71"]);
+  });
+
+  story(`it begins again when a key of ${where} that it only reads goes elsewhere`, async (bench, a, b) => {
+    const atomic = slowly(key, {}, 100_000, a2);
+    const long = a.send(atomic, WRITE);
+    while (atomic.slices < (key === b1 ? 25 : 5)) await bench.pass(10);
+    bench.delays = ({ body }) => body?.$case === "exchange" && body.exchange.records.length > 0;
+    const older = b.send(set(key, 7, 1));
+    await bench.pass(400);
+    bench.delays = () => false;
+    await bench.pass(2000);
+    assertEquals([older.text, long.text, a.stored(a2)], ["", "7", "71"]);
   });
 }
 

@@ -2,7 +2,6 @@
 
 import { CommandError } from "../../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../../core/platform/bytes.ts";
-import type { Config } from "../../../../core/platform/config.ts";
 import type { Transport } from "../../../../core/platform/ports.ts";
 import type { Backend, Lane, Topic, Unit } from "../../../../core/redis/backend.ts";
 import { createRouter, type RouterOptions } from "../../../../core/redis/router/router.ts";
@@ -59,7 +58,7 @@ export class Connection {
   }
 }
 
-export async function world(config: Partial<Config> = {}) {
+export async function world(config: Parameters<typeof cluster>[0] = {}) {
   const base = await cluster(config);
   const { stage } = base;
   await stage.pass(2000);

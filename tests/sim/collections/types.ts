@@ -1,0 +1,59 @@
+/** The commands that fill, shrink and read a collection of each type. Members are known by their numbers. */
+
+import type { CollectionType } from "../plan.ts";
+import { arrayOf, type Command, entryValues } from "./commands.ts";
+
+export interface TypeCommands {
+  /** Members keep the order of their insertion. Otherwise they are compared in the order of their numbers. */
+  readonly isSequence: boolean;
+  add(key: string, members: readonly string[]): Command[];
+  /** A sequence keeps its last `keep` members, at least one. Any other type loses these members. */
+  shrink(key: string, keep: number, members: readonly string[]): Command;
+  count(key: string): Command;
+  read(key: string): Command;
+  /** The members in the reply to {@link read}. */
+  members(reply: unknown): unknown[];
+}
+
+export const TYPE_COMMANDS: Readonly<Record<CollectionType, TypeCommands>> = {
+  list: {
+    isSequence: true,
+    add: (key, members) => [["RPUSH", key, ...members]],
+    shrink: (key, keep) => ["LTRIM", key, `${-keep}`, "-1"],
+    count: (key) => ["LLEN", key],
+    read: (key) => ["LRANGE", key, "0", "-1"],
+    members: arrayOf,
+  },
+  hash: {
+    isSequence: false,
+    add: (key, members) => [["HSET", key, ...members.flatMap((each) => [`${parseInt(each)}`, each])]],
+    shrink: (key, _, members) => ["HDEL", key, ...members.map((each) => `${parseInt(each)}`)],
+    count: (key) => ["HLEN", key],
+    read: (key) => ["HVALS", key],
+    members: arrayOf,
+  },
+  set: {
+    isSequence: false,
+    add: (key, members) => [["SADD", key, ...members]],
+    shrink: (key, _, members) => ["SREM", key, ...members],
+    count: (key) => ["SCARD", key],
+    read: (key) => ["SMEMBERS", key],
+    members: arrayOf,
+  },
+  zset: {
+    isSequence: false,
+    add: (key, members) => [["ZADD", key, ...members.flatMap((each) => [`${parseInt(each) % 7}`, each])]],
+    shrink: (key, _, members) => ["ZREM", key, ...members],
+    count: (key) => ["ZCARD", key],
+    read: (key) => ["ZRANGE", key, "0", "-1"],
+    members: arrayOf,
+  },
+  stream: {
+    isSequence: true,
+    add: (key, members) => members.map((each) => ["XADD", key, "*", "f", each]),
+    shrink: (key, keep) => ["XTRIM", key, "MAXLEN", `${keep}`],
+    count: (key) => ["XLEN", key],
+    read: (key) => ["XRANGE", key, "-", "+"],
+    members: entryValues,
+  },
+};

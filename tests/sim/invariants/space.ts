@@ -1,0 +1,68 @@
+/** Invariant 20: what the storage of a cluster at rest must look like. */
+
+import { DATABASES, Space } from "../../../core/keyspace/rows.ts";
+import { auditPages } from "../../../core/keyspace/tree/audit.ts";
+import type { DataNode } from "../../../core/node/data_node.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import type { Engine } from "../../../core/storage/engine.ts";
+import type { Cluster } from "../cluster.ts";
+import type { Machine } from "../machine.ts";
+
+/** Of a row in a data file, besides its key and value. */
+const ROW_HEADER_BYTES = 36;
+
+/** The garbage rows that owners still have, and the disks that are over their bound. */
+export function unreclaimed(cluster: Cluster): string[] {
+  const garbage = ofOwners(cluster, (storage, slot) => {
+    const rows = storage.rowCount(slot, Space.Garbage);
+    return rows === 0 ? [] : [`it has ${rows} garbage rows`];
+  });
+  const disks = cluster.nodes.flatMap((machine) => {
+    const [used, bound] = [
+      machine.disk!.usedBytes(cluster.plan.config.segmentBytes),
+      diskBound(cluster, machine),
+    ];
+    return used <= bound
+      ? []
+      : [`${machine.name} uses ${used} bytes of its disk, over the bound of ${bound}`];
+  });
+  return [...garbage, ...disks];
+}
+
+/** Unsound trees, and pages that no key or several keys reach. */
+export function treeFaults(cluster: Cluster): string[] {
+  return ofOwners(cluster, (storage, slot) => {
+    const rowsOf = (space: number) =>
+      [...storage.rowKeys(slot, space)].map((key) => [key, storage.readUncached(slot, key, space)!] as const);
+    return auditPages({
+      keys: Array.from({ length: DATABASES }, (_, db) => rowsOf(db)).flat(),
+      pages: new Map(rowsOf(Space.Pages).map(([name, { value }]) => [name, value])),
+      garbage: rowsOf(Space.Garbage).map(([name, { value }]) => ({ name, value })),
+    });
+  });
+}
+
+/** The bound of core/storage/README.md. Infinity for a node that is down, or keeps corrupt files as evidence. */
+export function diskBound(
+  { plan: { config }, slots }: Cluster,
+  { ready, program }: Machine<DataNode>,
+): number {
+  const views = ready ? slots.map((slot) => program!.storage.slot(slot)) : undefined;
+  if (views === undefined || views.some(({ damage }) => damage !== undefined)) return Infinity;
+  const liveBytes = views.reduce((sum, { bytes, rows }) => sum + bytes + rows * ROW_HEADER_BYTES, 0);
+  return 2 * liveBytes + 4 * config.checkpointBytes + config.compactBytesMin + config.segmentBytes;
+}
+
+/** Skips the slots whose replica is corrupt. */
+function ofOwners({ nodes, slots }: Cluster, check: (storage: Engine, slot: number) => string[]): string[] {
+  return nodes.flatMap(({ program }) =>
+    slots.filter((slot) => program?.replica(slot)?.owner !== undefined).flatMap((slot) => {
+      try {
+        return check(program!.storage, slot).map((fault) => `slot ${slot}: ${fault}`);
+      } catch (error) {
+        if (error instanceof KvError) return [];
+        throw error;
+      }
+    })
+  );
+}

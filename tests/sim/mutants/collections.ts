@@ -1,0 +1,86 @@
+/** Mutants of collections: their trees, their garbage, and what shows or copies them. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
+  [
+    "a count is not carried up",
+    "keyspace/tree/tree.ts",
+    "if (children === above.textOf(index, index + 1)) return;",
+    "if (children.length === above.textOf(index, index + 1).length) return;",
+    "ranks and lengths are wrong",
+  ],
+  [
+    "a put over a collection leaves no garbage row",
+    "replication/appender.ts",
+    "const effects = this.#replacing({ space: 0, key: request.key, row, expired: false });",
+    "const effects = [{ space: 0, key: request.key, row, expired: false }];",
+    "its pages leak",
+  ],
+  [
+    "the expiry of a collection leaves no garbage row",
+    "replication/appender.ts",
+    "this.#replacing({ space, key, row: undefined, expired: true })",
+    "[{ space, key, row: undefined, expired: true }]",
+    "its pages leak",
+  ],
+  [
+    "a command that finds a collection expired leaves no garbage row",
+    "txn/run_rows.ts",
+    "if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);",
+    "",
+    "its pages leak",
+  ],
+  [
+    "RENAME to another slot leaves no garbage row",
+    "keyspace/redis/rename.ts",
+    "discardPages(session, from, db);",
+    "",
+    "the pages of the source leak",
+  ],
+  [
+    "a copy has the ID of its original",
+    "keyspace/tree/copy.ts",
+    "newCollectionId(source)]",
+    "head.id]",
+    "two keys of a slot share their pages",
+  ],
+]);
+
+export const COLLECTION_MUTANTS: readonly Mutant[] = [
+  ...BY_SEEDS,
+  {
+    name: "two garbage rows have one name",
+    file: "core/keyspace/garbage.ts",
+    find: "pageName(id, subtrees[0]!.number)",
+    replace: "pageName(id, 0)",
+    why: "the pages of the first leak",
+    // Only a trim of a tree with three levels makes a second row.
+    test: "tests/unit/keyspace/lists_test.ts",
+  },
+  ...mutantsOf("core/node", { test: "tests/unit/node/other_rows_test.ts" }, [
+    [
+      "a watch shows pages",
+      "watches.ts",
+      "return this.#spaces.includes(space) &&",
+      "return (this.#spaces.includes(space) || space === Space.Pages) &&",
+      "a user sees members of any collection",
+    ],
+    [
+      "a list shows the row of a collection",
+      "lists.ts",
+      "if (!isString && !types) return undefined;",
+      "",
+      "a released client takes it for a string",
+    ],
+  ]),
+  {
+    name: "a backup is cut in one round",
+    file: "core/client/snapshot/cut.ts",
+    find: "await Promise.all([...nodes].map(hold));",
+    replace:
+      "return await Promise.all([...nodes].map((node) => hold(node).then(() => release(node)))), lsns;",
+    why: "it has half of a transaction",
+    test: "tests/unit/node/backup_test.ts",
+  },
+];
