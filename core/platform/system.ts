@@ -8,8 +8,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The clock of the machine. */
 export const systemClock: Clock = clockWith((delayMs, fire) => {
-  // Deno cuts off fractions, which would halve a short delay.
-  const timer = setTimeout(fire, Math.ceil(delayMs));
+  // Deno cuts off fractions, which would halve a short delay. It prints a warning for a negative one.
+  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
   return () => clearTimeout(timer);
 });
 
