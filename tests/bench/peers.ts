@@ -8,6 +8,11 @@
  *     deno task bench:peers [--rounds 5] [--seconds 2] [--only kv2,kv3,etcd,redis] [--tls] [--json]
  *
  * --tls uses mutual TLS everywhere, and omits Redis.
+ *
+ *     deno task bench:peers --failover [--rounds 3] [--seconds 10] [--json]
+ *
+ * counts instead the increments and BullMQ jobs that kv and Redis lose or double when the primary is killed. Its output is the
+ * first table of README.md. One of its two failures needs root.
  */
 
 import { parseArgs } from "@std/cli";
@@ -19,6 +24,8 @@ import { kv } from "./peers/kv.ts";
 import { KEYS, type Operation, type Peer, type PreparedPeer, type RunningPeer } from "./peers/peer.ts";
 import { redis } from "./peers/redis.ts";
 import { usedUs } from "./cpu_time.ts";
+import { compareFailovers, ROUNDS_MAX } from "./queues/failover.ts";
+import { countFlag, markdownTable, rounded } from "./report.ts";
 
 const PEERS: readonly Peer[] = [kv(2), kv(3), etcd, redis];
 const IN_FLIGHT_COUNTS = [1, 16, 256];
@@ -94,17 +101,12 @@ async function measurePause(peer: RunningPeer): Promise<number> {
 
 /** The medians of all rounds, as Markdown. */
 function table(results: ReadonlyMap<string, readonly Figures[]>): string {
-  const row = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   const [first] = results.values();
-  const lines = Object.keys(first![0]!).map((name) => {
-    const medians = [...results.values()].map((rounds) => percentile(rounds.map((each) => each[name]!), 50));
-    return row([
-      name,
-      ...medians.map((each) => each.toLocaleString("en-US", { maximumSignificantDigits: 3 })),
-    ]);
-  });
-  const rule = row(["---", ...[...results.keys()].map(() => "---:")]);
-  return [row(["", ...results.keys()]), rule, ...lines].join("\n");
+  const rows = Object.keys(first![0]!).map((name) => [
+    name,
+    ...[...results.values()].map((rounds) => rounded(percentile(rounds.map((each) => each[name]!), 50))),
+  ]);
+  return markdownTable(["", ...results.keys()], rows);
 }
 
 /** Rejects on a signal, or when a turn times out. */
@@ -143,7 +145,18 @@ async function certificates(directory: string): Promise<string> {
 }
 
 async function main(): Promise<void> {
-  const flags = parseArgs(Deno.args, { string: ["rounds", "seconds", "only"], boolean: ["json", "tls"] });
+  const flags = parseArgs(Deno.args, {
+    string: ["rounds", "seconds", "only"],
+    boolean: ["json", "tls", "failover"],
+  });
+  if (flags.failover) {
+    if (flags.tls || flags.only !== undefined) throw new Error("--failover takes neither --tls nor --only");
+    const [rounds, seconds] = [
+      countFlag("rounds", flags.rounds, 3, ROUNDS_MAX),
+      countFlag("seconds", flags.seconds, 10, 60),
+    ];
+    return await compareFailovers({ rounds, seconds, json: Boolean(flags.json) }, ended);
+  }
   const names = PEERS.map(({ name }) => name).filter((name) => !flags.tls || name !== "redis");
   const only = flags.only === undefined ? names : String(flags.only).split(",");
   const unknown = only.filter((name) => !names.includes(name));

@@ -32,7 +32,7 @@ const SCAN_BYTES_MAX = 8 << 20;
 const BUCKET_MEMBERS = 1024;
 
 /** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
-function keyOf(name: string): string {
+export function keyOf(name: string): string {
   let hash = 0;
   for (let i = 0; i < name.length; i++) {
     hash = Math.imul(hash + name.charCodeAt(i), 1025);

@@ -8,6 +8,7 @@
 import { Buffer } from "node:buffer";
 import { connect, type Socket } from "node:net";
 import { setImmediate } from "node:timers";
+import type { Host, Network } from "../../e2e/harness/network.ts";
 import { eventually } from "../../e2e/harness/process.ts";
 import {
   freePorts,
@@ -23,7 +24,9 @@ import {
 
 const SENTINELS = 3;
 /** Sentinels fail over after this much silence. Their default is 30 s; etcd's election timeout is 1 s. */
-const DOWN_AFTER_MS = 1000;
+export const DOWN_AFTER_MS = 1000;
+/** What the sentinels call the primary. */
+export const MASTER_NAME = "peers";
 
 export const redis: Peer = {
   name: "redis",
@@ -33,30 +36,73 @@ export const redis: Peer = {
   },
 };
 
-async function start(directory: string): Promise<RunningPeer> {
-  await using parts = new AsyncDisposableStack();
-  const [port, replicaPort, ...sentinelPorts] = freePorts(2 + SENTINELS);
-  const run = (port: number, settings: readonly string[]) => {
-    const dir = `${directory}/${port}`;
+/** A Redis server or a sentinel. */
+export interface RedisServer {
+  readonly process: Deno.ChildProcess;
+  readonly address: { readonly host: string; readonly port: number };
+  /** In a network. */
+  readonly host: Host | undefined;
+}
+
+/** Resolves when the replica is in sync, and the sentinels know all. In a network the sentinels share a third host. */
+export async function startRedis(
+  parts: AsyncDisposableStack,
+  directory: string,
+  network?: Network,
+): Promise<{ primary: RedisServer; replica: RedisServer; sentinels: RedisServer[] }> {
+  const ports = freePorts(2 + SENTINELS);
+  const run = (host: Host | undefined, settings: readonly string[]): RedisServer => {
+    const address = { host: host?.address ?? "127.0.0.1", port: ports.pop()! };
+    const dir = `${directory}/${address.port}`;
     Deno.mkdirSync(dir);
-    const lines = [`port ${port}`, "bind 127.0.0.1", `dir ${dir}`, ...settings];
+    const lines = [`port ${address.port}`, `bind ${address.host}`, `dir ${dir}`, ...settings];
+    if (host !== undefined) lines.push("protected-mode no");
     Deno.writeTextFileSync(`${dir}/conf`, lines.join("\n"));
     const mode = settings[0]!.startsWith("sentinel") ? ["--sentinel"] : [];
-    return parts.use(startServer("redis-server", [`${dir}/conf`, ...mode]));
+    const [program, ...args] = [...host?.enter ?? [], "redis-server", `${dir}/conf`, ...mode];
+    return { process: parts.use(startServer(program!, args)), address, host };
   };
   const durable = ["appendonly yes", "appendfsync always", 'save ""', "repl-diskless-sync-delay 0"];
-  const owner = run(port!, durable);
-  const replica = run(replicaPort!, [...durable, `replicaof 127.0.0.1 ${port}`]);
-  let client = parts.use(new RedisClient(port!, 1));
+  const primary = run(network?.addHost("primary"), durable);
+  const where = `${primary.address.host} ${primary.address.port}`;
+  const replica = run(network?.addHost("replica"), [...durable, `replicaof ${where}`]);
+  await reports(replica, "master_link_status:up");
+  await reports(primary, "state=online");
+  const settings = [
+    `monitor ${MASTER_NAME} ${where} 2`,
+    `down-after-milliseconds ${MASTER_NAME} ${DOWN_AFTER_MS}`,
+  ];
+  const host = network?.addHost("sentinels");
+  const sentinels = Array.from(
+    { length: SENTINELS },
+    () => run(host, settings.map((each) => `sentinel ${each}`)),
+  );
+  for (const each of sentinels) await reports(each, `slaves=1,sentinels=${SENTINELS}`);
+  return { primary, replica, sentinels };
+}
+
+async function infoOf({ address }: RedisServer): Promise<string> {
+  using connection = new Connection(address.port, address.host);
+  return String((await connection.send("INFO\r\n", 1))[0]);
+}
+
+async function reports(server: RedisServer, text: string): Promise<void> {
+  await eventually(`Redis reports ${text}`, async () => (await infoOf(server)).includes(text) || undefined);
+}
+
+/** The bytes of the commands that it has replicated. Its log gets the same. */
+export async function replicatedBytes(primary: RedisServer): Promise<number> {
+  return Number(/master_repl_offset:(\d+)/.exec(await infoOf(primary))![1]);
+}
+
+async function start(directory: string): Promise<RunningPeer> {
+  await using parts = new AsyncDisposableStack();
+  const { primary, replica } = await startRedis(parts, directory);
+  let client = parts.use(new RedisClient(primary.address.port, 1));
   await writable((key) => client.put(key));
-  for (const each of sentinelPorts) {
-    const settings = [`monitor peers 127.0.0.1 ${port} 2`, `down-after-milliseconds peers ${DOWN_AFTER_MS}`];
-    run(each, settings.map((setting) => `sentinel ${setting}`));
-  }
-  for (const each of sentinelPorts) await knowsAll(each);
   const running = parts.move();
   return {
-    processes: { client: [Deno.pid], owner: [owner.pid], "each follower": [replica.pid] },
+    processes: { client: [Deno.pid], owner: [primary.process.pid], "each follower": [replica.process.pid] },
     load: loadOf({
       put: (key) => client.put(key),
       get: (key) => client.get(key),
@@ -65,20 +111,11 @@ async function start(directory: string): Promise<RunningPeer> {
     put: (key) => client.put(key),
     killOwner() {
       // The replica refuses writes until the sentinels promote it.
-      client = running.use(new RedisClient(replicaPort!, 0));
-      return killServer(owner);
+      client = running.use(new RedisClient(replica.address.port, 0));
+      return killServer(primary.process);
     },
     [Symbol.asyncDispose]: () => running.disposeAsync(),
   };
-}
-
-/** Waits until a sentinel knows the replica and the other sentinels. */
-async function knowsAll(port: number): Promise<void> {
-  using connection = new Connection(port);
-  await eventually("a sentinel knows the others", async () => {
-    const [info] = await connection.send("INFO sentinel\r\n", 1);
-    return info!.includes(`slaves=1,sentinels=${SENTINELS}`);
-  });
 }
 
 class RedisClient implements Disposable {
@@ -175,7 +212,7 @@ class Connection implements Disposable {
   #expected = 0;
   #answer = Promise.withResolvers<Reply[]>();
 
-  constructor(private readonly port: number) {}
+  constructor(private readonly port: number, private readonly host = "127.0.0.1") {}
 
   /** Sends commands, and resolves with their replies. Wait for them before the next call. */
   send(commands: string, replies: number): Promise<Reply[]> {
@@ -186,7 +223,7 @@ class Connection implements Disposable {
   }
 
   #open(): Socket {
-    const socket = connect({ port: this.port, host: "127.0.0.1", noDelay: true });
+    const socket = connect({ port: this.port, host: this.host, noDelay: true });
     socket.on("data", (data: Buffer) => this.#read(data));
     socket.on("error", () => {});
     socket.on("close", () => {

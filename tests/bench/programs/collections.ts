@@ -1,0 +1,115 @@
+/** What a command costs the owner, in CPU time and log bytes, on a small collection and on a large one. */
+
+import { keyOf } from "../../../core/keyspace/tree/member_map.ts";
+import { Connection } from "../../differential/resp.ts";
+import { TempDirectory } from "../../e2e/harness/process.ts";
+import { usedUs } from "../cpu_time.ts";
+import { kvStore, type RunningStore } from "../queues/stores.ts";
+import { markdownTable, rounded } from "../report.ts";
+
+const SMALL = 1000;
+const FILLED_AT_ONCE = 500;
+const PIPELINE = 64;
+/** Log bytes are measured with one command at a time, because the commands of a batch share the pages that they log. */
+const SINGLE_COMMANDS = 200;
+const VALUE = "v".repeat(16);
+
+type Command = readonly string[];
+const memberOf = (n: number) => `member-${String(n).padStart(9, "0")}`;
+
+/** How to add members to each collection. Keys are named by their types. */
+const FILLS: Readonly<Record<string, (members: readonly string[], before: number) => Command[]>> = {
+  hash: (members) => [["hset", "hash", ...members.flatMap((member) => [member, VALUE])]],
+  set: (members) => [["sadd", "set", ...members]],
+  zset: (members, before) => [["zadd", "zset", ...members.flatMap((member, i) => [`${before + i}`, member])]],
+  list: (members) => [["rpush", "list", ...members]],
+  stream: (members, before) =>
+    members.map((member, i) => ["xadd", "stream", `${before + i + 1}`, "f", member]),
+};
+
+/** The commands of one use of a random member, which keep the size. `at` is a random position, and `serial` never repeats. */
+type Use = (member: string, at: number, size: number, serial: number) => Command[];
+
+const USES: Readonly<Record<string, Use>> = {
+  "HSET": (member, _at, _size, serial) => [["hset", "hash", member, String(serial).padStart(VALUE.length)]],
+  "HGET": (member) => [["hget", "hash", member]],
+  "SREM, SADD": (member) => [["srem", "set", member], ["sadd", "set", member]],
+  "ZADD": (member, at, _size, serial) => [["zadd", "zset", `${at}.${serial}`, member]],
+  "ZRANK": (member) => [["zrank", "zset", member]],
+  "LPUSH, RPOP": (member) => [["lpush", "list", member], ["rpop", "list"]],
+  "LINDEX": (_member, at) => [["lindex", "list", `${at}`]],
+  "XRANGE, 10 entries": (_member, at) => [["xrange", "stream", `${at}`, "+", "count", "10"]],
+  "XADD MAXLEN ~": (member, _at, size) => [["xadd", "stream", "maxlen", "~", `${size}`, "*", "f", member]],
+};
+
+async function send(connection: Connection, commands: readonly Command[]): Promise<void> {
+  const error = (await connection.send(commands)).find(({ mark }) => mark === "-");
+  if (error !== undefined) throw new Error(`${commands[0]![0]} failed: ${error.text}`);
+}
+
+/** Members come in runs of similar hashes, and in random order within a run. That touches few pages, and splits them as usual. */
+async function fill(connection: Connection, size: number): Promise<void> {
+  const runs = Array.from({ length: Math.ceil(size / FILLED_AT_ONCE) }, (): string[] => []);
+  for (let n = 0; n < size; n++) {
+    const key = keyOf(memberOf(n));
+    runs[Math.floor((key.charCodeAt(0) * 256 + key.charCodeAt(1)) / 65536 * runs.length)]!.push(memberOf(n));
+  }
+  await send(connection, [["del", ...Object.keys(FILLS)]]);
+  let before = 0;
+  for (const members of runs.filter(({ length }) => length > 0)) {
+    for (const commandsFor of Object.values(FILLS)) await send(connection, commandsFor(members, before));
+    before += members.length;
+  }
+}
+
+/** CPU time and log bytes per command. */
+async function measure(store: RunningStore, connection: Connection, next: () => Command[], seconds: number) {
+  const cpuUs = () => usedUs([{ pid: store.pids[0]! }])[0]!;
+  const pipelines = async (ms: number) => {
+    let sent = 0;
+    for (const untilMs = performance.now() + ms; performance.now() < untilMs; sent += PIPELINE) {
+      const commands: Command[] = [];
+      while (commands.length < PIPELINE) commands.push(...next());
+      await send(connection, commands);
+    }
+    return sent;
+  };
+  await pipelines(seconds * 200);
+  const usBefore = cpuUs();
+  const sent = await pipelines(seconds * 400);
+  const us = (cpuUs() - usBefore) / sent;
+  const bytesBefore = await store.loggedBytes();
+  for (let count = 0; count < SINGLE_COMMANDS;) {
+    for (const command of next()) await send(connection, [command]).then(() => count++);
+  }
+  return { us, bytes: (await store.loggedBytes() - bytesBefore) / SINGLE_COMMANDS };
+}
+
+/** Prints a table. */
+export async function measureCollections(large: number, seconds: number): Promise<void> {
+  await using parts = new AsyncDisposableStack();
+  const { path } = parts.use(await TempDirectory.make("."));
+  const store = await (await kvStore(1)).start(parts, path);
+  using connection = await Connection.open((store.connection as { port: number }).port);
+  const results = new Map(Object.keys(USES).map((name) => [name, [] as { us: number; bytes: number }[]]));
+  const sizes = [SMALL, large];
+  let serial = 0;
+  for (const size of sizes) {
+    await fill(connection, size);
+    const any = () => Math.floor(Math.random() * size);
+    for (const [name, use] of Object.entries(USES)) {
+      results.get(name)!.push(
+        await measure(store, connection, () => use(memberOf(any()), any(), size, ++serial), seconds),
+      );
+    }
+  }
+  const head = ["CPU time (us)", "log bytes"].flatMap((what) =>
+    sizes.map((size) => `${what}, ${size.toLocaleString("en-US")}`)
+  );
+  const rows = [...results].map(([name, each]) => [
+    name,
+    ...each.map(({ us }) => rounded(us)),
+    ...each.map(({ bytes }) => rounded(Math.round(bytes))),
+  ]);
+  console.log(markdownTable(["per command, by members", ...head], rows));
+}
