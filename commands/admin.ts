@@ -75,11 +75,11 @@ After data loss or corruption; kv status says which command helps:
                  label:68 for all unavailable slots of the data node with this label.
                  The former owner must confirm that it has stopped, unless you add --owner-is-dead
   salvage SLOTS  if the only replica of a slot is corrupt: keeps everything that can still be read,
-                 and prints the lost keys that kv knows of
+                 and prints the lost keys that kv knows of, and the damaged collections
   bring-back ASIDE
                  ASIDE is the directory aside/ in a node's data directory, or a file in it. It holds
                  quarantined writes that the cluster may have lost. Writes them again, with their
-                 TTLs, where no client has changed the key since
+                 types, databases and TTLs, where no client has changed the key since
   accept-ring [NODE]
                  if ZooKeeper has lost data or was restored from an old backup: restores the newest
                  state that the nodes know, or the state of NODE. Start all nodes first.

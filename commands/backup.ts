@@ -1,19 +1,21 @@
 /** `kv backup`: saves all keys and users of a running cluster in a file, or verifies such a file. */
 
 import { dirname } from "node:path";
-import { slotOrder } from "./backup/format.ts";
+import { FORMAT, slotOrder, STRINGS_FORMAT } from "./backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile } from "./backup/reader.ts";
-import { Spool } from "./backup/spool.ts";
+import { type SlotRows, Spool } from "./backup/spool.ts";
 import { usersOf } from "./backup/users.ts";
 import { nextVersion } from "./backup/versions.ts";
 import { BackupWriter, targetOf } from "./backup/writer.ts";
-import { keyName } from "./bulk/limits.ts";
+import type { CollectionType } from "./bulk/collections/parts.ts";
+import { isWhole, readStored } from "./bulk/collections/stored.ts";
+import { keyName, Rejections } from "./bulk/limits.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import type { SavedRow } from "../core/client/api.ts";
 import { countOf } from "./status/cluster_view.ts";
-import { KvError } from "../core/platform/errors.ts";
+import { Space } from "../core/keyspace/rows.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock } from "../core/platform/system.ts";
 
@@ -28,8 +30,8 @@ export const backupCommand: Command = {
   summary: "save all keys and users in a file, while the cluster is in use",
   usage: "backup FILE [flags]",
   description:
-    `Saves the keys of all Redis databases with their TTLs, the function libraries, and all users with
-their rights and token hashes. Only an admin can save the users. Clients may read and write meanwhile.
+    `Saves the keys of all types and Redis databases with their TTLs, the function libraries, and all users
+with their rights and token hashes. Only an admin can save the users. Clients may read and write meanwhile.
 The backup is of one moment, so transactions and queues are whole in it. To find that moment, the
 nodes hold all writes once, usually for some milliseconds and never for more than a second.
 FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.`,
@@ -42,23 +44,24 @@ FILE is replaced only when the backup is complete. kv restore reads it; so does 
   ],
   async run(context) {
     lowerPriority();
-    await (context.flags.boolean("verify") ? verify : save)(context, context.args[0]!);
-    return ExitCode.done;
+    return await (context.flags.boolean("verify") ? verify : save)(context, context.args[0]!);
   },
 };
 
-async function verify({ io }: Context, path: string): Promise<void> {
+async function verify({ io }: Context, path: string): Promise<number> {
   using file = await BackupFile.open(path);
   let startMs = systemClock.monotonicMs();
-  const { keys, atMs, users = [] } = await file.verify(async () => {
+  const { keys, atMs, isOfOneMoment, users = [] } = await file.verify(async () => {
     await throttleAfter(systemClock, startMs, VERIFY_THROTTLE);
     startMs = systemClock.monotonicMs();
   });
   io.out(`complete: ${keys} keys of ${new Date(atMs).toISOString()}\n`);
   if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
+  if (!isOfOneMoment) io.err("it is not of one moment: each slot was saved at a moment of its own");
+  return ExitCode.done;
 }
 
-async function save({ io, flags, connect }: Context, path: string): Promise<void> {
+async function save({ io, flags, connect }: Context, path: string): Promise<number> {
   const target = await targetOf(path, flags.boolean("force"));
   await using writer = new BackupWriter(target);
   const client = await connect();
@@ -67,13 +70,15 @@ async function save({ io, flags, connect }: Context, path: string): Promise<void
   // Reading the slots is the first half of the bar, and writing them the second.
   const bar = new Bar(io, 2 * slots);
   using spool = new Spool(dirname(target), (read) => bar.show(read, 0));
+  const damaged = new Rejections();
   let isOfOneMoment: boolean;
   try {
     ({ isOfOneMoment } = await client.snapshot(spool));
     const [atMs, versions] = [Math.floor(systemClock.wallMs()), await nextVersion(client)];
-    await writer.header({ clusterId: ring.clusterId, slots, atMs, users });
+    const format = spool.hasOnlyStrings ? STRINGS_FORMAT : FORMAT;
+    await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
     for (const [i, slot] of slotOrder(slots).entries()) {
-      await writer.slot(slot, spool.rowsOf(slot).keys().map(onlyString).toArray());
+      await saveSlot(writer, slot, spool.rowsOf(slot), damaged);
       bar.show(slots + i + 1, writer.keys);
     }
     await writer.end(versions);
@@ -84,10 +89,24 @@ async function save({ io, flags, connect }: Context, path: string): Promise<void
   if (users === undefined) io.err("warning: the users were not saved, because only an admin may read them");
   else if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
   if (!isOfOneMoment) io.err(NOT_OF_ONE_MOMENT);
+  if (damaged.count === 0) return ExitCode.done;
+  damaged.print(io);
+  io.err(
+    `not saved: ${
+      countOf(damaged.count, "damaged key")
+    }. Delete such a key, then restore it from an older backup`,
+  );
+  return ExitCode.unfinished;
 }
 
-function onlyString(row: SavedRow): SavedRow {
-  if (row.type === undefined) return row;
-  const what = `${keyName(row.key)} of database ${row.space} is a ${row.type}`;
-  throw new KvError("refused", `${what}, and this version of kv saves only strings. No backup was made`);
+/** One damaged collection must not cost the backup of all other keys. */
+function saveSlot(writer: BackupWriter, slot: number, rows: SlotRows, damaged: Rejections): Promise<void> {
+  const page = (name: string) => rows.get(Space.Pages, name)?.value;
+  const stored = ({ type, value }: SavedRow) => ({ type: type as CollectionType, root: value, page });
+  const whole = rows.keys().filter((row) => {
+    if (row.type === undefined || isWhole(stored(row))) return true;
+    damaged.add(keyName(row.key, row.space), `the ${row.type} is damaged`);
+    return false;
+  });
+  return writer.slot(slot, whole, (row) => readStored(stored(row), systemClock.wallMs()));
 }

@@ -1,7 +1,9 @@
 /** `kv import`: puts the keys of a JSON lines file, of Redis or of etcd. The sources are in `import/`. */
 
+import { destinationOf } from "./bulk/collections/write.ts";
+import { databaseOf, type Entry, NO_VALUE, Sieve, sizesOf } from "./bulk/entry.ts";
 import { clusterLimits, keyName, type Limits, limitViolation, Rejections } from "./bulk/limits.ts";
-import { BulkPut, type Entry } from "./bulk/put.ts";
+import { BulkPut } from "./bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import {
   clientFlags,
@@ -16,33 +18,37 @@ import { bytesOf } from "./framework/io.ts";
 import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
 import type { Source, SourceKey } from "./import/source.ts";
-import type { Client } from "../core/client/api.ts";
+import { DATABASES } from "../core/keyspace/rows.ts";
 import { KvError } from "../core/platform/errors.ts";
+import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 
 export const importCommand: Command = {
   summary: "put the keys of a JSON lines file, of Redis or of etcd",
   usage: "import [FILE | URL] [flags]",
-  description: `Puts every key of the source, with its TTL. A key that exists gets the new value.
+  description:
+    `Puts every key of the source, with its type, TTL and database. A key that exists gets the new value.
+A collection appears whole or not at all.
 
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
 lines before it have been put, and no later one.
 
 URL is redis://, rediss://, etcd:// or etcds:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
-kv reads every shard of a Redis Cluster, and every database unless the URL ends in /NUMBER. It changes
-nothing in the source. A first pass lists the keys that this cluster cannot store. If there are any,
-nothing is put, unless you add --skip.
+kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads that
+database only, into database 0 or that of --db. It changes nothing in the source. A first pass lists the
+keys that this cluster cannot store. If there are any, nothing is put, unless you add --skip.
 
 An import that fails after its first write for any other reason prints a count and exits with 5.`,
   examples: [
     "kv import < all.jsonl",
     "kv import all.jsonl --prefix copy:",
-    "kv import redis://127.0.0.1:6379/0",
+    "kv import redis://127.0.0.1:6379",
     "kv import etcds://root@127.0.0.1:2379 --source-ca ca.crt --source-password-file password --skip",
   ],
   arity: [0, 1],
   flags: [
     ...clientFlags,
     flag("prefix TEXT", "put this before each key"),
+    flag("db NUMBER", "put all keys into this Redis database"),
     flag("skip", "leave out the keys that this cluster cannot store"),
     ...endpointFlags,
   ],
@@ -53,25 +59,45 @@ An import that fails after its first write for any other reason prints a count a
   },
 };
 
-/** The cluster that receives the keys, under `--prefix`. */
+/** The cluster that receives the keys, under `--prefix` and in `--db`. */
 class Target {
   private constructor(
-    readonly client: Client,
+    readonly puts: (total: number) => BulkPut,
     private readonly limits: Limits,
+    private readonly hasTypes: boolean,
     private readonly prefix: Uint8Array,
+    private readonly db: number | undefined,
   ) {}
 
-  static async connect({ flags, connect }: Context): Promise<Target> {
+  static async connect({ io, flags, connect }: Context): Promise<Target> {
+    const db = databaseOf(flags);
     const [client, prefix] = [await connect(), bytesOf(flags.text("prefix") ?? "")];
-    return new Target(client, await clusterLimits(client, prefix), prefix);
+    const limits = await clusterLimits(client, prefix);
+    const to = await destinationOf(client, limits);
+    const puts = (total: number) => new BulkPut(client, to, new Bar(io, total));
+    return new Target(puts, limits, (await client.ring()).level >= TRANSACTIONS_LEVEL, prefix, db);
   }
 
   /** Why the key cannot be stored; undefined if it can. */
-  readonly obstacle = ({ key, valueBytes, ttlMs, obstacle }: SourceKey): string | undefined =>
-    obstacle ?? limitViolation(this.limits, { keyBytes: this.prefix.length + key.length, valueBytes, ttlMs });
+  obstacle({ space = 0, key, valueBytes, part, ttlMs, obstacle }: SourceKey): string | undefined {
+    if (obstacle !== undefined) return obstacle;
+    const db = this.db ?? space;
+    if (db >= DATABASES) {
+      return `kv has databases 0 to ${
+        DATABASES - 1
+      }. Import this one by itself, with /${db} in the URL and --db`;
+    }
+    if (!this.hasTypes && (db !== 0 || part !== undefined)) {
+      const what = part === undefined ? "lies outside database 0" : `is a ${part.type}`;
+      return `it ${what}, which older servers cannot store: upgrade all servers first`;
+    }
+    const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
+    return limitViolation(this.limits, { ...sizes, keyBytes: this.prefix.length + key.length, ttlMs });
+  }
 
-  prefixed({ key, value, ttlMs }: Entry): Entry {
-    return { key: this.prefix.length === 0 ? key : Buffer.concat([this.prefix, key]), value, ttlMs };
+  placed({ space, key, value, part, ttlMs }: Entry): Entry {
+    const prefixed = this.prefix.length === 0 ? key : Buffer.concat([this.prefix, key]);
+    return { space: this.db ?? space, key: prefixed, value, part, ttlMs };
   }
 }
 
@@ -80,14 +106,16 @@ async function importLines(context: Context, path: string): Promise<void> {
   refuseTyped(typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
   const lines = await linesAt(path, io);
   const target = await Target.connect(context);
-  const skipped = new Rejections();
+  const [skipped, sieve] = [new Rejections(), new Sieve()];
   const accept = (entry: Entry, place: () => string): Entry | undefined => {
-    const obstacle = target.obstacle({ key: entry.key, valueBytes: entry.value.length, ttlMs: entry.ttlMs });
-    if (obstacle === undefined) return target.prefixed(entry);
+    if (!sieve.isOpenFor(entry)) return undefined;
+    const obstacle = target.obstacle({ ...entry, valueBytes: entry.value.length });
+    if (obstacle === undefined) return target.placed(entry);
     if (!flags.boolean("skip")) throw new KvError("invalid", `${place()}: ${obstacle}`);
+    sieve.drop();
     skipped.add(place(), obstacle);
   };
-  const puts = new BulkPut(target.client, new Bar(io, 0));
+  const puts = target.puts(0);
   try {
     await puts.run(entriesOf(lines, accept, io));
   } catch (error) {
@@ -107,19 +135,21 @@ async function importDatabase(context: Context, url: string): Promise<void> {
   using source = await openSource(context, url);
   const target = await Target.connect(context);
   const { total, announced } = await inspect(context, source, target);
-  const skipped = new Rejections();
+  const [skipped, sieve] = [new Rejections(), new Sieve()];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of source.read((key) => target.obstacle(key) === undefined)) {
       yield keys.flatMap((found) => {
-        const { key, value, ttlMs } = found;
+        const { key, space, value } = found;
+        if (!sieve.isOpenFor(found)) return [];
         const obstacle = target.obstacle(found);
-        if (obstacle === undefined && value !== undefined) return [target.prefixed({ key, value, ttlMs })];
-        skipped.add(keyName(key), obstacle ?? "its value could not be read");
+        if (obstacle === undefined && value !== undefined) return [target.placed({ ...found, value })];
+        sieve.drop();
+        skipped.add(keyName(key, space), obstacle ?? "its value could not be read");
         return [];
       });
     }
   }
-  const puts = new BulkPut(target.client, new Bar(io, total));
+  const puts = target.puts(total);
   try {
     await puts.run(entries());
     if (skipped.count > announced) skipped.print(io);
@@ -143,6 +173,12 @@ async function openSource({ io, flags, config }: Context, url: string): Promise<
     if (!warned.has(text)) io.err(`warning: ${text}`);
     warned.add(text);
   };
+  if (endpoint.kind === "redis" && endpoint.database === undefined && databaseOf(flags) !== undefined) {
+    throw new UsageError("--db is for one database of Redis: end the URL with /NUMBER");
+  }
+  if ((endpoint.database ?? 0) !== 0 && databaseOf(flags) === undefined) {
+    io.err(`the keys go into database 0; --db ${endpoint.database} would keep their database`);
+  }
   const options = { timeoutMs: config.timeoutMs, warn };
   return endpoint.kind === "redis"
     ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
@@ -151,13 +187,16 @@ async function openSource({ io, flags, config }: Context, url: string): Promise<
 
 /** The first pass: lists the keys that cannot be stored, and throws if there are any, unless --skip was given. */
 async function inspect({ io, flags }: Context, source: Source, target: Target) {
-  const rejected = new Rejections();
+  const [rejected, sieve] = [new Rejections(), new Sieve()];
   let total = 0;
   for await (const keys of source.inspect()) {
-    total += keys.length;
     for (const found of keys) {
+      if (!sieve.isOpenFor(found)) continue;
+      if (found.part?.isFirst ?? true) total++;
       const obstacle = target.obstacle(found);
-      if (obstacle !== undefined) rejected.add(keyName(found.key), obstacle);
+      if (obstacle === undefined) continue;
+      sieve.drop();
+      rejected.add(keyName(found.key, found.space), obstacle);
     }
   }
   rejected.print(io);

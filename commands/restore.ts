@@ -4,6 +4,8 @@ import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile, type SavedKey, type Summary } from "./backup/reader.ts";
 import { addUser, isSameUser } from "./backup/users.ts";
 import { raiseVersions } from "./backup/versions.ts";
+import { destinationOf } from "./bulk/collections/write.ts";
+import { type Entry, Sieve, sizesOf } from "./bulk/entry.ts";
 import {
   cappedTtlMs,
   clusterLimits,
@@ -12,7 +14,7 @@ import {
   limitViolation,
   Rejections,
 } from "./bulk/limits.ts";
-import { BulkPut, type Entry, inBatches } from "./bulk/put.ts";
+import { BulkPut, inBatches } from "./bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
@@ -37,7 +39,8 @@ export const restoreCommand: Command = {
     `Verifies the whole backup and checks it against the cluster's size limits. Then it writes the keys and
 users into a cluster that has no keys. With --into-existing the cluster may have keys: they stay as
 they are, and only missing ones are written. That also finishes an interrupted restore.
-Keys expire when they would have expired. Existing users stay as they are.
+A collection appears whole or not at all. Keys expire when they would have expired.
+Existing users stay as they are.
 All new versions are higher than those of the lost cluster, so no old --if-version matches.
 A restore that fails after its first write prints a count and exits with 5.`,
   examples: ["kv restore monday.kv", "kv restore monday.kv --into-existing"],
@@ -58,7 +61,8 @@ A restore that fails after its first write prints a count and exits with 5.`,
     const backup = await file.verify();
     const client = await connect();
     if ((await client.ring()).level < TRANSACTIONS_LEVEL && backup.otherKeys > 0) {
-      const what = "the backup has Redis databases or functions, which older servers cannot store";
+      const what =
+        "the backup has Redis collections, databases or functions, which older servers cannot store";
       throw new KvError("refused", `${what}. Nothing was restored. Upgrade all servers first`);
     }
     const slots = await servedSlots(client);
@@ -72,7 +76,9 @@ A restore that fails after its first write prints a count and exits with 5.`,
     await checkLimits(context, file, backup, limits);
     const raised = await raiseVersions(client, backup, present > 0);
     await servedSlots(client, raised.version);
-    const puts = new BulkPut(client, new Bar(io, backup.keys), { ifAbsent: true });
+    const puts = new BulkPut(client, await destinationOf(client, limits), new Bar(io, backup.keys), {
+      ifAbsent: true,
+    });
     try {
       const functions = await restoreKeys(context, file, limits, puts);
       await restoreFunctions(
@@ -111,14 +117,15 @@ async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Sum
   if (backup.longestKeyBytes <= limits.keyBytesMax && backup.longestValueBytes <= limits.valueBytesMax) {
     return;
   }
-  const rejected = new Rejections();
+  const [rejected, sieve] = [new Rejections(), new Sieve()];
   for await (const keys of file.keys()) {
     const nowMs = systemClock.wallMs();
     for (const saved of keys) {
+      if (!sieve.isOpenFor(saved) || (saved.expiresMs ?? Infinity) <= nowMs) continue;
       const violation = violationOf(saved, limits);
-      if (violation !== undefined && (saved.expiresMs ?? Infinity) > nowMs) {
-        rejected.add(keyName(saved.key), violation);
-      }
+      if (violation === undefined) continue;
+      sieve.drop();
+      rejected.add(keyName(saved.key, saved.space), violation);
     }
   }
   rejected.print(io);
@@ -130,9 +137,8 @@ async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Sum
   );
 }
 
-function violationOf({ space, key, value }: SavedKey, limits: Limits): string | undefined {
-  if (space === Space.System) return undefined;
-  return limitViolation(limits, { keyBytes: key.length, valueBytes: value.length });
+function violationOf(saved: SavedKey, limits: Limits): string | undefined {
+  return saved.space === Space.System ? undefined : limitViolation(limits, sizesOf(saved));
 }
 
 /** Returns the rows of the function libraries, which it does not write. */
@@ -142,20 +148,25 @@ async function restoreKeys(
   limits: Limits,
   puts: BulkPut,
 ): Promise<SavedKey[]> {
-  const functions: SavedKey[] = [];
+  const [functions, sieve] = [[] as SavedKey[], new Sieve()];
   let [expired, skipped, capped] = [0, 0, 0];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of file.keys()) {
       const [nowMs, group] = [systemClock.wallMs(), [] as Entry[]];
       for (const saved of keys) {
-        const { space, key, value, expiresMs } = saved;
+        const { space, expiresMs } = saved;
+        if (!sieve.isOpenFor(saved)) continue;
         if (space === Space.System) functions.push(saved);
-        else if (expiresMs !== undefined && expiresMs <= nowMs) expired++;
-        else if (violationOf(saved, limits) !== undefined) skipped++;
-        else if (expiresMs === undefined) group.push(saved);
+        else if (expiresMs !== undefined && expiresMs <= nowMs) {
+          sieve.drop();
+          expired++;
+        } else if (violationOf(saved, limits) !== undefined) {
+          sieve.drop();
+          skipped++;
+        } else if (expiresMs === undefined) group.push(saved);
         else {
-          if (expiresMs - nowMs > TTL_MS_MAX) capped++;
-          group.push({ space, key, value, ttlMs: cappedTtlMs(expiresMs - nowMs) });
+          if (expiresMs - nowMs > TTL_MS_MAX && (saved.part?.isLast ?? true)) capped++;
+          group.push({ ...saved, ttlMs: cappedTtlMs(expiresMs - nowMs) });
         }
       }
       yield group;

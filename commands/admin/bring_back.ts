@@ -1,16 +1,26 @@
 /** `kv admin bring-back`: writes the keys of a quarantined replica again, where no client has changed them since. */
 
-import { type OldWrite, readQuarantine } from "./quarantine.ts";
+import { type OldKey, type OldWrite, type Quarantine, readQuarantine } from "./quarantine.ts";
 import { confirmed } from "./steps.ts";
+import { readStored } from "../bulk/collections/stored.ts";
+import {
+  CollectionWriter,
+  type Condition,
+  type Destination,
+  destinationOf,
+  putString,
+  runIf,
+} from "../bulk/collections/write.ts";
+import { keyFields } from "../bulk/json.ts";
 import { cappedTtlMs, clusterLimits, keyName, type Limits, limitViolation } from "../bulk/limits.ts";
 import { inBatches } from "../bulk/put.ts";
 import { type Context, ExitCode, exitCodeOf, printResult } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
-import type { Client, Versioned, WriteOptions } from "../../core/client/api.ts";
+import type { Client, Listed, WriteOptions } from "../../core/client/api.ts";
 import { countOf } from "../status/cluster_view.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
-import { jsonField } from "../../core/platform/text.ts";
 import { fnv1a32, slotOf } from "../../core/ring/keys.ts";
 import { lastSharedVersion } from "../../core/ring/ring.ts";
 
@@ -18,25 +28,28 @@ import { lastSharedVersion } from "../../core/ring/ring.ts";
 type Plan = Planned | OldWrite & { readonly why: "same" | "absent" | "newer" };
 type Planned = OldWrite & { readonly condition: WriteOptions };
 
-interface Failed {
-  readonly key: Uint8Array;
+interface Failed extends OldKey {
   readonly error: unknown;
 }
 
+/** What a key holds now. */
+type Present = Omit<Listed, "key">;
+
+/** A collection counts as this much in a batch: it is written in parts of about that size. */
+const COLLECTION_BYTES = 256 << 10;
 /** Two expiry times that are this close count as the same: a TTL passes through several clocks. */
 const SAME_EXPIRY_MS = 10_000;
 const FAILURES_LISTED_MAX = 100;
 
 export async function bringBack(context: Context): Promise<number> {
   const { io, args: [path], flags, connect } = context;
-  const { writes, unreadable, otherKeys } = readQuarantine(path!);
+  const quarantine = readQuarantine(path!), { writes, damaged } = quarantine;
   const client = await connect();
   const limits = await clusterLimits(client);
   const plans = await forEachKey(writes, (write) => planOf(client, limits, write, flags.boolean("absent")));
   const planned = plans.flatMap((plan) => "condition" in plan ? [plan] : []);
   const kept = (why: string, of = plans) => of.filter((plan) => "why" in plan && plan.why === why);
   const failed = (of: readonly (Plan | Failed)[]) => of.flatMap((plan) => "error" in plan ? [plan] : []);
-  const ifAny = (count: number, what: string) => count === 0 ? [] : [`${countOf(count, "key")} ${what}`];
   const explanation = [
     `${countOf(planned.length, "key")} of ${writes.length} in aside/ will be written again.`,
     `${countOf(kept("newer").length, "key")} stay as they are: a client has written them since.`,
@@ -45,26 +58,60 @@ export async function bringBack(context: Context): Promise<number> {
     } do not exist now, perhaps because a client has deleted them since. ` +
     "Add --absent to bring them back.",
     ...ifAny(failed(plans).length, `cannot be brought back, such as ${failureText(failed(plans)[0])}`),
-    ...ifAny(otherKeys, "cannot be brought back: only strings of Redis' database 0 can."),
-    ...ifAny(
-      unreadable.length,
-      "cannot be brought back: their values were corrupt when the file was written.",
-    ),
-    ...unreadable.slice(0, FAILURES_LISTED_MAX).map((key) => `  corrupt: ${keyName(key)}`),
+    ...notBroughtBack(quarantine),
   ].join("\n");
   if (planned.length > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
   if (planned.length === 0) io.err(explanation);
-  const done = await forEachKey(planned, (plan) => carryOut(client, plan));
-  const left = [...kept("newer"), ...kept("newer", done), ...kept("absent")].map(({ key }) => key);
+  const to = await destinationOf(client, limits);
+  const done = await forEachKey(planned, (plan) => carryOut(client, to, plan));
+  const left = [...kept("newer"), ...kept("newer", done), ...kept("absent")];
   const broughtBack = done.filter((plan) => "condition" in plan).length;
-  const text = left.map((key) => `as it is: ${oneLine(key)}\n`).join("");
-  const document = { broughtBack, left: left.map((key) => jsonField("key", key)) };
+  const lines = (what: string, keys: readonly OldKey[]) =>
+    keys.map(({ db, key }) => `${what}: ${oneLine(key)}${db === 0 ? "" : ` (database ${db})`}\n`).join("");
+  const named = (keys: readonly OldKey[]) => keys.map(({ db, key }) => keyFields(db, key));
+  const document = {
+    broughtBack,
+    left: named(left),
+    ...damaged.length === 0 ? {} : { damaged: named(damaged) },
+  };
+  const text = lines("as it is", left) + lines("damaged", damaged);
   printResult(context, document, `${text}${countOf(broughtBack, "key")} brought back\n`);
   return report(io, failed([...plans, ...done]), broughtBack > 0);
 }
 
+function ifAny(count: number, what: string): string[] {
+  return count === 0 ? [] : [`${countOf(count, "key")} ${what}`];
+}
+
+function notBroughtBack({ unreadable, damaged, inTransit, hasFunctions }: Quarantine): string[] {
+  const listed = (keys: readonly OldKey[], label: string, why: string) => [
+    ...ifAny(keys.length, why),
+    ...keys.slice(0, FAILURES_LISTED_MAX).map(({ db, key }) => `  ${label}: ${keyName(key, db)}`),
+  ];
+  return [
+    ...listed(
+      unreadable,
+      "corrupt",
+      "cannot be brought back: their values were corrupt when the file was written.",
+    ),
+    ...listed(
+      damaged,
+      "damaged",
+      "cannot be brought back: they are collections that lack some of their pages.",
+    ),
+    ...listed(
+      inTransit,
+      "check",
+      "of other slots may lack the writes of a transaction, which cannot be brought back.",
+    ),
+    ...hasFunctions
+      ? ["Function libraries are not brought back: load them again if FUNCTION LIST lacks any."]
+      : [],
+  ];
+}
+
 function failureText(failed: Failed | undefined): string {
-  return failed === undefined ? "" : `${keyName(failed.key)}: ${messageOf(failed.error)}`;
+  return failed === undefined ? "" : `${keyName(failed.key, failed.db)}: ${messageOf(failed.error)}`;
 }
 
 /** Names the keys that failed. Returns the exit code. */
@@ -79,58 +126,110 @@ function report(io: Io, failed: readonly Failed[], hasWritten: boolean): number 
   return hasWritten ? ExitCode.unfinished : codes[0]!;
 }
 
-/** The value and the remaining TTL of a write; undefined for a delete, or if it has expired. */
-function effectNow({ value, expiresMs }: OldWrite): Omit<Versioned, "version"> | undefined {
-  if (value === undefined || expiresMs === undefined) return value && { value };
+/** The remaining TTL of a write; undefined for a delete, or if it has expired. */
+function effectNow({ value, collection, expiresMs }: OldWrite): { readonly ttlMs?: number } | undefined {
+  if (value === undefined && collection === undefined) return undefined;
+  if (expiresMs === undefined) return {};
   const ttlMs = cappedTtlMs(expiresMs - systemClock.wallMs());
-  return ttlMs > 0 ? { value, ttlMs } : undefined;
+  return ttlMs > 0 ? { ttlMs } : undefined;
+}
+
+async function presentOf(client: Client, { db, key }: OldKey): Promise<Present | undefined> {
+  try {
+    // Older servers know only this call. It refuses a collection.
+    if (db === 0) return await client.get(key);
+  } catch (error) {
+    if (!(error instanceof KvError && error.code === "refused")) throw error;
+  }
+  const info = await client.databases.describe(db, key, { value: true });
+  return info === undefined || info.type === "string" ? info : { ...info, collection: info.type };
 }
 
 async function planOf(client: Client, limits: Limits, write: OldWrite, withAbsent: boolean): Promise<Plan> {
-  const { key, version, lastEpoch } = write;
+  const { key, value, version, lastEpoch } = write;
   const { slots, settings } = await client.ring();
   const shared = lastSharedVersion(slots[slotOf(fnv1a32(key), settings.msn)]!, lastEpoch);
-  const present = await client.get(key);
-  const old = effectNow(write);
-  if (isSame(old, present) || present?.version === version) return { ...write, why: "same" };
+  const present = await presentOf(client, write);
+  if (isSame(write, present) || present?.version === version) return { ...write, why: "same" };
   if (present === undefined && !withAbsent) return { ...write, why: "absent" };
   if (present !== undefined && present.version > Math.min(shared, version)) return { ...write, why: "newer" };
-  const violation = old && limitViolation(limits, { keyBytes: key.length, valueBytes: old.value.length });
+  const violation = effectNow(write) &&
+    limitViolation(limits, { keyBytes: key.length, valueBytes: value?.length ?? 0 });
   if (violation !== undefined) throw new KvError("too-large", violation);
   return { ...write, condition: present === undefined ? { ifAbsent: true } : { ifVersion: present.version } };
 }
 
 /** An older kv wrote no TTLs into the files, so a write without one does not remove the TTL of an equal value. */
-function isSame(old: Omit<Versioned, "version"> | undefined, present: Versioned | undefined): boolean {
+function isSame(write: OldWrite, present: Present | undefined): boolean {
+  const old = effectNow(write);
   if (old === undefined || present === undefined) return old === present;
-  if (Buffer.compare(old.value, present.value) !== 0) return false;
+  if (write.value === undefined || present.collection !== undefined) return false;
+  if (Buffer.compare(write.value, present.value) !== 0) return false;
   return old.ttlMs === undefined || Math.abs(old.ttlMs - (present.ttlMs ?? Infinity)) <= SAME_EXPIRY_MS;
 }
 
 /** Resolves with the plan, or with another one if a client has written the key meanwhile. */
-async function carryOut(client: Client, plan: Planned): Promise<Plan> {
+async function carryOut(client: Client, to: Destination, plan: Planned): Promise<Plan> {
   const { condition, ...write } = plan;
+  const { db, key, value, collection } = write;
   const old = effectNow(write);
   if (old === undefined && condition.ifAbsent) return { ...write, why: "same" };
-  const { outcome } = old === undefined ? await client.delete(write.key, condition) : await client.put(
-    write.key,
-    old.value,
-    old.ttlMs === undefined ? condition : { ...condition, ttlMs: old.ttlMs },
-  );
-  return outcome === "condition-failed" ? { ...write, why: "newer" } : plan;
+  let isWritten: boolean;
+  if (db !== 0 || old !== undefined && collection !== undefined) {
+    const { ifVersion } = condition;
+    isWritten = await writeByRedis(
+      to,
+      write,
+      old,
+      ifVersion === undefined ? { ifAbsent: true } : { unchangedSince: ifVersion },
+    );
+  } else {
+    const done = old === undefined
+      ? client.delete(key, condition)
+      : client.put(key, value!, { ...condition, ...old });
+    isWritten = (await done).outcome !== "condition-failed";
+  }
+  return isWritten ? plan : { ...write, why: "newer" };
+}
+
+/** Resolves with whether the condition held. */
+async function writeByRedis(
+  to: Destination,
+  { db, key, value, collection }: OldWrite,
+  old: ReturnType<typeof effectNow>,
+  condition: Condition,
+): Promise<boolean> {
+  const name = readBinary(key);
+  if (old === undefined) return await runIf(to.redis, db, name, condition, [["DEL", name]]) !== undefined;
+  if (collection === undefined) {
+    return await putString(to.redis, { space: db, key, value: value!, ...old }, condition);
+  }
+  const writer = new CollectionWriter(to, db, key, collection.type);
+  try {
+    for await (const { items } of readStored(collection, systemClock.wallMs())) await writer.add(items);
+  } catch (error) {
+    await writer.discard();
+    throw error;
+  }
+  return await writer.write([], old.ttlMs, condition);
 }
 
 /** Gives a result for every key. A key that fails does not hold back the others. */
 async function forEachKey<W extends OldWrite>(all: readonly W[], work: (each: W) => Promise<Plan>) {
   const results: (Plan | Failed)[] = [];
-  const attempt = (each: W) => work(each).catch((error: unknown) => ({ key: each.key, error }));
+  const attempt = (each: W) => work(each).catch((error: unknown) => ({ db: each.db, key: each.key, error }));
   const isOutage = (each: Plan | Failed) => "error" in each && exitCodeOf(each.error) !== ExitCode.usage;
-  for (const batch of inBatches(all, ({ value }) => value?.length ?? 0)) {
+  for (
+    const batch of inBatches(
+      all,
+      ({ value, collection }) => collection === undefined ? value?.length ?? 0 : COLLECTION_BYTES,
+    )
+  ) {
     const settled = await Promise.all(batch.map(attempt));
     results.push(...settled);
     // Every further batch would only wait for its timeout.
     if (settled.every(isOutage)) break;
   }
   const error = new KvError("unavailable", "not attempted, because the keys before it failed");
-  return [...results, ...all.slice(results.length).map(({ key }) => ({ key, error }))];
+  return [...results, ...all.slice(results.length).map(({ db, key }) => ({ db, key, error }))];
 }

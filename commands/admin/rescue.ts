@@ -4,6 +4,7 @@
  */
 
 import { confirmed, untilDone } from "./steps.ts";
+import { keyFields } from "../bulk/json.ts";
 import { type Context, ExitCode, printResult, UnfinishedError, UsageError } from "../framework/command.ts";
 import { oneLine, size } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -17,17 +18,18 @@ import {
   slotsNamed,
   viewOf,
 } from "../status/cluster_view.ts";
+import { DATABASES } from "../../core/keyspace/rows.ts";
 import { known } from "../../core/platform/assert.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { environment } from "../../core/platform/system.ts";
-import { jsonField } from "../../core/platform/text.ts";
 import { type Ring, sameRef } from "../../core/ring/ring.ts";
 import type { CopyState, SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
 /** A transaction is logged at one slot, and its writes reach the slots of its other keys later. */
 const TEARS_TRANSACTIONS =
   "This can tear acknowledged transactions, MULTIs and scripts: some of their writes stay, and others are lost,\n" +
-  "also to keys of other slots. Check the invariants of your data afterwards.";
+  "also to keys of other slots. It can also tear collections: a command that needs a lost part then fails.\n" +
+  "Check the invariants of your data afterwards; kv backup names every damaged collection.";
 
 /** Makes a node the owner of slots that have no complete replica left. */
 export async function forceOwner(context: Context): Promise<number> {
@@ -197,11 +199,17 @@ function printReports(
   slots: readonly number[],
   reports: readonly SalvageReport[],
 ): void {
-  const documents = reports.map(({ keysKept, keysLost, lost, lastEpoch, lastLsn, unusable }, i) => ({
+  const documents = reports.map(({ keysKept, keysLost, lost, lastEpoch, lastLsn, unusable, details }, i) => ({
     slot: slots[i],
     keysKept,
     keysLost,
-    lost: lost.map((key) => jsonField("key", key)),
+    lost: lost.map((key, at) => keyFields(details?.lostDbs[at] ?? 0, key)),
+    ...details?.keysDamaged
+      ? {
+        keysDamaged: details.keysDamaged,
+        damaged: details.damaged.map((key, at) => keyFields(details.damagedDbs[at]!, key)),
+      }
+      : {},
     lastEpoch,
     lastLsn,
     ...(unusable === "" ? {} : { unusable }),
@@ -210,13 +218,26 @@ function printReports(
   printResult(context, { address, slots: documents }, `${text}${slotsName(slots)}: served by ${address}\n`);
 }
 
-function reportText({ keysKept, keysLost, lost, lastEpoch, lastLsn, unusable }: SalvageReport): string {
+function reportText(
+  { keysKept, keysLost, lost, lastEpoch, lastLsn, unusable, details }: SalvageReport,
+): string {
+  const { lostDbs = [], keysDamaged = 0, damaged = [], damagedDbs = [] } = details ?? {};
   const damage = unusable === "" ? "" : `; it was corrupt: ${unusable}`;
+  const torn = keysDamaged === 0 ? "" : ` (${keysDamaged} of them damaged)`;
   const gone = keysLost === 0 ? "" : `, ${countOf(keysLost, "key")} lost`;
   const end = `its log ended at ${lastLsn} of epoch ${lastEpoch}`;
-  const more = lost.length < keysLost ? `  and ${keysLost - lost.length} more\n` : "";
-  const keys = lost.map((key) => `  lost: ${oneLine(key)}\n`).join("");
-  return `${countOf(keysKept, "key")} kept${gone}; ${end}${damage}\n${keys}${more}`;
+  const advice =
+    "  A damaged collection lacks members. Delete it, then run kv restore FILE --into-existing\n";
+  return `${countOf(keysKept, "key")} kept${torn}${gone}; ${end}${damage}\n` +
+    keysText("lost", lost, lostDbs, keysLost) +
+    keysText("damaged", damaged, damagedDbs, keysDamaged) + (keysDamaged === 0 ? "" : advice);
+}
+
+function keysText(what: string, keys: readonly Uint8Array[], dbs: readonly number[], count: number): string {
+  const where = (db = 0) =>
+    db === 0 ? "" : db < DATABASES ? ` (database ${db})` : " (of the function libraries)";
+  const more = keys.length < count ? `  and ${count - keys.length} more\n` : "";
+  return keys.map((key, i) => `  ${what}: ${oneLine(key)}${where(dbs[i])}\n`).join("") + more;
 }
 
 /** Restores the newest ring that the nodes know, after the coordinator has lost it. */

@@ -5,19 +5,20 @@
 
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
-/**
- * Readers ignore fields that they do not know, so adding one needs no new format. A line outside database 0 has `row` in
- * place of `key`. So a reader that does not know `space` refuses the file, and still reads a backup without such lines.
- */
-export const FORMAT = 1;
+/** The newest format: it has collections and databases. Readers ignore fields that they do not know. */
+export const FORMAT = 2;
+/** A backup with only strings of database 0 has this format, which every release reads. */
+export const STRINGS_FORMAT = 1;
 /** The first bytes of the uncompressed text, in every format. */
 export const SIGNATURE = '{"kvBackup"';
 
 export interface Header {
   readonly clusterId: string;
   readonly slots: number;
-  /** When the backup began, in milliseconds since 1970. */
+  /** The moment of the backup, in milliseconds since 1970. */
   readonly atMs: number;
+  /** False: each slot is of a moment of its own. */
+  readonly isOfOneMoment: boolean;
   /** Undefined: the backup was made by an older kv, or by a user who may not read the users. */
   readonly users: readonly User[] | undefined;
 }

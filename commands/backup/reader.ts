@@ -1,22 +1,21 @@
 /** Reads and validates a backup as a stream. Memory is bounded by the longest line, whatever the file claims. */
 
 import { createHash } from "node:crypto";
-import { FORMAT, type Header, SIGNATURE, slotOrder } from "./format.ts";
+import { FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
 import { usersFromJson } from "./users.ts";
+import { PartParser } from "../bulk/collections/json.ts";
+import { type Entry, NO_VALUE, sizesOf } from "../bulk/entry.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../bulk/json.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../bulk/limits.ts";
-import { isKeySpace, rowName, Space } from "../../core/keyspace/rows.ts";
+import { DATABASES, isKeySpace, rowName, Space } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { MSN_MAX } from "../../core/platform/limits.ts";
 import { type Line, lineBatches } from "../../core/platform/text_input.ts";
 import { RAISED_VERSION_MAX } from "../../core/ring/ring.ts";
 
-export interface SavedKey {
-  /** A Redis database, or `Space.System`. Undefined: database 0. */
-  readonly space?: number;
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
+/** Its space may also be `Space.System`. */
+export interface SavedKey extends Omit<Entry, "ttlMs"> {
   /** In milliseconds since 1970. Undefined: no TTL. */
   readonly expiresMs: number | undefined;
 }
@@ -24,7 +23,7 @@ export interface SavedKey {
 /** Facts about a complete backup. */
 export interface Summary extends Header {
   readonly keys: number;
-  /** Those of the keys that lie outside database 0. */
+  /** Those of the keys that are not strings of database 0. */
   readonly otherKeys: number;
   /** The cluster had given out no higher version when the backup ended. */
   readonly versions: number;
@@ -167,6 +166,7 @@ class Parser {
   #hasEnded = false;
   readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
+  readonly #parts = new PartParser();
 
   /** Returns the keys among the lines. */
   take(lines: readonly Line[]): SavedKey[] {
@@ -177,6 +177,8 @@ class Parser {
         if (this.#header === undefined) this.#takeHeader(fields);
         else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
           keys.push(this.#takeKey(fields, line));
+        } else if (this.#parts.isOpen) {
+          throw new FieldError('the line before it has "more", but the key ends');
         } else if ("end" in fields) this.#takeEnd(fields);
         else this.#takeSlotEnd(fields);
       });
@@ -193,35 +195,52 @@ class Parser {
   #takeHeader(fields: Fields): void {
     const { kvBackup, clusterId, users } = fields;
     if (typeof kvBackup === "number" && kvBackup > FORMAT) {
-      throw new FieldError(`it has format ${kvBackup}, and this kv reads format ${FORMAT}: use a newer kv`);
+      throw new FieldError(`it has format ${kvBackup}, and this kv reads up to ${FORMAT}: use a newer kv`);
     }
-    if (kvBackup !== FORMAT || typeof clusterId !== "string") {
+    if (kvBackup !== FORMAT && kvBackup !== STRINGS_FORMAT || typeof clusterId !== "string") {
       throw new FieldError("not the header of a backup");
     }
     const slots = integerField(fields, "slots", 1, MSN_MAX);
     const atMs = integerField(fields, "atMs", 0, DATE_MS_MAX);
-    this.#header = { clusterId, slots, atMs, users: users === undefined ? undefined : usersFromJson(users) };
+    this.#header = {
+      clusterId,
+      slots,
+      atMs,
+      isOfOneMoment: fields["oneMoment"] === true,
+      users: users === undefined ? undefined : usersFromJson(users),
+    };
     this.#order = slotOrder(slots);
   }
 
   #takeKey(fields: Fields, line: Line): SavedKey {
-    const space = "space" in fields ? integerField(fields, "space", 1, Space.System) : 0;
+    // Format 1 has the other databases as spaces, too.
+    const isRow = "space" in fields;
+    const space = isRow
+      ? integerField(fields, "space", 1, Space.System)
+      : "db" in fields
+      ? integerField(fields, "db", 0, DATABASES - 1)
+      : 0;
     if (!isKeySpace(space)) throw new FieldError(`there is no database ${space}`);
-    const [key, value] = [bytesField(fields, space === 0 ? "key" : "row"), bytesField(fields, "value")];
+    const key = bytesField(fields, isRow ? "row" : "key");
+    const name = rowName(space, readBinary(key));
+    const part = this.#parts.parse(fields, name);
+    if (part !== undefined && isRow) throw new FieldError('a line with "space" is not a string');
+    const value = part === undefined ? bytesField(fields, "value") : NO_VALUE;
     // The limit of values does not apply to function libraries.
-    const valueBytes = space === Space.System ? 0 : value.length;
-    const violation = limitViolation(HIGHEST_LIMITS, { keyBytes: key.length, valueBytes });
+    const sizes = sizesOf({ key, part, value: space === Space.System ? NO_VALUE : value });
+    const violation = limitViolation(HIGHEST_LIMITS, sizes);
     if (violation !== undefined) throw new FieldError(violation);
-    this.#checkUnique(rowName(space, readBinary(key)));
     const totals = this.#totals;
     if ("version" in fields) this.#noteVersion(fields, "version");
-    totals.longestKeyBytes = Math.max(totals.longestKeyBytes, key.length);
-    totals.longestValueBytes = Math.max(totals.longestValueBytes, valueBytes);
-    if (space > 0) totals.otherKeys++;
-    this.#slot.keys++;
+    totals.longestKeyBytes = Math.max(totals.longestKeyBytes, key.length, sizes.nameBytes ?? 0);
+    totals.longestValueBytes = Math.max(totals.longestValueBytes, sizes.valueBytes);
+    if (part?.isFirst ?? true) {
+      this.#checkUnique(name);
+      if (space > 0 || part !== undefined) totals.otherKeys++;
+      this.#slot.keys++;
+    }
     this.#slot.unhashed.push(line.text());
-    const saved = { key, value, expiresMs: expiryField(fields) };
-    return space === 0 ? saved : { ...saved, space };
+    return { space, key, value, part, expiresMs: expiryField(fields) };
   }
 
   /**

@@ -37,6 +37,8 @@ export interface SlotRows {
 
 /** The file has no name, so not even `kill -9` leaves it behind. */
 export class Spool implements SnapshotSink, Disposable {
+  /** No row has been anything but a string of database 0. */
+  hasOnlyStrings = true;
   readonly #slots = new Map<number, SpooledSlot>();
   #memoryBytes = 0;
   #file: Deno.FsFile | undefined;
@@ -56,6 +58,7 @@ export class Spool implements SnapshotSink, Disposable {
   put(slot: number, { space, key, value, version, type = "string", expiresMs = NaN }: SavedRow): void {
     const code = TYPE_NAMES.findIndex((name) => name === type);
     if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
+    this.hasOnlyStrings &&= code === 0 && space === 0;
     const record = recordOf(code, space, key, value);
     const head = new DataView(record.buffer);
     head.setFloat64(VERSION, version);

@@ -2,16 +2,20 @@
 
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
-import { FORMAT, type Header } from "./format.ts";
+import { type Header } from "./format.ts";
 import { BackupFile } from "./reader.ts";
 import { userToJson } from "./users.ts";
+import { partToJson } from "../bulk/collections/json.ts";
+import type { Part } from "../bulk/collections/parts.ts";
+import { type Fields, keyFields } from "../bulk/json.ts";
 import { jsonLine, quietly } from "../framework/io.ts";
 import type { SavedRow } from "../../core/client/api.ts";
+import { Space } from "../../core/keyspace/rows.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { jsonField } from "../../core/platform/text.ts";
 
-/** The size of one step. Between steps the next slot arrives, and servers on this machine get the CPU. */
+/** The size of one step. Between steps servers on this machine get the CPU. */
 const STEP_LINES = 64, STEP_CHARS = 2 ** 20;
 /** The signals after which the temporary file is removed, with the usual exit codes. */
 const SIGNALS = [["SIGINT", 130], ["SIGTERM", 143]] as const;
@@ -70,23 +74,35 @@ export class BackupWriter implements AsyncDisposable {
     return this.#keys;
   }
 
-  async header({ clusterId, slots, atMs, users }: Header): Promise<void> {
-    await this.#write(jsonLine({ kvBackup: FORMAT, clusterId, slots, atMs, users: users?.map(userToJson) }));
+  async header(format: number, { clusterId, slots, atMs, isOfOneMoment, users }: Header): Promise<void> {
+    const fields = { clusterId, slots, atMs, oneMoment: isOfOneMoment, users: users?.map(userToJson) };
+    await this.#write(jsonLine({ kvBackup: format, ...fields }));
   }
 
-  /** Slots must come in `slotOrder`, and their entries sorted by space and key. */
-  async slot(slot: number, entries: readonly SavedRow[]): Promise<void> {
+  /** Slots must come in `slotOrder`, and their rows sorted by space and key. */
+  async slot(
+    slot: number,
+    rows: Iterable<SavedRow>,
+    partsOf: (row: SavedRow) => AsyncIterable<Part>,
+  ): Promise<void> {
     const hash = createHash("sha256");
-    for (let next = 0; next < entries.length;) {
-      await systemClock.sleep(0);
-      let text = "";
-      const end = Math.min(entries.length, next + STEP_LINES);
-      while (next < end && text.length < STEP_CHARS) text += lineOf(entries[next++]!);
+    let [keys, lines, text] = [0, 0, ""];
+    const add = (line: string) => (text += line).length >= STEP_CHARS || ++lines >= STEP_LINES;
+    const step = async () => {
       hash.update(text);
       await this.#write(text);
+      [lines, text] = [0, ""];
+      await systemClock.sleep(0);
+    };
+    for (const row of rows) {
+      keys++;
+      if (row.type === undefined) {
+        if (add(lineOf(row, jsonField("value", row.value)))) await step();
+      } else for await (const part of partsOf(row)) if (add(lineOf(row, partToJson(part)))) await step();
     }
-    this.#keys += entries.length;
-    await this.#write(jsonLine({ slot, keys: entries.length, sha256: hash.digest("hex") }));
+    hash.update(text);
+    this.#keys += keys;
+    await this.#write(text + jsonLine({ slot, keys, sha256: hash.digest("hex") }));
   }
 
   /** Resolves when the backup is at its path, and would survive a power failure. */
@@ -129,7 +145,7 @@ async function sync(path: string): Promise<void> {
   await file.sync();
 }
 
-function lineOf({ space, key, value, version, expiresMs }: SavedRow): string {
-  const name = space === 0 ? jsonField("key", key) : { space, ...jsonField("row", key) };
-  return jsonLine({ ...name, ...jsonField("value", value), version, expiresMs });
+function lineOf({ space, key, version, expiresMs }: SavedRow, content: Fields): string {
+  const name = space === Space.System ? { space, ...jsonField("row", key) } : keyFields(space, key);
+  return jsonLine({ ...name, ...content, version, expiresMs });
 }

@@ -2,6 +2,7 @@
 
 import { bytesFromText } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
+import { jsonField } from "../../core/platform/text.ts";
 import type { Line } from "../../core/platform/text_input.ts";
 
 /** The fields of a JSON object, unchecked. */
@@ -72,6 +73,7 @@ export function objectOf(value: unknown, what: string): Fields {
 /** Building these names for every line would be slow. */
 const BASE64_NAMES = {
   row: "rowBase64",
+  root: "rootBase64",
   key: "keyBase64",
   value: "valueBase64",
   prefix: "prefixBase64",
@@ -97,6 +99,11 @@ export function bytesField(fields: Fields, name: keyof typeof BASE64_NAMES): Uin
   // Encoding would replace the surrogate with U+FFFD.
   if (!text.isWellFormed()) throw new FieldError(`"${name}" has a lone surrogate; use "${name}Base64"`);
   return bytesFromText(text);
+}
+
+/** The fields that name a key. */
+export function keyFields(db: number, key: Uint8Array): Fields {
+  return db === 0 ? jsonField("key", key) : { db, ...jsonField("key", key) };
 }
 
 export function integerField(fields: Fields, name: string, min: number, max: number): number {

@@ -2,6 +2,7 @@
 
 import { type Io, oneLine } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
+import { ELEMENT_BYTES_MAX } from "../../core/keyspace/redis/collection.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
 
@@ -12,7 +13,11 @@ export interface Limits {
 
 export interface Sizes {
   readonly keyBytes: number;
+  /** Of a collection: its largest element. */
   readonly valueBytes: number;
+  readonly isCollection?: boolean;
+  /** The longest name of a stream's group or consumer. */
+  readonly nameBytes?: number;
   readonly ttlMs?: number | undefined;
 }
 
@@ -57,14 +62,22 @@ async function probeLimits(client: Client, prefix: Uint8Array): Promise<Limits> 
 /** Why a cluster with these limits refuses the put; undefined if it accepts it. */
 export function limitViolation(
   limits: Limits,
-  { keyBytes, valueBytes, ttlMs = 0 }: Sizes,
+  { keyBytes, valueBytes, isCollection, nameBytes = 0, ttlMs = 0 }: Sizes,
 ): string | undefined {
   if (keyBytes === 0) return "the key is empty";
   if (keyBytes > limits.keyBytesMax) {
     return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }
+  if (nameBytes > limits.keyBytesMax) {
+    return `a group or consumer has a name of ${nameBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
+  }
+  if (isCollection && valueBytes > ELEMENT_BYTES_MAX) {
+    return `an element has ${valueBytes} bytes, over the limit of ${ELEMENT_BYTES_MAX}`;
+  }
   if (valueBytes > limits.valueBytesMax) {
-    return `the value has ${valueBytes} bytes, over the limit of ${limits.valueBytesMax} (valueBytesMax)`;
+    return `${
+      isCollection ? "an element" : "the value"
+    } has ${valueBytes} bytes, over the limit of ${limits.valueBytesMax} (valueBytesMax)`;
   }
   return ttlMs > TTL_MS_MAX ? "the TTL is over the limit of 100 years" : undefined;
 }
@@ -78,10 +91,10 @@ const KEYS_LISTED_MAX = 20;
 const KEY_BYTES_SHOWN_MAX = 200;
 
 /** A key for a message: on one line, and shortened. */
-export function keyName(key: Uint8Array): string {
-  return key.length > KEY_BYTES_SHOWN_MAX
-    ? `${oneLine(key.subarray(0, KEY_BYTES_SHOWN_MAX))}...`
-    : oneLine(key);
+export function keyName(key: Uint8Array, db = 0): string {
+  const name = oneLine(key.subarray(0, KEY_BYTES_SHOWN_MAX)) +
+    (key.length > KEY_BYTES_SHOWN_MAX ? "..." : "");
+  return db === 0 ? name : `${name} (database ${db})`;
 }
 
 /** Counts the keys that a command cannot store, and keeps the first few for its report. */

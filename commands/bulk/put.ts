@@ -1,19 +1,14 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
+import { bytesOfItems } from "./collections/parts.ts";
+import { CollectionWriter, type Destination, putString } from "./collections/write.ts";
+import type { Entry } from "./entry.ts";
 import { keyName } from "./limits.ts";
 import type { Bar } from "../framework/bar.ts";
-import type { Client, WriteOptions } from "../../core/client/api.ts";
+import type { Client } from "../../core/client/api.ts";
 import { rowName } from "../../core/keyspace/rows.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
-
-export interface Entry {
-  /** A Redis database other than 0. Such an entry is written only if its key does not exist. */
-  readonly space?: number | undefined;
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-  readonly ttlMs?: number | undefined;
-}
 
 const BATCH_KEYS_MAX = 128;
 /** Keeps the bytes in flight far below the limit at which the client refuses calls. */
@@ -49,7 +44,7 @@ interface Batch {
   readonly settled: Promise<unknown>;
 }
 
-/** One run of puts. If a key occurs several times, its last entry wins. */
+/** One run of puts. If a key occurs several times, its last entry wins. A collection without its last part is not written. */
 export class BulkPut {
   /** Entries that were written, or replaced by a later entry of the same batch. */
   written = 0;
@@ -58,11 +53,14 @@ export class BulkPut {
   /** Puts that may or may not have taken effect. */
   #inDoubt = 0;
   #failure: KvError | undefined;
+  /** The collection whose last part has yet to come. Undefined also if its key exists, and must stay. */
+  #unfinished: CollectionWriter | undefined;
 
   constructor(
     private readonly client: Client,
+    private readonly to: Destination,
     private readonly bar: Bar,
-    private readonly condition: WriteOptions = {},
+    private readonly condition: { readonly ifAbsent?: boolean } = {},
   ) {}
 
   /** Stops at the first failure of a put or of `groups`, and rejects once no put is in flight. */
@@ -75,6 +73,7 @@ export class BulkPut {
       throw this.#failure ?? error;
     } finally {
       await Promise.all(inFlight.map(({ settled }) => settled));
+      await this.#unfinished?.discard();
       this.bar.end();
     }
     if (this.#failure !== undefined) throw this.#failure;
@@ -95,48 +94,90 @@ export class BulkPut {
 
   async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
     for await (const group of groups) {
-      for (const batch of inBatches(group, sizeOf)) {
-        const entries = new Map(
-          batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
-        );
-        // Two puts of one key must not be in flight together: a retry could reorder them.
-        const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
-        const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;
-        while (isFull() || inFlight.some(overlaps)) {
-          await inFlight.shift()!.settled;
+      let whole: Entry[] = [];
+      for (const entry of group) {
+        const { isFirst = true, isLast = true } = entry.part ?? {};
+        if (isFirst && isLast) whole.push(entry);
+        else {
+          await this.#start(whole, inFlight);
+          whole = [];
+          for (const { settled } of inFlight.splice(0)) await settled;
+          if (this.#failure === undefined) await this.#count(entry, this.#putPart(entry));
         }
-        if (this.#failure !== undefined) return;
-        const puts = Promise.all(entries.values().map((entry) => this.#put(entry)));
-        const settled = puts.then(() => {
-          if (this.#failure === undefined) this.written += batch.length - entries.size;
-          this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
-        });
-        const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
-        inFlight.push({
-          entries,
-          settled,
-          load: Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX),
-        });
       }
+      await this.#start(whole, inFlight);
+      if (this.#failure !== undefined) return;
     }
   }
 
-  async #put({ space, key, value, ttlMs }: Entry): Promise<void> {
+  /** Resolves when the last of these puts is in flight. */
+  async #start(whole: readonly Entry[], inFlight: Batch[]): Promise<void> {
+    for (const batch of inBatches(whole, sizeOf)) {
+      const entries = new Map(
+        batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
+      );
+      // Two puts of one key must not be in flight together: a retry could reorder them.
+      const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
+      const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;
+      while (isFull() || inFlight.some(overlaps)) {
+        await inFlight.shift()!.settled;
+      }
+      if (this.#failure !== undefined) return;
+      const puts = Promise.all(entries.values().map((entry) => this.#count(entry, this.#put(entry))));
+      const settled = puts.then(() => {
+        if (this.#failure === undefined) this.written += batch.length - entries.size;
+        this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
+      });
+      const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
+      const load = Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX);
+      inFlight.push({ entries, settled, load });
+    }
+  }
+
+  /** Resolves with whether the condition held. */
+  async #put(entry: Entry): Promise<boolean> {
+    const { space = 0, key, value, ttlMs, part } = entry;
+    const { condition } = this;
+    if (part !== undefined) {
+      return await new CollectionWriter(this.to, space, key, part.type).write(part.items, ttlMs, condition);
+    }
+    if (space !== 0) return await putString(this.to.redis, entry, condition);
+    const { outcome } = await this.client.put(
+      key,
+      value,
+      ttlMs === undefined ? condition : { ...condition, ttlMs },
+    );
+    return outcome !== "condition-failed";
+  }
+
+  /** As {@link #put}; undefined before the last part. */
+  async #putPart({ space = 0, key, ttlMs, part }: Entry): Promise<boolean | undefined> {
+    const { type, items, isFirst, isLast } = part!;
+    if (isFirst) {
+      await this.#unfinished?.discard();
+      const stays = this.condition.ifAbsent &&
+        await this.to.redis.callIn(space)("EXISTS", readBinary(key)) === 1;
+      this.#unfinished = stays ? undefined : new CollectionWriter(this.to, space, key, type);
+    }
+    const writer = this.#unfinished;
+    if (!isLast) return void await writer?.add(items);
+    this.#unfinished = undefined;
+    return writer !== undefined && await writer.write(items, ttlMs, this.condition);
+  }
+
+  async #count({ key, space }: Entry, put: Promise<boolean | undefined>): Promise<void> {
     try {
-      const options = ttlMs === undefined ? this.condition : { ...this.condition, ttlMs };
-      const isWritten = space === undefined
-        ? (await this.client.put(key, value, options)).outcome !== "condition-failed"
-        : await this.client.fill([{ space, key, value, ttlMs: ttlMs ?? 0 }]) > 0;
+      const isWritten = await put;
       if (isWritten) this.written++;
-      else this.unchanged++;
+      else if (isWritten === false) this.unchanged++;
     } catch (cause) {
       const code = cause instanceof KvError ? cause.code : "outcome-unknown";
       if (code === "outcome-unknown") this.#inDoubt++;
-      this.#failure ??= new KvError(code, `${keyName(key)}: ${messageOf(cause)}`, {}, { cause });
+      this.#failure ??= new KvError(code, `${keyName(key, space)}: ${messageOf(cause)}`, {}, { cause });
     }
   }
 }
 
-function sizeOf({ key, value }: Entry): number {
-  return key.length + value.length;
+function sizeOf({ key, value, part }: Entry): number {
+  return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
 }

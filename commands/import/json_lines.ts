@@ -1,9 +1,12 @@
 /** Reads the lines of `kv export`, also as people and other programs write them. */
 
-import { bytesField, FieldError, type Fields, fromLine } from "../bulk/json.ts";
-import type { Entry } from "../bulk/put.ts";
+import { PART_FIELDS, PartParser } from "../bulk/collections/json.ts";
+import { type Entry, NO_VALUE } from "../bulk/entry.ts";
+import { bytesField, FieldError, type Fields, fromLine, integerField } from "../bulk/json.ts";
 import { UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
+import { DATABASES, rowName } from "../../core/keyspace/rows.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import { type Line, lineBatches } from "../../core/platform/text_input.ts";
@@ -14,7 +17,7 @@ export class InputError extends Error {
 }
 
 /** `kv list --output json` prints "version", which a put cannot set. */
-const KNOWN_FIELDS = new Set(["key", "keyBase64", "value", "valueBase64", "ttlMs", "version"]);
+const KNOWN_FIELDS = new Set(["db", "key", "keyBase64", "value", "valueBase64", "ttlMs", "version"]);
 /** Ignoring such a field would keep a key for ever that was meant to expire. */
 const LOOKS_LIKE_TTL =
   /^p?ttl|ttl$|expir|^exp$|^[ep]x(at)?$|^lease|^maxage|^timetolive|^timeout|^lifetime|^validuntil/;
@@ -51,6 +54,7 @@ export async function* entriesOf(
   io: Pick<Io, "err">,
 ): AsyncGenerator<Entry[]> {
   const ignored = new Set<string>();
+  const parts = new PartParser();
   let entries: Entry[] = [];
   try {
     for await (const lines of batches) {
@@ -61,25 +65,30 @@ export async function* entriesOf(
           ignored.add(name);
           io.err(`warning: ${line.place}: the field "${name}" is ignored, here and in later lines`);
         };
-        const entry = accept(fromLine(line, (fields) => entryOf(fields, ignore)), () => line.place);
+        const entry = accept(fromLine(line, (fields) => entryOf(fields, parts, ignore)), () => line.place);
         if (entry !== undefined) entries.push(entry);
       }
       yield entries;
       entries = [];
     }
+    if (parts.isOpen) throw new Error('the input is cut off: its last line has "more"');
   } catch (cause) {
     yield entries;
     throw new InputError(messageOf(cause), { cause });
   }
 }
 
-function entryOf(fields: Fields, ignore: (name: string) => void): Entry {
+function entryOf(fields: Fields, parts: PartParser, ignore: (name: string) => void): Entry {
   if ("kvBackup" in fields) {
     throw new FieldError("this is an uncompressed backup. kv restore reads the original");
   }
-  const [key, value] = [bytesField(fields, "key"), bytesField(fields, "value")];
+  const key = bytesField(fields, "key");
+  const space = (fields["db"] ?? undefined) === undefined ? 0 : integerField(fields, "db", 0, DATABASES - 1);
+  const part = parts.parse(fields, rowName(space, readBinary(key)));
+  const value = part === undefined ? bytesField(fields, "value") : NO_VALUE;
   for (const name in fields) {
-    if (KNOWN_FIELDS.has(name)) continue;
+    if (KNOWN_FIELDS.has(name) || name === "type" && fields[name] === "string") continue;
+    if (part !== undefined && PART_FIELDS.includes(name)) continue;
     const shown = excerpt(name);
     if (fields[name] === null || !LOOKS_LIKE_TTL.test(name.toLowerCase().replaceAll(/[-_ ]/g, ""))) {
       ignore(shown);
@@ -88,7 +97,9 @@ function entryOf(fields: Fields, ignore: (name: string) => void): Entry {
       );}
   }
   const ttlMs = fields["ttlMs"] ?? undefined;
-  if (ttlMs === undefined || typeof ttlMs === "number" && ttlMs > 0) return { key, value, ttlMs };
+  if (ttlMs === undefined || typeof ttlMs === "number" && ttlMs > 0) {
+    return { space, key, value, part, ttlMs };
+  }
   if (typeof ttlMs === "string") throw new FieldError('"ttlMs" is a string. Write a number, without quotes');
   throw new FieldError('"ttlMs" is not a number above 0. Leave it out for a key that does not expire');
 }

@@ -1,7 +1,8 @@
-/** Reads the string keys of Redis: from every database of a server, or every shard of a cluster, while they change. */
+/** Reads the keys of Redis: from every database of a server, or every shard of a cluster, while they change. */
 
 import type { Endpoint, HostPort } from "./endpoint.ts";
-import { RedisConnection, RedisError } from "./redis_connection.ts";
+import { RedisConnection } from "./redis_connection.ts";
+import { type Keyspace, readKeys } from "./redis_keys.ts";
 import {
   checkReplica,
   checkShard,
@@ -11,23 +12,10 @@ import {
   shardsOf,
 } from "./redis_layout.ts";
 import type { Source, SourceKey, SourceOptions } from "./source.ts";
-import { inBatches } from "../bulk/put.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 
 const SCAN_COUNT = "1000";
-/** The replies of PTTL. 0 is a key's last millisecond. */
-const NO_TTL = -1, GONE = -2;
-/** How often a key is read that keeps gaining and losing its TTL. */
-const READ_ATTEMPTS = 10;
-
-/** One database of one server. */
-interface Keyspace {
-  readonly redis: RedisConnection;
-  readonly database: number;
-  /** The lower databases of the same server, in which the same key may exist. */
-  readonly lower: readonly Keyspace[];
-}
 
 interface Layout {
   readonly keyspaces: readonly Keyspace[];
@@ -43,34 +31,21 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
     opened.use(await RedisConnection.open(endpoint, server, options.timeoutMs));
   const { keyspaces, check } = await layoutOf(endpoint, connect, options);
   const connections = opened.move();
-  async function* pages(): AsyncGenerator<[Keyspace, SourceKey[]]> {
+  async function* read(fits: (key: SourceKey) => boolean): AsyncGenerator<SourceKey[]> {
     for (const keyspace of keyspaces) {
-      for await (const keys of scan(keyspace.redis)) {
-        const found = await Promise.all(keys.map((key) => describe(keyspace, key)));
-        yield [keyspace, found.filter((key) => key !== undefined)];
-      }
+      for await (const keys of scan(keyspace.redis)) yield* readKeys(keyspace, keys, fits);
     }
     await check();
   }
-  return {
-    async *inspect() {
-      for await (const [, keys] of pages()) yield keys;
-    },
-    async *read(fits) {
-      for await (const [keyspace, keys] of pages()) {
-        for (const batch of inBatches(keys, (key) => fits(key) ? key.valueBytes : 0)) {
-          const found = await Promise.all(batch.map((key) => fits(key) ? withValue(keyspace, key) : key));
-          yield found.filter((key) => key !== undefined);
-        }
-      }
-    },
-    [Symbol.dispose]: () => connections.dispose(),
-  };
+  return { inspect: () => read(() => false), read, [Symbol.dispose]: () => connections.dispose() };
 }
 
 async function layoutOf(endpoint: Endpoint, connect: Connect, { warn }: SourceOptions): Promise<Layout> {
   const seed = await connect(endpoint);
   const facts = await serverFacts(seed);
+  if ((await seed.optional<unknown[]>("FUNCTION", "LIST"))?.length) {
+    warn("the function libraries are left out: load them into kv with FUNCTION LOAD");
+  }
   if (modeOf(facts) === "sentinel") {
     throw new KvError("invalid", `${seed.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
@@ -99,7 +74,7 @@ async function layoutOf(endpoint: Endpoint, connect: Connect, { warn }: SourceOp
   for (const database of databases) {
     const redis = await connect(endpoint);
     if (database !== 0) await redis.send("SELECT", `${database}`);
-    keyspaces.push({ redis, database, lower: [...keyspaces] });
+    keyspaces.push({ redis, space: endpoint.database === undefined ? database : 0 });
   }
   const check = async () => {
     const { redis } = keyspaces.at(-1)!;
@@ -116,7 +91,7 @@ async function clusterLayout(endpoint: Endpoint, seed: RedisConnection, connect:
   if ((endpoint.database ?? 0) !== 0) throw new KvError("invalid", "a Redis Cluster has only database 0");
   const shards = await shardsOf(seed, endpoint);
   const keyspaces: Keyspace[] = [];
-  for (const shard of shards) keyspaces.push({ redis: await connect(shard), database: 0, lower: [] });
+  for (const shard of shards) keyspaces.push({ redis: await connect(shard), space: 0 });
   const check = async () =>
     void await Promise.all(shards.map((shard, i) => checkShard(keyspaces[i]!.redis, shard)));
   await check();
@@ -132,70 +107,4 @@ async function* scan(redis: RedisConnection): AsyncGenerator<Buffer[]> {
     yield [...page].flatMap(([name, key]) => previous.has(name) ? [] : [key]);
     [cursor, previous] = [next.toString(), page];
   } while (cursor !== "0");
-}
-
-/** The size and TTL of a key; undefined if it has gone since the scan. */
-async function describe(keyspace: Keyspace, key: Buffer): Promise<SourceKey | undefined> {
-  const { redis, database, lower } = keyspace;
-  try {
-    const [valueBytes, ttlMs, ...types] = await Promise.all([
-      redis.send<number>("STRLEN", key),
-      redis.send<number>("PTTL", key),
-      ...lower.map((other) => other.redis.send<string>("TYPE", key)),
-    ]);
-    if (ttlMs === GONE || ttlMs === 0) return undefined;
-    const first = lower[types.map(String).indexOf("string")]?.database;
-    const obstacle = first === undefined
-      ? undefined
-      : `database ${database} repeats this key of database ${first}. ` +
-        "Import each database by itself, with /NUMBER in the URL and a --prefix";
-    return { key, valueBytes, ttlMs: ttlMs === NO_TTL ? undefined : ttlMs, obstacle };
-  } catch (error) {
-    return await unreadable(redis, key, error);
-  }
-}
-
-/**
- * The key with its value; undefined if it has gone. The user may not be allowed MULTI, so the TTL is read before and after
- * the value: otherwise a value could be stored without the TTL that it had.
- */
-async function withValue({ redis }: Keyspace, found: SourceKey): Promise<SourceKey | undefined> {
-  const key = found.key as Buffer;
-  try {
-    for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
-      const [before, value, after] = await Promise.all([
-        redis.send<number>("PTTL", key),
-        redis.send<Buffer | null>("GET", key),
-        redis.send<number>("PTTL", key),
-      ]);
-      if (value === null || after === GONE || after === 0) return undefined;
-      if ((before === NO_TTL) !== (after === NO_TTL)) continue;
-      return { key, value, valueBytes: value.length, ttlMs: after === NO_TTL ? undefined : after };
-    }
-    return { ...found, obstacle: "its TTL changed at every attempt to read it" };
-  } catch (error) {
-    return await unreadable(redis, key, error);
-  }
-}
-
-/** Turns an error that concerns one key into its obstacle, and throws any other. */
-async function unreadable(
-  redis: RedisConnection,
-  key: Buffer,
-  error: unknown,
-): Promise<SourceKey | undefined> {
-  if (!(error instanceof RedisError)) throw error;
-  if (error.kind === "NOPERM" && /access/.test(error.message)) {
-    return { key, valueBytes: 0, obstacle: "the Redis user may not read it" };
-  }
-  if (error.kind === "MOVED" || error.kind === "ASK") {
-    throw new KvError("unavailable", `the Redis Cluster has moved slots away from ${redis.address}`);
-  }
-  if (error.kind !== "WRONGTYPE") throw error;
-  const type = String(await redis.send("TYPE", key));
-  if (type === "none") return undefined;
-  const obstacle = type === "string"
-    ? "its type keeps changing"
-    : `it is a ${type}, and kv stores only strings`;
-  return { key, valueBytes: 0, obstacle };
 }

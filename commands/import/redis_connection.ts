@@ -80,7 +80,7 @@ export class RedisConnection implements Disposable {
   }
 
   /** As {@link send}; undefined if the server does not have the command, or this user may not run it. */
-  async optional<Reply>(command: string, ...words: string[]): Promise<Reply | undefined> {
+  async optional<Reply>(command: string, ...words: (string | Buffer)[]): Promise<Reply | undefined> {
     try {
       return await this.send<Reply>(command, ...words);
     } catch (error) {

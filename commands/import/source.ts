@@ -1,5 +1,7 @@
 /** The interface of a database that `kv import` reads. A source never writes to its database. */
 
+import type { Part } from "../bulk/collections/parts.ts";
+
 export interface Source extends Disposable {
   /** Every key, in groups. Values may be left out. */
   inspect(): AsyncIterable<readonly SourceKey[]>;
@@ -8,10 +10,15 @@ export interface Source extends Disposable {
 }
 
 export interface SourceKey {
+  /** Its database in kv. Default: 0. */
+  readonly space?: number | undefined;
   readonly key: Uint8Array;
+  /** 0 for a collection. */
   readonly valueBytes: number;
+  /** A collection comes once for each of its parts. It may end early, with an obstacle, or because its key has gone. */
+  readonly part?: Part | undefined;
   readonly value?: Uint8Array | undefined;
-  /** Above 0. Undefined: no TTL. */
+  /** Above 0. Undefined: no TTL. Of a collection, that of the last part counts. */
   readonly ttlMs?: number | undefined;
   /** Why no kv cluster can store the key, whatever its limits. */
   readonly obstacle?: string | undefined;

@@ -80,6 +80,8 @@ export type TransactionWork<T> = (tx: Transaction) => T | PromiseLike<T>;
 /** `value` is empty when only keys were asked for. */
 export interface Listed extends Versioned {
   readonly key: Uint8Array;
+  /** Only in a list with `collections`: the type of a key that is no string. Its value is then empty. */
+  readonly collection?: string;
 }
 
 /** A string of any Redis database, or a row of the function libraries. */
@@ -156,6 +158,8 @@ export interface ListOptions extends CallOptions {
   readonly limit?: number;
   /** Leave the values empty. */
   readonly keysOnly?: boolean;
+  /** Also list the keys that are no strings. */
+  readonly collections?: boolean;
   /** If some slots cannot be read, yield all other keys before throwing. */
   readonly partial?: boolean;
 }
@@ -345,6 +349,9 @@ export interface Client {
 
   /** Administrative requests. */
   readonly admin: Admin;
+
+  /** Opens another kind of client of this cluster, with the same ports and credentials. It is closed with this one. */
+  attach<T extends { close(): void }>(open: (options: ClientOptions) => T): T;
 
   /** Rejects the calls in flight, and leaves no timer or connection behind. */
   close(): void;

@@ -149,12 +149,12 @@ class KvClient implements Client {
   }
 
   list(prefix: Key, options: ListOptions = {}): AsyncIterable<Listed> {
-    const { after, limit = Infinity, keysOnly = false, partial = false } = options;
+    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
     const range = rangeOfPrefix(prefix);
     const next = after === undefined ? range.from : Buffer.concat([boundOf(after, "after"), ZERO]);
     const from = Buffer.compare(next, range.from) > 0 ? next : range.from;
-    const settings = { limit: Math.floor(limit), keysOnly, partial, hides: isTicket };
+    const settings = { limit: Math.floor(limit), keysOnly, partial, collections, hides: isTicket };
     return list(this.#context(options), { ...range, from }, settings, options.signal);
   }
 
@@ -231,6 +231,12 @@ class KvClient implements Client {
 
   status(): Promise<ClusterStatus> {
     return this.admin.status();
+  }
+
+  attach<T extends { close(): void }>(open: (options: ClientOptions) => T): T {
+    const attached = open(this.options);
+    onAbort(this.#closing.signal, () => attached.close());
+    return attached;
   }
 
   close(): void {

@@ -40,6 +40,7 @@ interface ListSettings {
   readonly keysOnly: boolean;
   /** Continue without the slots that cannot be read, and throw at the end. */
   readonly partial: boolean;
+  readonly collections?: boolean;
   /** Default: all. */
   readonly slots?: readonly number[];
   /** These keys are left out, and do not count against the limit. */
@@ -87,7 +88,12 @@ async function* mergedPages(
     const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === undefined);
     const drained = cursors.filter((each) => !filled.includes(each));
     const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
-    const query = { until: range.until, limit: share > UINT32_MAX ? 0 : share, keysOnly: settings.keysOnly };
+    const query = {
+      until: range.until,
+      limit: share > UINT32_MAX ? 0 : share,
+      keysOnly: settings.keysOnly,
+      ...settings.collections ? { types: true } : {},
+    };
     const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
     failure ??= pages.find((page) => page.failure !== undefined)?.failure;
     if (failure !== undefined && !settings.partial) throw failure;
@@ -116,9 +122,10 @@ async function nextPages(
   const request = (slots: number[]) => ({ ...query, from, slots });
   const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {
-    const listed = entries.map(({ key, value, version, ttlMs }) =>
-      ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs }
-    );
+    const listed = entries.map(({ key, value, version, ttlMs, type }) => {
+      const entry = ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+      return type === undefined ? entry : { ...entry, collection: type };
+    });
     return { slots, entries: listed, next: next.length === 0 ? undefined : next };
   });
   return { cursors, failure };

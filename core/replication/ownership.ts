@@ -296,8 +296,11 @@ class Salvages {
       const before = this.engine.slot(slot);
       const { lastEpoch, lastLsn } = before;
       const unusable = whyUnusable(before);
-      const { kept, lost } = await this.engine.rescue.salvage(slot, lineage);
-      const keys = lost.slice(0, REPORTED_MAX).map((key) => bytesFromBinary(key));
+      const { kept, lost, damaged } = await this.engine.rescue.salvage(slot, lineage);
+      const keysOf = (names: readonly string[]) =>
+        names.slice(0, REPORTED_MAX).map((name) => bytesFromBinary(name.slice(1)));
+      const dbsOf = (names: readonly string[]) =>
+        names.slice(0, REPORTED_MAX).map((name) => name.charCodeAt(0));
       const report = {
         lineage,
         lastEpoch,
@@ -305,7 +308,13 @@ class Salvages {
         unusable,
         keysKept: kept,
         keysLost: lost.length,
-        lost: keys,
+        lost: keysOf(lost),
+        details: {
+          lostDbs: dbsOf(lost),
+          keysDamaged: damaged.length,
+          damaged: keysOf(damaged),
+          damagedDbs: dbsOf(damaged),
+        },
       };
       this.#reports.set(slot, report);
       this.#report(slot, report);
@@ -322,9 +331,13 @@ class Salvages {
     for (const cancel of this.#retries) cancel();
   }
 
-  #report(slot: number, { lost, keysLost, ...report }: SalvageReport): void {
-    const keys = lost.map((key) => new TextDecoder().decode(key));
-    const losses = keysLost === 0 ? {} : { keysLost, keys: JSON.stringify(keys) };
+  #report(slot: number, { lost, keysLost, details, ...report }: SalvageReport): void {
+    const text = (keys: readonly Uint8Array[]) =>
+      JSON.stringify(keys.map((key) => new TextDecoder().decode(key)));
+    const losses = {
+      ...keysLost === 0 ? {} : { keysLost, keys: text(lost) },
+      ...details?.keysDamaged ? { keysDamaged: details.keysDamaged, damaged: text(details.damaged) } : {},
+    };
     this.log("warn", "an operator forced this replica to become the owner", { slot, ...report, ...losses });
   }
 

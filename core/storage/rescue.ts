@@ -1,6 +1,8 @@
 /** Salvages corrupt replicas, and quarantines replicas that another lineage replaces. */
 
-import { isKeySpace, type Row, RowType, TYPE_NAMES } from "../keyspace/rows.ts";
+import { isKeySpace, type Row, type RowName, rowName, RowType, Space, TYPE_NAMES } from "../keyspace/rows.ts";
+import { DamagedCollection } from "../keyspace/tree/page.ts";
+import { walkPages } from "../keyspace/tree/walk.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { isRefusal } from "../platform/ports.ts";
 import { replaceFile } from "../platform/replace_file.ts";
@@ -9,7 +11,7 @@ import { SKIPPED_LSNS } from "../ring/ring.ts";
 import type { ReplacingParts } from "./snapshot.ts";
 import type { Entries } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
-import { effectsOf, spaceIn } from "./log/effects.ts";
+import { effectsOf, spaceIn, typeIn } from "./log/effects.ts";
 
 /** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
@@ -21,7 +23,9 @@ type ToWallMs = (slotMs: number) => number;
 interface Salvaged {
   readonly kept: number;
   /** The keys whose values could not be read. Other losses, such as corrupt log records, cannot be named. */
-  readonly lost: readonly string[];
+  readonly lost: readonly RowName[];
+  /** The collections that lack pages. They are kept, because their other members can still be read. */
+  readonly damaged: readonly RowName[];
 }
 
 /** Saves what can be read of a replica that has no better replacement, or that an operator has given up. */
@@ -41,22 +45,53 @@ export class Rescue {
    */
   async salvage(number: number, epoch: number): Promise<Salvaged> {
     const slot = this.slot(number);
-    const lost: string[] = [];
+    const lost: RowName[] = [];
+    let damaged: RowName[] = [];
     await this.parts.replace(slot, "it is being salvaged", async () => {
       const { entries } = this.parts;
       for (const record of slot.take(slot.durableLsn)) entries.apply(slot, record);
       for (const row of await this.#unreadable(slot)) {
-        // A lost page or internal row has no name that a user knows. It counts, so that the loss is reported.
         const space = spaceIn(entries.places.tag(row));
-        lost.push(isKeySpace(space) ? entries.places.key(row) : `(an internal row of space ${space})`);
+        if (isKeySpace(space)) lost.push(rowName(space, entries.places.key(row)));
+        // A lost page is reported by its collection. Other internal rows have no name that a user knows.
+        else if (space !== Space.Pages) lost.push(rowName(0, `(an internal row of space ${space})`));
         entries.drop(slot, row);
       }
+      damaged = await this.#damagedCollections(slot);
       const { committedLsn, committedEpoch } = slot;
       slot.damage = undefined;
       const lsn = Math.max(committedLsn + SKIPPED_LSNS, epoch * SKIPPED_LSNS);
       slot.resetTo(lsn, Math.max(epoch, committedEpoch));
     });
-    return { kept: slot.keys, lost };
+    return { kept: slot.keys, lost, damaged };
+  }
+
+  /** Pages may also have been lost with corrupt log records, so every collection is checked. */
+  async #damagedCollections(slot: SlotState): Promise<RowName[]> {
+    const { entries, clock } = this.parts;
+    const { places } = entries;
+    const rows = [...slot.allRows()].filter((row) => typeIn(places.tag(row)) !== RowType.String);
+    const readPage = (name: string) => entries.read(slot, Space.Pages, name)?.value;
+    const damaged: RowName[] = [];
+    let bytes = 0;
+    const took = async (more: number) => {
+      if ((bytes += more) < STEP_BYTES) return;
+      bytes = 0;
+      await clock.sleep(PAUSE_MS);
+    };
+    for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
+      const [space, key] = [spaceIn(places.tag(row)), places.key(row)];
+      try {
+        const { value } = entries.read(slot, space, key)!;
+        await took(value.length);
+        for (const pageBytes of walkPages(value, readPage)) await took(pageBytes);
+      } catch (error) {
+        if (error instanceof DamagedCollection) damaged.push(rowName(space, key));
+        else if (!isRefusal(error)) throw error;
+        else await took(STEP_BYTES).then(() => rows.push(row));
+      }
+    }
+    return damaged;
   }
 
   async #unreadable(slot: SlotState): Promise<number[]> {

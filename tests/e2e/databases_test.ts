@@ -1,7 +1,12 @@
-/** Redis' databases with real processes: the commands on whole databases, and backup and restore. */
+/** Redis' databases with real processes: the commands on whole databases, and all types through import, backup and export. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { freePort } from "./harness/ports.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { hasReferenceRedis } from "../differential/redis.ts";
+import { Connection, type Resp } from "../differential/resp.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import { contentOf, drawKeys, readsOf } from "../unit/commands/typed_keys.ts";
 
 const KEYS = 200;
 const LIBRARY = String.raw`"#!lua name=lib\nredis.register_function('hello', function() return 'hi' end)"`;
@@ -32,6 +37,7 @@ async function start(dir: string) {
     );
   };
   return {
+    port,
     redis,
     kv: (...words: string[]) => runKv([...words, "--addr", addr]),
     [Symbol.asyncDispose]: () => up[Symbol.asyncDispose](),
@@ -66,7 +72,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
     (await redis(`EVAL "return redis.call('keys', '*')" 0`))[0]!,
     /does not allow KEYS in a script/,
   );
-  assertMatch((await kv("export")).err, /Only kv backup saves those/);
+  assertMatch((await kv("export")).err, /function libraries. Only kv backup saves those/);
   const saved = await kv("backup", file);
   assertEquals(saved.code, 0, saved.err);
 
@@ -87,4 +93,43 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
   const again = await kv("restore", file, "--into-existing");
   assertMatch(again.err, /0 keys were restored; 202 had a value already\n.*libraries were not restored/);
   assertEquals(await redis("SELECT 3", "GET key7"), ["+OK", "newer"]);
+});
+
+Deno.test("all types go from Redis through import, backup, restore and export unchanged", {
+  ignore: !hasReferenceRedis(),
+}, async () => {
+  await using directory = await TempDirectory.make();
+  const [port, file, lines] = [freePort(), `${directory.path}/all.kv`, `${directory.path}/all.jsonl`];
+  const flags = ["--bind", "127.0.0.1", "--port", `${port}`, "--save", ""];
+  await using _redis = new KvProcess(flags, { program: "redis-server", cwd: directory.path });
+  await using cluster = await start(`${directory.path}/data`);
+  using source = await eventually("Redis listens", () => Connection.open(port));
+  using target = await Connection.open(cluster.port);
+  const keys = drawKeys(new SeededRandom(1), 12);
+  for (const { db, commands } of keys) await source.send([["SELECT", `${db}`], ...commands]);
+  const plain = ({ text, items }: Resp): unknown => items?.map(plain) ?? text;
+  const read = (from: Connection) =>
+    Array.fromAsync(keys, async (each) => {
+      const [, ...replies] = await from.send([["SELECT", `${each.db}`], ...readsOf(each)]);
+      return contentOf(each, replies.map(plain));
+    });
+  const expected = await read(source);
+  const kv = async (...words: string[]) => {
+    const { code, out, err } = await cluster.kv(...words, "--timeout-ms", "60000");
+    assertEquals(code, 0, err);
+    return out;
+  };
+  const assertFills = async (...words: string[]) => {
+    assertEquals(await cluster.redis("FLUSHALL"), ["+OK"]);
+    await kv(...words);
+    const differing = (await read(target)).flatMap((found, i) =>
+      found === expected[i] ? [] : `${keys[i]!.type} ${i}`
+    );
+    assertEquals(differing, [], words[0]);
+  };
+  await assertFills("import", `redis://127.0.0.1:${port}`);
+  await kv("backup", file);
+  await assertFills("restore", file);
+  await Deno.writeTextFile(lines, await kv("export"));
+  await assertFills("import", lines);
 });

@@ -87,16 +87,17 @@ test(
   REDIS,
   async (stack) => {
     // Without HELLO it is like a server before version 6.
-    const { cli, fill, url } = await startRedis(stack, "--rename-command", "HELLO", "");
+    const { cli, fill, url } = await startRedis(stack, "--rename-command", "HELLO", "", "--databases", "20");
     await cli("MSET", "a", "0", "twice", "0");
     await cli("-n", 3, "SET", "b", "3", "PX", 600_000);
     const all = await imported([url]);
-    assertEquals([all.code, all.cluster.texts()], [0, { a: "0", twice: "0", b: "3" }], all.err);
-    assertEquals([all.cluster.stored.get("a")!.ttlMs, all.cluster.stored.get("b")!.ttlMs! > 60_000], [
-      undefined,
-      true,
-    ]);
-    assertMatch((await imported([`${url}/3`])).err, /keys of database 0 are left out\n1 keys were put/);
+    assertEquals([all.code, all.cluster.texts()], [0, { a: "0", twice: "0" }], all.err);
+    assertEquals([all.cluster.stored.get("a")!.ttlMs, all.cluster.redis(3, "GET", "b")], [undefined, "3"]);
+    assert(Number(all.cluster.redis(3, "PTTL", "b")) > 60_000);
+    const one = await imported([`${url}/3`]);
+    assertMatch(one.err, /--db 3 would keep[^]*keys of database 0 are left out\n1 keys were put/);
+    assertEquals(one.cluster.texts(), { b: "3" });
+    assertEquals((await imported([`${url}/3`, "--db", "5"])).cluster.redis(5, "GET", "b"), "3");
 
     await cli("CONFIG", "SET", "timeout", 1);
     await fill(600); // so that the import waits for its puts, with idle connections
@@ -106,23 +107,25 @@ test(
     await cli("DEL", ...Array.from({ length: 600 }, (_, i) => `k${i + 1}`));
 
     await cli("-n", 3, "SET", "twice", "3");
-    await cli("LPUSH", "list", "1");
+    await cli("-n", 17, "SET", "beyond", "17");
+    await cli("RPUSH", "list", ...Array(600).keys(), "x".repeat(1025));
     await cli("SETRANGE", "large", 1024, "x");
     await cli("SET", "late", "1", "EXAT", 253_402_300_799);
     const refused = await imported([url]);
     assertEquals([refused.code, refused.keys], [2, 0]);
     for (
       const cause of [
-        "list: it is a list",
+        "list: an element has 1025",
         "large: the value has 1025",
         "late: the TTL",
-        "twice: database 3 repeats",
+        "beyond (database 17): kv has databases 0 to 15",
       ]
     ) {
       assertStringIncludes(refused.err, cause);
     }
     const skipped = await imported([url, "--skip"]);
-    assertEquals([skipped.code, skipped.cluster.texts()], [0, { a: "0", twice: "0", b: "3" }]);
+    assertEquals([skipped.code, skipped.cluster.texts()], [0, { a: "0", twice: "0" }]);
+    assertEquals([...skipped.cluster.keyspace.keys.keys()].sort(), ["\x03b", "\x03twice"]);
     assertStringIncludes(skipped.err, "4 keys were skipped");
   },
 );
@@ -135,10 +138,13 @@ test("Redis: a source that expires keys, changes, freezes or has lost its master
   assertEquals([...expiring.cluster.stored.values()].filter(({ ttlMs }) => ttlMs === undefined), []);
 
   await fill(3000);
-  const toLists = "for i = 1, 3000 do redis.call('del', 'k' .. i) redis.call('lpush', 'k' .. i, 1) end";
-  const changed = await imported([url], () => cli("EVAL", toLists, 0));
+  const grow = "for i = 1, 3000 do redis.call('setrange', 'k' .. i, 1024, 'x') end";
+  const changed = await imported([url], () => cli("EVAL", grow, 0));
   assertEquals(changed.code, 5);
-  assertMatch(changed.err, /it is a list[^]* keys were written\. \d+ keys changed after the first pass/);
+  assertMatch(
+    changed.err,
+    /the value has 1025[^]* keys were written\. \d+ keys changed after the first pass/,
+  );
 
   await fill(3000);
   const frozen = await imported([url, "--timeout-ms", "2000"], () => child.kill("SIGSTOP"));
@@ -176,7 +182,7 @@ test(
     ];
     const { cli } = await startRedis(stack, ...tls);
     await cli("SET", "a", "0");
-    await cli("-n", 2, "SET", "b", "2");
+    await cli("-n", 2, "XADD", "b", "1-1", "f", "v");
     await cli("ACL", "SETUSER", "ada", "on", ">open-sesame", "~*", "+@read", "+select");
     await Deno.writeTextFile(`${directory}/password`, "open-sesame\r\n");
     const files = ["--source-ca", ca, "--source-cert", cert, "--source-key", key];
@@ -186,7 +192,8 @@ test(
       "--source-password-file",
       `${directory}/password`,
     ]);
-    assertEquals([all.code, all.cluster.texts()], [0, { a: "0", b: "2" }], all.err);
+    assertEquals([all.code, all.cluster.texts()], [0, { a: "0" }], all.err);
+    assertEquals(all.cluster.redis(2, "XLEN", "b"), 1);
     const untrusted = await imported([`rediss://ada:open-sesame@127.0.0.1:${port}`]);
     const wrong = await imported([`rediss://ada:shut-sesame@127.0.0.1:${port}`, ...files]);
     assertMatch(untrusted.err, /--source-ca/);

@@ -12,7 +12,7 @@ import type { Session } from "./command.ts";
 export type CollectionType = Exclude<RowType, typeof RowType.String>;
 
 /** So that an element can be moved and returned in one record. */
-const ELEMENT_BYTES_MAX = 1 << 20;
+export const ELEMENT_BYTES_MAX = 1 << 20;
 
 /** Redis' classes of keyspace notifications. */
 const EVENT_KINDS = {

@@ -215,7 +215,7 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
     ["null\n", /line 1: the line is not a JSON object/],
     [backupText([], { ...HEADER, slots: 2e9 }), /"slots" is not an integer from 1 to 1021/],
     [backupText([], { ...HEADER, slots: 2 }), /ends after 1 of 2 slots/],
-    [backupText([], { ...HEADER, kvBackup: 2 }), /use a newer kv/],
+    [backupText([], { ...HEADER, kvBackup: 3 }), /use a newer kv/],
     [backupText([], { ...HEADER, users: [{ ...BOSS, name: "No Name" }] }), /invalid name/],
     [backupText([], HEADER, 2 ** 53), /"versions"/],
     [backupText([{ ...entry, key: "" }]), /line 2: the key is empty/],

@@ -1,22 +1,33 @@
 /** An in-memory cluster with TTLs, size limits and a status, for the tests of backup, restore, export and import. */
 
+import { MemoryKeyspace, type Plain } from "../keyspace/memory.ts";
 import { bytes, FakeClient, nameOf } from "./fake.ts";
 import type { Io } from "../../../commands/framework/io.ts";
 import { program } from "../../../commands/program.ts";
 import type {
+  Client,
   Key,
+  KeyInfo,
   Listed,
+  ListOptions,
   SnapshotSink,
   TtlOptions,
   Value,
   WriteOptions,
   WriteResult,
 } from "../../../core/client/api.ts";
+import { Refusal } from "../../../core/keyspace/context.ts";
+import type { Args } from "../../../core/keyspace/redis/command.ts";
+import { CommandError, encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { rowName, Space, TYPE_NAMES } from "../../../core/keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
+import type { Lane, Unit } from "../../../core/redis/backend.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { LEVEL } from "../../../core/ring/ring.ts";
 import { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
+import type { Completion } from "../../../proto/gen/kv/v1/redis.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
 
 /** The client refuses calls while it has more in flight. */
@@ -32,7 +43,63 @@ export class MemoryCluster extends FakeClient {
   reportsLimits = true;
   /** Runs while a put is in flight. It may throw. */
   onPut: (key: string) => unknown = () => {};
+  /** All keys but the strings of database 0. Its clock runs. */
+  readonly keyspace = new MemoryKeyspace();
+  /** Runs before each Redis command or MULTI of a client. What it throws is the error reply. */
+  onUnit: (calls: readonly Args[]) => unknown = () => {};
+  override readonly databases: Client["databases"] = {
+    browse: (db, prefix) =>
+      Promise.resolve({ entries: this.#typed(db, prefix), next: undefined, failure: undefined }),
+    describe: (db, key) =>
+      Promise.resolve(this.#typed(db, key).find((each) => nameOf(each.key) === nameOf(key))),
+    watch: (_db, what, options) => this.watch(what, options),
+  };
   #inFlightBytes = 0;
+
+  /** Runs a Redis command. */
+  redis(db: number, ...words: string[]): Plain {
+    this.keyspace.nowMs = Date.now();
+    this.keyspace.session.db = db;
+    return this.keyspace.call(...words);
+  }
+
+  /** Stands in for the router. */
+  override attach<T>(): T {
+    const run: Lane["run"] = (unit, done) => queueMicrotask(() => done(this.#run(unit)));
+    return { open: () => ({ run, close() {} }), close() {} } as T;
+  }
+
+  #run({ calls, db, watched = [] }: Unit): Completion | CommandError {
+    const { keyspace } = this;
+    try {
+      this.onUnit(calls);
+      [keyspace.nowMs, keyspace.session.db] = [Date.now(), db];
+      return keyspace.atomically(({ rows, call }) => {
+        const aborted = watched.some(({ key, position }) =>
+          !rows.isUnchangedSince(db, readBinary(key), position)
+        );
+        const replies = aborted ? [] : calls.map((args) => encodeReply(call(args), 2));
+        return { aborted, replies, blocked: undefined };
+      });
+    } catch (error) {
+      const { message } = error as Error;
+      return new CommandError(
+        error instanceof Refusal ? `ERR the command exceeds a limit: ${message}` : message,
+      );
+    }
+  }
+
+  #typed(db: number, prefix: Key): KeyInfo[] {
+    const { keys, context } = this.keyspace;
+    return [...keys.keys()].filter((name) => name.startsWith(rowName(db, nameOf(prefix)))).sort().map(
+      (name) => {
+        const [{ type, value, expiresAtMs }, key] = [keys.get(name)!, name.slice(1)];
+        const ttl = expiresAtMs === 0 ? {} : { ttlMs: expiresAtMs - Date.now() };
+        const content = { type: TYPE_NAMES[type], value: type === 0 ? value : NOTHING, bytes: 0 };
+        return { key: bytesFromBinary(key), version: context.rows.version(db, key), ...content, ...ttl };
+      },
+    );
+  }
 
   override async ring() {
     const ring = await super.ring();
@@ -95,9 +162,10 @@ export class MemoryCluster extends FakeClient {
     return this;
   }
 
-  override async *list(prefix: Key) {
+  override async *list(prefix: Key, { collections = false }: ListOptions = {}) {
     const names = [...this.stored.keys()].filter((name) => name.startsWith(nameOf(prefix)));
     for (const name of names.sort()) yield this.stored.get(name)!;
+    if (collections) yield* this.#typed(0, prefix).map((each) => ({ ...each, collection: each.type }));
     const error = this.failing.get("list");
     if (error !== undefined) throw await Promise.resolve(error);
   }
@@ -106,6 +174,15 @@ export class MemoryCluster extends FakeClient {
     for await (const { key, value, version, ttlMs } of this.list("")) {
       const expiresMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;
       sink.put(slotOf(fnv1a32(key), MSN), { space: 0, key, value, version, type: undefined, expiresMs });
+    }
+    for (const [name, { type, value, expiresAtMs }] of this.keyspace.keys) {
+      const row = { space: name.charCodeAt(0), key: bytesFromBinary(name.slice(1)), value, version: 1 };
+      const more = { type: type === 0 ? undefined : TYPE_NAMES[type], expiresMs: expiresAtMs || undefined };
+      sink.put(this.keyspace.slotOf(name.slice(1)), { ...row, ...more });
+    }
+    for (const [name, value] of this.keyspace.pages) {
+      const row = { space: Space.Pages, key: bytesFromBinary(name.slice(1)), value, version: 1 };
+      sink.put(name.charCodeAt(0), { ...row, type: undefined, expiresMs: undefined });
     }
     return { isOfOneMoment: true };
   }

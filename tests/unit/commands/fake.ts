@@ -14,6 +14,7 @@ import type {
   Lock,
   LockOptions,
   ServerStatus,
+  SnapshotSink,
   Sum,
   TransactionWork,
   TtlOptions,
@@ -166,11 +167,15 @@ export class FakeClient implements Client {
     return { sum, version: this.#set(key, String(sum)) };
   }
 
+  attach<T>(): T {
+    throw new Error("the fake has no ports");
+  }
+
   fill(): Promise<number> {
     return Promise.reject(new Error("the fake has only database 0"));
   }
 
-  snapshot(): Promise<{ isOfOneMoment: boolean }> {
+  snapshot(_sink: SnapshotSink): Promise<{ isOfOneMoment: boolean }> {
     return Promise.reject(new Error("the fake has no slots"));
   }
 

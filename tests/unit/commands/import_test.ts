@@ -3,6 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { fuzz } from "../fuzz.ts";
+import { destinationOf } from "../../../commands/bulk/collections/write.ts";
 import { BulkPut } from "../../../commands/bulk/put.ts";
 import { Bar } from "../../../commands/framework/bar.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
@@ -122,7 +123,7 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
   const cluster = new MemoryCluster();
   cluster.store = () => cluster;
   const value = new Uint8Array(VALUE_BYTES_MAX);
-  const puts = new BulkPut(cluster, new Bar({} as Io, 0));
+  const puts = new BulkPut(cluster, await destinationOf(cluster, cluster.limits), new Bar({} as Io, 0));
   await puts.run(
     ReadableStream.from([Array.from({ length: 100 }, (_, i) => ({ key: Uint8Array.of(i), value }))]),
   );

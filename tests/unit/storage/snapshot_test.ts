@@ -294,7 +294,7 @@ Deno.test("salvage: commits the tail of an intact replica, and starts the lineag
   const salvaged = engine.rescue.salvage(SLOT, 7);
   const late = assertThrows(() => put(engine, SLOT, "c", "late"), KvError);
   assertEquals(late.code, "unavailable");
-  assertEquals(await salvaged, { kept: 1, lost: [] });
+  assertEquals(await salvaged, { kept: 1, lost: [], damaged: [] });
   const base = 7 * 10 ** 9;
   for (const isRestarted of [false, true]) {
     if (isRestarted) engine = await openOn(disk.kill());
@@ -329,7 +329,7 @@ Deno.test("salvage: a kept entry that becomes corrupt before the checkpoint is d
   const engine = await openOn(disk);
   await written(engine, () => put(engine, SLOT, "a", "1".repeat(5000)));
   await engine.checkpoint();
-  assertEquals(await engine.rescue.salvage(SLOT, 7), { kept: 1, lost: [] });
+  assertEquals(await engine.rescue.salvage(SLOT, 7), { kept: 1, lost: [], damaged: [] });
   const path = disk.paths().find((each) => each.includes("/files/"))!;
   for (const offset of [5, 20, 3000]) {
     let crashed = disk.copy().kill();
@@ -347,7 +347,7 @@ Deno.test("salvage: a kept entry that becomes corrupt before the checkpoint is d
 
 Deno.test("salvage: a slot without data starts empty", async () => {
   const engine = await openOn(newRescueDisk());
-  assertEquals(await engine.rescue.salvage(SLOT, 2), { kept: 0, lost: [] });
+  assertEquals(await engine.rescue.salvage(SLOT, 2), { kept: 0, lost: [], damaged: [] });
   assertEquals([engine.slot(SLOT).committedLsn, engine.slot(SLOT).lastEpoch], [2 * 10 ** 9, 2]);
   await engine.close();
 });

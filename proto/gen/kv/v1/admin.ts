@@ -60,6 +60,16 @@ export interface SalvageReport {
   lost: Uint8Array[];
   /** Why the replica was unusable, with file and offset. Empty if it was usable. */
   unusable: string;
+  details?: SalvageDetails | undefined;
+}
+
+export interface SalvageDetails {
+  /** For each of `lost`: its database, or 21 for a row of the function libraries. */
+  lostDbs: number[];
+  /** Collections that lack pages, and count as kept. `damaged` has the first thousand, and `damaged_dbs` their databases. */
+  keysDamaged: number;
+  damaged: Uint8Array[];
+  damagedDbs: number[];
 }
 
 export interface ForceOwnerRequest {
@@ -394,7 +404,7 @@ export const CopyState = {
 };
 
 function createBaseSalvageReport(): SalvageReport {
-  return { lineage: 0, lastEpoch: 0, lastLsn: 0, keysKept: 0, keysLost: 0, lost: [], unusable: "" };
+  return { lineage: 0, lastEpoch: 0, lastLsn: 0, keysKept: 0, keysLost: 0, lost: [], unusable: "", details: undefined };
 }
 
 export const SalvageReport = {
@@ -419,6 +429,9 @@ export const SalvageReport = {
     }
     if (message.unusable !== "") {
       writer.uint32(58).string(message.unusable);
+    }
+    if (message.details !== undefined) {
+      SalvageDetails.encode(message.details, writer.uint32(66).fork()).ldelim();
     }
     return writer;
   },
@@ -480,6 +493,108 @@ export const SalvageReport = {
 
           message.unusable = reader.string();
           continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.details = SalvageDetails.decode(reader, reader.uint32(), message.details);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseSalvageDetails(): SalvageDetails {
+  return { lostDbs: [], keysDamaged: 0, damaged: [], damagedDbs: [] };
+}
+
+export const SalvageDetails = {
+  encode(message: SalvageDetails, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    writer.uint32(10).fork();
+    for (const v of message.lostDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.keysDamaged !== 0) {
+      writer.uint32(16).uint64(message.keysDamaged);
+    }
+    for (const v of message.damaged) {
+      writer.uint32(26).bytes(v!);
+    }
+    writer.uint32(34).fork();
+    for (const v of message.damagedDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: SalvageDetails): SalvageDetails {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSalvageDetails();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.lostDbs.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 10) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.lostDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.keysDamaged = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.damaged.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag === 32) {
+            reader.countElement();
+            message.damagedDbs.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 34) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.damagedDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
       }
       reader.skip(tag);
     }

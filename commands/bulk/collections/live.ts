@@ -1,0 +1,52 @@
+/** Reads the collections of a running server, which clients may change, delete or let expire meanwhile. */
+
+import type { Part } from "./parts.ts";
+import { ChangedError, readCollection, type Reading } from "./read.ts";
+
+/** The replies of PTTL. 0 is a key's last millisecond. */
+export const NO_TTL = -1, GONE = -2;
+
+export interface LivePart {
+  readonly part: Part;
+  /** Only with the last part. 0: the key has gone. */
+  readonly ttlMs: number | undefined;
+}
+
+/** Yields nothing if the key has gone before its first part. Throws `ChangedError` if its type or its groups change. */
+export async function* readLive(reading: Reading): AsyncGenerator<LivePart> {
+  const { call, key } = reading;
+  let hasBegun = false;
+  try {
+    for await (const part of readCollection(reading)) {
+      const ttlMs = part.isLast ? await call("PTTL", key) as number : NO_TTL;
+      if (!hasBegun && (ttlMs === GONE || ttlMs === 0)) return;
+      hasBegun = true;
+      yield { part, ttlMs: ttlMs === NO_TTL ? undefined : Math.max(0, ttlMs) };
+    }
+  } catch (error) {
+    const { kind, message } = error as { kind?: string; message: string };
+    const hasGone = kind === "ERR" && /no such key/.test(message);
+    if (hasGone && !hasBegun) return;
+    throw hasGone || kind === "WRONGTYPE" || kind === "NOGROUP" ? new ChangedError() : error;
+  }
+}
+
+/**
+ * Yields all that the sources yield, one source after the other, in groups. They begin at once, so that many small
+ * collections share their round trips.
+ */
+export async function* inTurn<T extends { readonly part?: Part | undefined }>(
+  sources: readonly AsyncGenerator<T>[],
+): AsyncGenerator<T[]> {
+  const firsts = await Promise.all(sources.map((source) => source.next()));
+  let group: T[] = [];
+  for (const [i, first] of firsts.entries()) {
+    if (first.done) continue;
+    group.push(first.value);
+    if (first.value.part?.isLast ?? true) continue;
+    yield group;
+    group = [];
+    for await (const next of sources[i]!) yield [next];
+  }
+  yield group;
+}

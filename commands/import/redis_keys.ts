@@ -1,0 +1,153 @@
+/** Reads the values of some keys of one Redis database, whatever their types. */
+
+import { type RedisConnection, RedisError } from "./redis_connection.ts";
+import type { SourceKey } from "./source.ts";
+import { GONE, inTurn, NO_TTL, readLive } from "../bulk/collections/live.ts";
+import {
+  type CollectionType,
+  isCollectionType,
+  ITEM_WORDS_MAX,
+  type Part,
+} from "../bulk/collections/parts.ts";
+import { ChangedError } from "../bulk/collections/read.ts";
+import { NO_VALUE } from "../bulk/entry.ts";
+import { inBatches } from "../bulk/put.ts";
+import type { Call, Value } from "../bulk/redis_calls.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+import { excerpt } from "../../core/platform/text.ts";
+
+/** How often a key is read that keeps gaining and losing its TTL. */
+const READ_ATTEMPTS = 10;
+/** Of a larger collection, the first page is short: its elements may be huge. */
+const LARGE_BYTES = 32 << 20, LARGE_FIRST_ITEMS = 16;
+/** What a collection counts as if MEMORY USAGE is refused. */
+const ASSUMED_BYTES = 128 << 10;
+
+/** One database of one server. */
+export interface Keyspace {
+  readonly redis: RedisConnection;
+  /** The database in kv that its keys go to. */
+  readonly space: number;
+}
+
+interface Described extends SourceKey {
+  readonly key: Buffer;
+  /** Only for a collection. `valueBytes` is then an estimate of its whole size. */
+  readonly type?: CollectionType;
+}
+
+/** A string comes with its value if it `fits`. A collection is always read: only that shows its largest element. */
+export async function* readKeys(
+  keyspace: Keyspace,
+  keys: readonly Buffer[],
+  fits: (key: SourceKey) => boolean,
+): AsyncGenerator<SourceKey[]> {
+  const described = await Promise.all(keys.map((key) => describe(keyspace, key)));
+  const isRead = (found: Described) => found.type !== undefined || fits(found);
+  async function* read(found: Described): AsyncGenerator<SourceKey> {
+    if (found.type !== undefined) return yield* partsOf(keyspace, found, found.type);
+    const whole = fits(found) ? await withValue(keyspace, found) : found;
+    if (whole !== undefined) yield whole;
+  }
+  const present = described.filter((found) => found !== undefined);
+  for (const batch of inBatches(present, (found) => isRead(found) ? found.valueBytes : 0)) {
+    yield* inTurn(batch.map(read));
+  }
+}
+
+/** Undefined if the key has gone since the scan. */
+async function describe(keyspace: Keyspace, key: Buffer): Promise<Described | undefined> {
+  const { redis, space } = keyspace;
+  try {
+    const type = String(await redis.send("TYPE", key));
+    if (type === "none") return undefined;
+    if (isCollectionType(type)) {
+      const valueBytes = await redis.optional<number | null>("MEMORY", "USAGE", key) ?? ASSUMED_BYTES;
+      return { space, key, type, valueBytes };
+    }
+    if (type !== "string") {
+      return { space, key, valueBytes: 0, obstacle: `kv does not have its type, ${excerpt(type)}` };
+    }
+    const [valueBytes, ttlMs] = await Promise.all([
+      redis.send<number>("STRLEN", key),
+      redis.send<number>("PTTL", key),
+    ]);
+    if (ttlMs === GONE || ttlMs === 0) return undefined;
+    return { space, key, valueBytes, ttlMs: ttlMs === NO_TTL ? undefined : ttlMs };
+  } catch (error) {
+    return unreadable(keyspace, key, error);
+  }
+}
+
+/**
+ * The key with its value; undefined if it has gone. The user may not be allowed MULTI, so the TTL is read before and after
+ * the value: otherwise a value could be stored without the TTL that it had.
+ */
+async function withValue(keyspace: Keyspace, found: Described): Promise<SourceKey | undefined> {
+  const [{ redis }, { key }] = [keyspace, found];
+  try {
+    for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
+      const [before, value, after] = await Promise.all([
+        redis.send<number>("PTTL", key),
+        redis.send<Buffer | null>("GET", key),
+        redis.send<number>("PTTL", key),
+      ]);
+      if (value === null || after === GONE || after === 0) return undefined;
+      if ((before === NO_TTL) !== (after === NO_TTL)) continue;
+      return { ...found, value, valueBytes: value.length, ttlMs: after === NO_TTL ? undefined : after };
+    }
+    return { ...found, obstacle: "its TTL changed at every attempt to read it" };
+  } catch (error) {
+    return unreadable(keyspace, key, error);
+  }
+}
+
+async function* partsOf(
+  keyspace: Keyspace,
+  found: Described,
+  type: CollectionType,
+): AsyncGenerator<SourceKey> {
+  const [{ redis, space }, { key }] = [keyspace, found];
+  const call: Call = async (command, ...words) =>
+    binary(await redis.send(command, ...words.map((word) => Buffer.from(word, "latin1"))));
+  const firstPageItems = found.valueBytes > LARGE_BYTES ? LARGE_FIRST_ITEMS : undefined;
+  const reading = { call, key: readBinary(key), type, nowMs: () => systemClock.wallMs(), firstPageItems };
+  try {
+    for await (const { part, ttlMs } of readLive(reading)) {
+      if (ttlMs === 0) return;
+      yield { space, key, value: NO_VALUE, valueBytes: 0, part, ttlMs, obstacle: obstacleIn(part) };
+    }
+  } catch (error) {
+    yield unreadable(keyspace, key, error);
+  }
+}
+
+function obstacleIn({ items }: Part): string | undefined {
+  if (items.every(({ words }) => words.length <= ITEM_WORDS_MAX)) return undefined;
+  return `an entry has over ${ITEM_WORDS_MAX / 2} fields`;
+}
+
+function binary(reply: unknown): Value {
+  return reply instanceof Uint8Array
+    ? readBinary(reply)
+    : Array.isArray(reply)
+    ? reply.map(binary)
+    : reply as Value;
+}
+
+/** Turns an error that concerns one key into its obstacle, and throws any other. */
+function unreadable({ redis, space }: Keyspace, key: Buffer, error: unknown): Described {
+  const because = (obstacle: string) => ({ space, key, valueBytes: 0, obstacle });
+  if (error instanceof ChangedError) return because(error.message);
+  if (!(error instanceof RedisError)) throw error;
+  if (error.kind === "NOPERM" && /access/.test(error.message)) {
+    return because("the Redis user may not read it");
+  }
+  if (error.kind === "MOVED" || error.kind === "ASK") {
+    throw new KvError("unavailable", `the Redis Cluster has moved slots away from ${redis.address}`);
+  }
+  if (error.kind === "WRONGTYPE") return because("its type has changed while it was read");
+  throw error;
+}

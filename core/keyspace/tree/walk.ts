@@ -1,0 +1,30 @@
+/** Visits all pages of one collection, to find out whether it is whole. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import { decodeHead } from "./collection.ts";
+import { DamagedCollection, Page } from "./page.ts";
+import { pageName } from "./pages.ts";
+
+/**
+ * Yields the size of each page, so that the caller can pause.
+ *
+ * @param root the value of the key's row
+ * @throws DamagedCollection if a page is missing, or does not fit its parent
+ */
+export function* walkPages(
+  root: Uint8Array,
+  read: (name: string) => Uint8Array | undefined,
+): Generator<number> {
+  const { id, roots } = decodeHead(root);
+  const stack = roots.flatMap((page) => page.children());
+  for (let child = stack.pop(); child !== undefined; child = stack.pop()) {
+    const bytes = read(pageName(id, child.number));
+    if (bytes === undefined) throw new DamagedCollection(`page ${child.number} is missing`);
+    const page = new Page(readBinary(bytes), child.height);
+    if (page.count !== child.count) {
+      throw new DamagedCollection(`page ${child.number} does not fit its parent`);
+    }
+    stack.push(...page.children());
+    yield bytes.length;
+  }
+}
