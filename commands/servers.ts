@@ -106,7 +106,7 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   const redis = await redisPortOf(context);
   const options = await serverOptions(context, role);
   const { world } = options;
-  const node = new DataNode({ ...options, directory, role });
+  const node = new DataNode({ ...options, directory, role, redisAddress: () => redis?.address });
   const io = ignoringOutputErrors(context.io);
   announceNode(node, io);
   return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
@@ -264,6 +264,9 @@ export async function openMonitor(
   return monitor;
 }
 
+/** What a server with --end-with-stdin says when it stops. */
+export const INPUT_ENDED = "stopping: standard input has ended";
+
 /** Resolves when the parent process has exited, or has closed the pipe to stop this one. */
 async function endOfInput(io: Io): Promise<"end of input"> {
   try {
@@ -271,7 +274,7 @@ async function endOfInput(io: Io): Promise<"end of input"> {
   } catch {
     // A read error counts as the end of the input.
   }
-  io.err("stopping: standard input has ended");
+  io.err(INPUT_ENDED);
   return "end of input";
 }
 

@@ -1,4 +1,4 @@
-/** `kv status`: a verdict on the cluster, and a line for each server. */
+/** `kv status`: a verdict on the cluster, and a row or a line for each server. */
 
 import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framework/command.ts";
 import { duration, type Io, jsonLine, painted, size } from "./framework/io.ts";
@@ -11,6 +11,8 @@ import { UnreachableError } from "../core/platform/errors.ts";
 import { jsonField } from "../core/platform/text.ts";
 import type { FollowerStatus, SlotStatus, TransferStatus } from "../proto/gen/kv/v1/kv.ts";
 
+const TABLE_WIDTH_MAX = 100;
+
 export const statusCommand: Command = {
   summary: "show the health of the cluster and its servers",
   usage: "status [flags]",
@@ -18,28 +20,35 @@ export const statusCommand: Command = {
   healthy      all keys can be read and written, and every replica is in sync
   degraded     all keys can be read and written, but something needs repair
   unavailable  some keys cannot be read or written; the exit code is 3
-At a terminal, a table of the servers follows. With --verbose or into a pipe, each server gets a
-detailed line, and each data node a line for each follower, with its lag.
+A table with a row for each server follows:
+  SLOTS        the slots that it serves, of those that it owns
+  KEYS, SIZE   in those slots: keys of all types and databases, and their bytes
+  REPLICAS     the replicas of those slots that are in sync, its own included
+  FOLLOWS      the slots of other nodes of which it has a replica in sync
+The table has at most 100 columns, and leaves out what does not fit. With --verbose each server gets a
+detailed line instead, and each data node a line for each follower, with its lag.
 
 With --output json it prints {"verdict": {"state", "problems": [{"state", "what", "todo",
 "slots"}]}, "forced"}, and then a document for each server. "forced" lists the latest times that an
 operator forced an owner on slots; it is absent if that never happened.`,
-  examples: ["kv status", "kv status --output json --addr :9666,:9667"],
+  examples: ["kv status", "kv status --verbose", "kv status --output json --addr :9666,:9667"],
   isShortLived: true,
   flags: [
     ...clientFlags,
     outputFlag,
-    flag("verbose", "at a terminal, print all details instead of the table"),
+    flag("verbose", "print all details instead of the table"),
   ],
   async run({ io, flags, connect }) {
     const { ring, servers } = await (await connect()).status();
     const health = healthOf(ring, servers);
     if (flags.required("output") === "json") {
       io.out(statusDocuments({ ring, servers }).map(jsonLine).join(""));
-    } else if (io.columns !== undefined && !flags.boolean("verbose")) {
-      io.out(healthText(io, health) + serverTable(servers));
+    } else if (flags.boolean("verbose")) {
+      io.out(healthText(io, health, io.columns) + fitting(servers.map(serverText).join(""), io.columns));
     } else {
-      io.out(healthText(io, health) + servers.map((server) => fitting(io, serverText(server))).join(""));
+      // A terminal of unknown size reports 0 columns. In a pipe, each problem stays on one line.
+      const width = Math.min(io.columns || Infinity, TABLE_WIDTH_MAX);
+      io.out(healthText(io, health, io.columns && width) + serverTable(servers, width));
     }
     return health.state === "unavailable" ? ExitCode.unavailable : ExitCode.done;
   },
@@ -78,10 +87,11 @@ function serverText(server: ServerStatus): string {
 function slotsText(slots: readonly SlotStatus[]): string[] {
   const sum = (of: (slot: SlotStatus) => number) => slots.reduce((total, slot) => total + of(slot), 0);
   const reasons = new Set(slots.filter((slot) => !slot.serving).map((slot) => slot.reason));
+  const others = sum(({ otherKeys = 0 }) => otherKeys);
   const why = reasons.size === 0 ? "" : ` (${[...reasons].join("; ")})`;
   return [
     `${sum(({ serving }) => serving ? 1 : 0)} of ${slots.length} slots served${why}`,
-    countOf(sum(({ keys }) => keys), "key"),
+    countOf(sum(({ keys }) => keys), "key") + (others === 0 ? "" : ` (${others} in databases 1 to 15)`),
     size(sum(({ bytes }) => bytes)),
     `LSN sum ${sum(({ lastLsn }) => lastLsn)}`,
   ];
@@ -109,14 +119,14 @@ function transferText({ slots, bytesSent, bytesLeft, bytesPerSecond }: TransferS
 
 const COLORS = { healthy: "green", degraded: "yellow", unavailable: "red" } as const;
 
-function healthText(io: Io, { state, problems }: Health): string {
-  const lines = problems.map(({ what, todo }) => fitting(io, `  ${what}\n    to do: ${todo}\n`));
+function healthText(io: Io, { state, problems }: Health, columns: number | undefined): string {
+  const lines = problems.map(({ what, todo }) => fitting(`  ${what}\n    to do: ${todo}\n`, columns));
   return `verdict: ${painted(io, COLORS[state], state)}\n${lines.join("")}`;
 }
 
-/** On a terminal, wraps long lines with a hanging indent. */
-function fitting({ columns }: Io, text: string): string {
-  if (columns === undefined) return text;
+/** Wraps long lines with a hanging indent, if there is a width. */
+function fitting(text: string, columns: number | undefined): string {
+  if (!columns) return text;
   return text.replaceAll(/^( *)(.+)$/gm, (_, indent: string, line: string) => {
     const [first, ...rest] = wrap(line, Math.max(MIN_WIDTH, columns - indent.length - 4), "");
     return [indent + first, ...rest.map((more) => `${indent}    ${more}`)].join("\n");

@@ -32,12 +32,14 @@ export const upCommand: Command = {
   commands on stdin  runs them as kv shell does, and stops at the end of the input
   otherwise          runs until SIGINT, SIGTERM or SIGHUP
 It starts every data node and standby in the directory, even if the flags ask for fewer. It also opens
-a port for Redis clients, and prints the line for redis-cli.
+a port for Redis clients, and prints the line for redis-cli. The servers log only warnings and errors,
+unless --log-level says otherwise.
 
 All servers run in this process. With --zookeeper each has its own process, and ZooKeeper
-coordinates them, as on several machines. If no ZooKeeper is running, kv starts one in
-DIR/zookeeper; that needs Java and ZooKeeper. If kv up is killed, that ZooKeeper keeps running:
-scripts/zk stop --dir DIR/zookeeper stops it.`,
+coordinates them, as on several machines. kv up prints their process IDs: kill one, and watch the
+failover in kv status. It then prints the command that starts that server again.
+If no ZooKeeper is running, kv starts one in DIR/zookeeper; that needs Java and ZooKeeper. If kv up
+is killed, that ZooKeeper keeps running: scripts/zk stop --dir DIR/zookeeper stops it.`,
   examples: ["kv up", "kv up --data 3 --dir /var/tmp/kv --addr :7000 --auto-port", "kv up --zookeeper"],
   flags: [
     cfgFlag,

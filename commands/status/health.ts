@@ -212,10 +212,10 @@ function silentNodes(view: ClusterView): Problem[] {
   return membersOf(ring).filter(({ ref }) => !view.isAlive(ref)).map(({ ref }) => {
     const name = nameOf(ring, ref);
     if (!view.answers(ref)) {
-      return degraded(
-        `${name} does not answer`,
-        "start it again on its data directory, or a new standby in its place",
-      );
+      const todo = "start it again on its data directory, or a new standby in its place";
+      const isStandby = ring.standbys.some((each) => sameRef(each.ref, ref));
+      const note = isStandby ? ". A data node that has failed and been replaced counts as a standby" : "";
+      return degraded(`${name} does not answer`, todo + note);
     }
     return degraded(`${name} has restarted, and is not in the ring yet`, "wait a few seconds");
   });

@@ -1,18 +1,36 @@
-/** The servers of a cluster as a table, for `kv status` at a terminal. */
+/** The servers of a cluster as a table, for `kv status`. */
 
+import { columnsText } from "../framework/columns.ts";
 import { duration, size } from "../framework/io.ts";
 import type { ServerStatus } from "../../core/client/api.ts";
 import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
-const HEADINGS = ["ROLE", "ADDRESS", "STATE", "SLOTS", "KEYS", "SIZE", "REPLICAS", "UP", "VERSION"];
+const HEADINGS = [
+  "ROLE",
+  "ADDRESS",
+  "STATE",
+  "SLOTS",
+  "KEYS",
+  "SIZE",
+  "REPLICAS",
+  "FOLLOWS",
+  "UP",
+  "VERSION",
+] as const;
+type Heading = typeof HEADINGS[number];
+type Cells = Partial<Record<Heading, string>>;
 
-/** One line for each server, below the headings. REPLICAS are those in sync, of the slots that the server owns. */
-export function serverTable(servers: readonly ServerStatus[]): string {
-  const rows = [HEADINGS, ...servers.map(cellsOf)];
-  const widths = HEADINGS.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  return rows.map((row) => row.map((cell, i) => cell.padEnd(widths[i]!)).join("  ").trimEnd() + "\n").join(
-    "",
-  );
+/** These columns are left out, in this order, until the table fits. */
+const DISPENSABLE: readonly Heading[] = ["FOLLOWS", "VERSION", "UP", "SIZE", "REPLICAS", "SLOTS", "KEYS"];
+
+/** One line for each server, below the headings. An address is never cut, so only a very long one exceeds the width. */
+export function serverTable(servers: readonly ServerStatus[], width: number): string {
+  const rows = servers.map(cellsOf);
+  for (let dropped = 0;; dropped++) {
+    const shown = HEADINGS.filter((heading) => !DISPENSABLE.slice(0, dropped).includes(heading));
+    const text = columnsText([shown, ...rows.map((cells) => shown.map((heading) => cells[heading] ?? "-"))]);
+    if (dropped === DISPENSABLE.length || text.split("\n").every((line) => line.length <= width)) return text;
+  }
 }
 
 /** The role that the ring gives a server, for one that cannot report its own. */
@@ -25,29 +43,34 @@ export function masterState({ active, halted }: StatusReply): string {
   return active ? "active" : halted !== "" ? "halted" : "waiting";
 }
 
-function cellsOf(server: ServerStatus): string[] {
-  const { address, node, reply, sync } = server;
-  if (reply === undefined) return [roleInRing(server), address, "no answer"];
-  const { role, slots, uptimeMs, version } = reply;
+function cellsOf(server: ServerStatus): Cells {
+  const { address, reply, sync } = server;
+  if (reply === undefined) return { ROLE: roleInRing(server), ADDRESS: address, STATE: "no answer" };
+  return {
+    ROLE: reply.role,
+    ADDRESS: address,
+    STATE: reply.role === "master" ? masterState(reply) : nodeState(server, reply),
+    ...reply.slots.length > 0 && ownedCells(server, reply.slots),
+    ...sync && { FOLLOWS: String(sync.followed) },
+    UP: duration(reply.uptimeMs),
+    VERSION: reply.version,
+  };
+}
+
+function nodeState({ node, standby }: ServerStatus, { slots, refusesWrites }: StatusReply): string {
+  if (refusesWrites !== "") return "read-only";
+  if (slots.some(({ damaged }) => damaged)) return "damaged";
+  if (node === undefined) return standby ? "ready" : "joining";
+  return node.leaving ? "leaving" : slots.some(({ serving }) => serving) ? "serving" : "waiting";
+}
+
+function ownedCells({ sync }: ServerStatus, slots: readonly SlotStatus[]): Cells {
   const sum = (of: (slot: SlotStatus) => number) => slots.reduce((total, slot) => total + of(slot), 0);
-  const { copiesLeast = 0, copiesMost = 0, followed = 0 } = sync ?? {};
-  const nodeState = node === undefined
-    ? `follows ${followed}`
-    : node.leaving
-    ? "leaving"
-    : `label ${node.label}`;
-  const owned = slots.length === 0 ? ["-", "-", "-", "-"] : [
-    `${sum(({ serving }) => Number(serving))}/${slots.length}`,
-    String(sum(({ keys }) => keys)),
-    size(sum(({ bytes }) => bytes)),
-    copiesLeast === copiesMost ? String(copiesMost) : `${copiesLeast}-${copiesMost}`,
-  ];
-  return [
-    role,
-    address,
-    role === "master" ? masterState(reply) : nodeState,
-    ...owned,
-    duration(uptimeMs),
-    version,
-  ];
+  const { copiesLeast = 0, copiesMost = 0 } = sync ?? {};
+  return {
+    SLOTS: `${sum(({ serving }) => Number(serving))}/${slots.length}`,
+    KEYS: String(sum(({ keys }) => keys)),
+    SIZE: size(sum(({ bytes }) => bytes)),
+    REPLICAS: copiesLeast === copiesMost ? String(copiesMost) : `${copiesLeast}-${copiesMost}`,
+  };
 }

@@ -73,7 +73,12 @@ export function planOf(
   hasShell: boolean = io.stdinIsTerminal,
 ): Plan {
   const directory = directoryOf(flags);
-  const config = flags.boolean("tls") ? { ...given, tls: `${directory}/certs/node` } : given;
+  const isDefaultLevel = typed["log-level"] === undefined && given.logLevel === "info";
+  const config: Config = {
+    ...given,
+    ...flags.boolean("tls") && { tls: `${directory}/certs/node` },
+    ...isDefaultLevel && { logLevel: "warn" },
+  };
   const nodes = [
     ...nodesOf("data", "data", Number(flags.required("data")), directory, io),
     ...nodesOf("standby", "sb", Number(flags.required("standbys")), directory, io),
@@ -90,15 +95,11 @@ export function planOf(
     fresh: nodes.filter(({ isNew }) => isNew),
     directory,
     makesCertificates: flags.boolean("tls"),
-    ...(hasShell ? quiet(io, config, typed) : { io, config }),
+    config,
+    // The servers' "ready" lines are for programs, and would interleave with the shell's output.
+    io: hasShell ? { ...io, out: () => {} } : io,
     typed,
   };
-}
-
-/** Suppresses routine server output, which would interleave with the shell's. */
-function quiet(io: Io, config: Config, typed: Context["typed"]): Pick<Plan, "io" | "config"> {
-  const isDefaultLevel = typed["log-level"] === undefined && config.logLevel === "info";
-  return { io: { ...io, out: () => {} }, config: isDefaultLevel ? { ...config, logLevel: "warn" } : config };
 }
 
 /**
@@ -264,7 +265,7 @@ export function howToReach(masters: readonly Address[], tls: string): string {
 }
 
 /** The path of this program, relative to the working directory if it is below it. */
-function ownName(): string {
+export function ownName(): string {
   const self = environment("KV_SELF");
   if (self === undefined) return "kv";
   const here = `${Deno.cwd()}/`;
@@ -273,5 +274,5 @@ function ownName(): string {
 
 /** Quotes the text for sh, if it needs that. */
 export function shellWord(text: string): string {
-  return /^[\w.,:/@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
+  return /^[\w.,:/@%+=-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

@@ -1,9 +1,11 @@
 /** `kv up --zookeeper`: a process for each server, coordinated by ZooKeeper, which is started if it does not run. */
 
+import { columnsText } from "../framework/columns.ts";
+import { resolve } from "node:path";
 import { type Io, quietly } from "../framework/io.ts";
 import type { ChildServer } from "../monitor/sources.ts";
-import { PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
-import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
+import { INPUT_ENDED, PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
+import { checkDirectories, ownName, type Plan, shellWord, type Started, startNodes } from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -29,18 +31,19 @@ export async function startProcesses(plan: Plan, started: Started): Promise<Addr
   }
   const masterChildren = [...children];
   await startNodes(plan, async ({ name, role, directory }) => {
-    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", directory], started);
+    const node = spawn(plan, name, [role, "--addr", "127.0.0.1:", "--data", resolve(directory)], started);
     children.push(node);
     await node.line("ready ");
   });
   // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
   started.add(async () => void await Promise.all(masterChildren.map((master) => master.stop())));
+  plan.io.err(processTable(children));
   void reportExits(plan, children, started);
   return masters;
 }
 
 function spawn(plan: Plan, name: string, args: readonly string[], started: Started): Child {
-  const child = new Child(name, [...args, "--http=127.0.0.1:", ...sameSettings(plan, args[0]!)], plan.io);
+  const child = new Child(name, [...args, ...sameSettings(plan, args[0]!)], plan.io);
   started.add(() => child.stop());
   child.monitored().then((server) => started.servers.push(server), () => {});
   return child;
@@ -49,17 +52,29 @@ function spawn(plan: Plan, name: string, args: readonly string[], started: Start
 /** The flags of `kv up` that apply to a server of this role. */
 function sameSettings({ typed, config }: Plan, role: string): string[] {
   const flags = ["cfg", ...settingFlags(role)];
-  const same = flags.filter((flag) => flag !== "tls" && typed[flag] !== undefined).map((flag) =>
-    `--${flag}=${typed[flag]}`
-  );
-  return [...same, `--tls=${config.tls}`, ...typed["insecure"] === true ? ["--insecure"] : []];
+  const values: Plan["typed"] = { ...typed, "tls": config.tls, "log-level": config.logLevel };
+  const same = flags.filter((flag) => values[flag] !== undefined).map((flag) => `--${flag}=${values[flag]}`);
+  return [...same, ...typed["insecure"] === true ? ["--insecure"] : []];
+}
+
+function processTable(children: readonly Child[]): string {
+  const order = ({ args: [role = ""] }: Child) => ["master", "data", "standby"].indexOf(role);
+  const rows = children.toSorted((a, b) => order(a) - order(b)).map((child) => [
+    child.name,
+    child.address,
+    String(child.pid),
+  ]);
+  return columnsText([["SERVER", "ADDRESS", "PID"], ...rows]) +
+    `To watch a failover: kill -9 ${children.find(({ args }) => args[0] === "data")?.pid}`;
 }
 
 /** Reports each child that exits on its own. The cluster fails only when all have exited. */
 async function reportExits({ io }: Plan, children: readonly Child[], started: Started): Promise<void> {
   await Promise.all(children.map(async (child) => {
     const code = await child.ended;
-    if (!started.stopping) io.err(`${child.name} exited with code ${code}`);
+    if (started.stopping) return;
+    const command = [ownName(), ...child.args].map(shellWord).join(" ");
+    io.err(`${child.name} exited with code ${code}. To start it again, in another terminal: ${command}`);
   }));
   started.fail(new Error("all processes of the cluster have exited"));
 }
@@ -76,11 +91,11 @@ class Child {
   #running = true;
 
   /** Starts `kv ARGS`. `name` is such as `data1`. */
-  constructor(readonly name: string, args: readonly string[], private readonly io: Io) {
+  constructor(readonly name: string, readonly args: readonly string[], private readonly io: Io) {
     const [program, ...before] = ownCommand();
     this.#process = new Deno.Command(program, {
       // However `kv up` exits, this pipe closes, and the child then stops.
-      args: [...before, ...args, "--end-with-stdin"],
+      args: [...before, ...args, "--http=127.0.0.1:", "--end-with-stdin"],
       stdin: "piped",
       stdout: "piped",
       stderr: "piped",
@@ -90,7 +105,7 @@ class Child {
     const printed = forEachLine(this.#process.stdout, (line) => this.#onLine(line));
     const logged = forEachLine(this.#process.stderr, (line) => {
       if (line.startsWith(PAGE_LINE)) this.#url.resolve(line.slice(PAGE_LINE.length));
-      else io.err(`[${name}] ${line}`);
+      else if (this.#stopping === undefined || line !== INPUT_ENDED) io.err(`[${name}] ${line}`);
     });
     this.ended = Promise.all([this.#process.status, printed, logged]).then(([{ code }]) => {
       this.#running = false;
@@ -98,6 +113,15 @@ class Child {
       return code;
     });
     addEventListener("unload", this.#kill);
+  }
+
+  get pid(): number {
+    return this.#process.pid;
+  }
+
+  /** Empty until the server has printed its first line, which ends in its address. */
+  get address(): Address {
+    return this.#lines[0]?.split(" ").at(-1) ?? "";
   }
 
   /** The first line that begins with `start`. Rejects if the process exits first. */
@@ -115,8 +139,8 @@ class Child {
 
   /** The server's HTTP port, from which that of `kv up` gets the metrics. Resolves when the server has its address. */
   async monitored(): Promise<ChildServer> {
-    const [firstLine, url] = await Promise.all([this.line(""), this.#url.promise]);
-    return { address: firstLine.split(" ").at(-1)!, url };
+    const [, url] = await Promise.all([this.line(""), this.#url.promise]);
+    return { address: this.address, url };
   }
 
   /** Stops the server. A node stays a member of the cluster. */

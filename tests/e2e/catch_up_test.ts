@@ -61,7 +61,7 @@ Deno.test("a standby reports its catch-up, resumes it, and fetches only what it 
       return (transfer?.bytesSent ?? 0) > 2 << 20 ? transfer : undefined;
     });
     assert(transfer.slots > 0 && transfer.bytesLeft > 0 && transfer.bytesPerSecond > 0);
-    const { out } = await runKv(["status", "--addr", cluster.masterAddresses.join()]);
+    const { out } = await runKv(["status", "--verbose", "--addr", cluster.masterAddresses.join()]);
     assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
     await inSync(observer, cluster.nodes);
     whole = await bytesFetched(standby);

@@ -117,18 +117,19 @@ Deno.test("commands on a cluster", async (t) => {
   await t.step("status names every server", async () => {
     const { code, out } = await kv(["status"]);
     assertEquals(code, 0);
-    assertMatch(out, /^master .* active,/m);
-    assertEquals(out.match(/^data .* label (0|68),/gm)?.length, 2, out);
+    assertMatch(out, /^verdict: \w+\n[^]*^master +\S+ +active /m);
+    assertEquals(out.match(/^data .* serving +(68\/68|69\/69) /gm)?.length, 2, out);
+    assertMatch((await kv(["status", "--verbose"])).out, /^data \S+ label 68, 68 of 68 slots served/m);
 
-    const node = /^data (\S+) /m.exec(out)![1]!;
-    const aliases = [/^master (\S+) /m.exec(out)![1]!, node].join(" ").replaceAll(
+    const node = /^data +(\S+) /m.exec(out)![1]!;
+    const aliases = [/^master +(\S+) /m.exec(out)![1]!, node].join(" ").replaceAll(
       "127.0.0.1",
       "http://localhost",
     );
-    const servers = (text: string) => text.match(/^(master|data|standby) \S+/gm)?.sort();
+    const servers = (text: string) => text.match(/^(master|data|standby) +\S+/gm)?.sort();
     assertEquals(servers((await runKv(["status", "--addr", aliases])).out), servers(out), "each server once");
     const told = await runKv(["status", "--addr", node]);
-    const masters = (text: string) => text.match(/^master \S+ (active|waiting)/gm)?.sort();
+    const masters = (text: string) => text.match(/^master +\S+ +(active|waiting)/gm)?.sort();
     assertEquals(masters(told.out), masters(out), "a data node tells the masters");
   });
   await t.step(
@@ -139,7 +140,7 @@ Deno.test("commands on a cluster", async (t) => {
       const { code, out } = await runKv(["status", "--addr", `${first},${addr}`, "--timeout-ms", "2000"]);
       assertEquals(code, 0, out);
       assertMatch(out, new RegExp(`^verdict: degraded\\n.* not ${first}, which hangs$`, "m"));
-      assertEquals(out.match(/^data .* label (0|68),/gm)?.length, 2, out);
+      assertEquals(out.match(/^data .* serving /gm)?.length, 2, out);
     },
   );
 });

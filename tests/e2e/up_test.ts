@@ -1,6 +1,6 @@
 /** `kv up`: a cluster by one command, and again on the same directory. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
@@ -21,6 +21,7 @@ Deno.test("kv up: says that it is ready after everything else", async () => {
   await up.line(/^kv is ready/);
   const ready = up.out.split("\n").filter((line) => /^(ready data|ready master|kv is ready)/.test(line));
   assertEquals(ready.map((line) => line.split(" ")[1]), ["master", "data", "data", "data", "is"], up.out);
+  assertNotMatch(up.out, /Z info /, "no routine log lines");
 });
 
 Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
@@ -136,8 +137,15 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
   const metrics = await (await fetch(`${url}metrics`)).text();
   assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
   assertEquals(metrics.match(/^kv_event_loop_delay_seconds/gm)?.length, 6);
+  assertEquals(up.err.match(/^(master|data|sb)[12] +127\.0\.0\.1:\d+ +\d+$/gm)?.length, 6, up.err);
+  const [, pid] = await up.errorLine(/^data1 +\S+ +(\d+)$/);
+  Deno.kill(Number(pid), "SIGKILL");
+  await up.errorLine(
+    /^data1 exited with code 137\. To start it again.* data .*--data \S+\/cluster\/data1 .*--zk=/,
+  );
   up.signal("SIGTERM");
   assertEquals(await up.ended(), 0, up.err);
+  assertNotMatch(up.err, /Z info |standard input has ended/);
   assertEquals((await runKv(["get", "a", "--addr", addr, "--timeout-ms", "600"])).code, 3);
 });
 
@@ -186,7 +194,7 @@ Deno.test("kv up --zookeeper: killed, its processes end by themselves and keep t
   const addr = await serving(up);
   assertEquals((await runKv(["get", "a", "--addr", addr])).out, "1\n");
   await eventually("each data node serves its share", async () => {
-    const { out } = await runKv(["status", "--addr", addr]);
+    const { out } = await runKv(["status", "--verbose", "--addr", addr]);
     assertMatch(out, /label 0,.* 69 of 69 slots served[^]*label 68,.* 68 of 68 slots served/, out);
     return true;
   });

@@ -66,7 +66,7 @@ Deno.test("a rolling upgrade", async (t) => {
     await load.more(SOME);
     assertEquals(load.failures, []);
     const status = await runKv(["status", "--addr", cluster.masterAddresses.join()]);
-    assertEquals(status.out.match(/kv 99\.0\.0/g)?.length, 5, status.out);
+    assertEquals(status.out.match(/ 99\.0\.0$/gm)?.length, 5, status.out);
   });
 
   await t.step("from then on the old version is refused, and says why", async () => {

@@ -198,7 +198,7 @@ Deno.test("status: a line for each server, exit code 3 when one does not answer"
     },
   ];
   client.servers = servers;
-  const [code, stdout] = await runStatus(client, ["status"]);
+  const [code, stdout] = await runStatus(client, ["status", "--verbose"]);
   assertEquals(code, 3);
   assertStringIncludes(
     String(stdout),
@@ -216,7 +216,7 @@ Deno.test("status: a line for each server, exit code 3 when one does not answer"
   assertEquals(String(stdout).slice(0, first.length), first);
   const error = new UnreachableError("127.0.0.1:1 does not answer", { absence: "connection refused" });
   client.servers = [...servers, { address: "127.0.0.1:1", node: node("127.0.0.1:1", 5), error }];
-  const { stdout: more } = await kv(client, ["status"]);
+  const { stdout: more } = await kv(client, ["status", "--verbose"]);
   assertStringIncludes(more, "data 127.0.0.1:1 label 5 does not answer (connection refused)\n");
   const documents = (await kv(client, ["status", "--output", "json"])).stdout.trimEnd().split("\n");
   assertEquals(JSON.parse(documents[4]!), {
@@ -234,7 +234,7 @@ Deno.test("status: the verdict comes first, and unavailable slots make the exit 
     client.servers = told.servers;
     client.ringChanges = told.ring;
     const { code, stdout } = await kv(client, ["status", ...words]);
-    return [code, stdout.slice(0, stdout.search(/\nmaster|\n\{"address/))];
+    return [code, stdout.slice(0, stdout.search(/\nROLE|\n\{"address/))];
   };
   assertEquals((await status())[0], 0);
   assertStringIncludes(String((await status())[1]), "verdict: healthy");
