@@ -10,14 +10,10 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import type { Engine } from "../storage/engine.ts";
 import { isFileFree } from "../txn/slot.ts";
 
-/** What one record deletes, unless garbage piles up. */
+/** What one record deletes. It also deletes as many pages as clients have added, so that they cannot outrun the collector. */
 const STEP_PAGES = 256;
-/** A step takes from at most so many garbage rows. */
-const STEP_ROWS = 128;
-/** With each so many garbage rows in a slot, steps grow and pauses shrink, so that clients cannot outrun the collector. */
-const ROWS_PER_PRESSURE = 16;
-const PRESSURE_MAX = 16;
-/** After a step, the collector pauses for up to this many times as long as the step took. */
+const STEP_PAGES_MAX = 4096;
+/** After a step, the collector pauses for up to this many times as long as the step took; less after a larger one. */
 const THROTTLE_FACTOR = 8;
 /** A slot that takes no writes, or whose file is locked, is tried again after this time. */
 const RETRY_MS = 50;
@@ -33,6 +29,8 @@ export class Collector {
   readonly #waiting = new Set<number>();
   /** By slot: the scan position of its next garbage rows. */
   readonly #cursors: number[] = [];
+  /** By slot, while it has garbage: how many pages it should have after its last step. */
+  readonly #goals = new Map<number, number>();
   #isRunning = false;
   #isStopped = false;
 
@@ -44,7 +42,8 @@ export class Collector {
 
   /** To be called whenever an owner has committed records, which it also does when it begins to serve. */
   consider(slot: number): void {
-    if (this.#garbageRows(slot) === 0 || this.#waiting.has(slot)) return;
+    if (this.engine.slot(slot).rowsIn(Space.Garbage) === 0) return void this.#goals.delete(slot);
+    if (this.#waiting.has(slot)) return;
     this.#due.add(slot);
     if (!this.#isRunning) void this.#run();
   }
@@ -53,8 +52,11 @@ export class Collector {
     this.#isStopped = true;
   }
 
-  #garbageRows(slot: number): number {
-    return this.engine.slot(slot).rowsIn(Space.Garbage);
+  #stepPages(slot: number): number {
+    const pages = this.engine.slot(slot).rowsIn(Space.Pages);
+    const goal = Math.min(this.#goals.get(slot) ?? pages, pages) - STEP_PAGES;
+    this.#goals.set(slot, goal);
+    return Math.min(pages - goal, STEP_PAGES_MAX);
   }
 
   async #run(): Promise<void> {
@@ -67,10 +69,10 @@ export class Collector {
       this.#due.delete(slot);
       const owner = this.ownership.owners.get(slot);
       if (owner?.state !== "serving") continue;
-      const pressure = Math.min(1 + Math.floor(this.#garbageRows(slot) / ROWS_PER_PRESSURE), PRESSURE_MAX);
+      const pagesMax = this.#stepPages(slot);
       const startMs = clock.monotonicMs();
-      this.#step(owner, pressure * STEP_PAGES);
-      await throttleAfter(clock, startMs, THROTTLE_FACTOR / pressure);
+      this.#step(owner, pagesMax);
+      await throttleAfter(clock, startMs, THROTTLE_FACTOR * STEP_PAGES / pagesMax);
     }
     this.#isRunning = false;
   }
@@ -81,7 +83,10 @@ export class Collector {
       this.#waiting.delete(slot);
       this.consider(slot);
     };
-    const failed = () => void this.clock.after(RETRY_MS, done);
+    const failed = () => {
+      this.#goals.delete(slot);
+      this.clock.after(RETRY_MS, done);
+    };
     this.#waiting.add(slot);
     try {
       const effects = owner.writeRefusal() === undefined ? this.#effects(owner, pagesMax) : undefined;
@@ -98,7 +103,7 @@ export class Collector {
   #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
     const isFree = (name: string) => isFileFree(this.engine, name, "write");
     const from: SweptPages = { isFree, read: (name) => appender.row(Space.Pages, name).row?.value };
-    const { rows, next } = this.engine.scanRows(slot, Space.Garbage, this.#cursors[slot] ?? 0, STEP_ROWS);
+    const { rows, next } = this.engine.scanRows(slot, Space.Garbage, this.#cursors[slot] ?? 0, pagesMax >> 1);
     const effects: Effect[] = [];
     for (const { key: name } of rows) {
       if (!isFree(name)) return effects.length === 0 ? undefined : effects;

@@ -81,3 +81,12 @@ Deno.test("collector: a holder without a replica reads, trims and copies a colle
   await callAt(holder, "DEL", "other");
   await stage.until("the pages have gone", () => innerRows() === 0);
 });
+
+Deno.test("collector: a client that makes garbage as fast as it can does not outrun it", async () => {
+  const { call, nodeOf, slotOf, keysBeside } = await redisWorld({ copies: 1, minInSync: 1 });
+  const slot = slotOf("list");
+  await call("RPUSH", "list", ...elements(1500));
+  for (let i = 0; i < 12; i++) await call("COPY", "list", keysBeside("list", "copy", 1)[0]!, "REPLACE");
+  const pages = nodeOf(slot)!.program!.storage.rowCount(slot, Space.Pages);
+  assert(pages < 6 * 1500, `${pages} pages, of which 3000 are in use`);
+});
