@@ -60,6 +60,11 @@ function caseOf(made: Words | Case): Case {
   return "words" in made ? made : { words: made, agree: () => false };
 }
 
+/** The same command, called by a script that declares no key. */
+function scripted(words: Words): Words {
+  return ["eval", "return redis.pcall(unpack(ARGV))", 0, ...words];
+}
+
 function agrees({ agree }: Case, ours: Resp, theirs: Resp): boolean {
   return show(ours) === show(theirs) || agree(ours, theirs);
 }
@@ -86,6 +91,7 @@ class Round {
     const favorite = families[(this.seed >> 1) % families.length]!;
     const draw = () => {
       const made = dice.pick((dice.chance(0.7) ? favorite : dice.pick(families)).generators)(dice);
+      if (!("steps" in made || "words" in made) && dice.chance(0.05)) return [caseOf(scripted(made))];
       return ("steps" in made ? made.steps : [made]).map(caseOf);
     };
     const several = (max: number) => Array.from({ length: dice.int(1, max) }, draw).flat();

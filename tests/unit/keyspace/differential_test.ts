@@ -5,20 +5,29 @@ import { type Args, Blocked, hasArity } from "../../../core/keyspace/redis/comma
 import { encodeReply, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { EVENT_KINDS, hasReferenceRedis, startReferenceRedis } from "../../differential/redis.ts";
-import { parseResp } from "../../differential/resp.ts";
+import { parseResp, type Resp } from "../../differential/resp.ts";
 import { compareWithRedis, type Target } from "../../differential/run.ts";
-import { MemoryKeyspace } from "./memory.ts";
+import { MemoryKeyspace, RetryAfter } from "./memory.ts";
 
 /** Does the front end's part of the commands that the test sends: HELLO, MULTI and EXEC. */
 class MemoryTarget implements Target {
   readonly #keyspace = new MemoryKeyspace();
   #multi: { queued: Args[]; failed: boolean } | undefined;
 
-  send(commands: readonly Args[]) {
+  async send(commands: readonly Args[]) {
     const { session } = this.#keyspace;
     this.#keyspace.nowMs = Date.now();
-    const texts = commands.map((args) => readBinary(encodeReply(this.#run(args), session.protocol)));
-    return Promise.resolve(texts.map((text) => parseResp(text)![0]));
+    const replies: Resp[] = [];
+    while (replies.length < commands.length) {
+      try {
+        const reply = this.#run(commands[replies.length]!);
+        replies.push(parseResp(readBinary(encodeReply(reply, session.protocol)))![0]);
+      } catch (error) {
+        if (!(error instanceof RetryAfter)) throw error;
+        await error.ready;
+      }
+    }
+    return replies;
   }
 
   events() {
@@ -29,7 +38,12 @@ class MemoryTarget implements Target {
   #run(args: Args): Reply {
     const { session } = this.#keyspace;
     if (args[0] === "exec") return this.#exec();
-    if (args[0] === "hello") session.protocol = args[1] === "3" ? 3 : 2;
+    if (args[0] === "hello") {
+      // A round has ended.
+      assertEquals(this.#keyspace.audit(), []);
+      this.#keyspace.collect();
+      session.protocol = args[1] === "3" ? 3 : 2;
+    }
     if (args[0] === "multi") this.#multi = { queued: [], failed: false };
     if (args[0] === "hello" || args[0] === "multi") return OK;
     if (this.#multi !== undefined) {
@@ -44,9 +58,11 @@ class MemoryTarget implements Target {
 
   #exec(): Reply {
     const { queued, failed } = this.#multi!;
+    const reply: Reply = failed
+      ? { type: "error", text: "EXECABORT Transaction discarded because of previous errors." }
+      : this.#keyspace.atomically((session) => queued.map((args) => session.call(args)));
     this.#multi = undefined;
-    if (failed) return { type: "error", text: "EXECABORT Transaction discarded because of previous errors." };
-    return this.#keyspace.atomically((session) => queued.map((args) => session.call(args)));
+    return reply;
   }
 }
 
