@@ -43,7 +43,8 @@ export function stages(): Stage[] {
   // A stride of 7 visits every table, and pairs different kinds of transfer.
   const tables = TABLES.map((_, i) => TABLES[(hash + i * 7) % TABLES.length]!.name)
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
-  const [unit, e2e] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e", "servers")];
+  const [unit, queues] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e/long", "servers")];
+  const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
   const check = [DENO, "check", "--quiet", "--frozen"];
   const fuzzed = unit.filter(({ name }) =>
     /\b(fuzz|byTier)\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`))
@@ -65,6 +66,7 @@ export function stages(): Stage[] {
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
     stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),
     stage("all-transfers", "long", "the other transfer tables", tables.slice(2)),
+    stage("queues", "long", "Sidekiq, Celery and RQ while data nodes are killed", queues),
     stage(
       "upgrade",
       "long",

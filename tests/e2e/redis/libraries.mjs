@@ -1,13 +1,11 @@
 /**
- * Uses Redis libraries of npm as an application does: `libraries.mjs PORT`. Each workload runs in rounds until
- * SIGTERM, and then checks its results. The program prints `round NAME` after each round, and last `ok NAME` or
- * `failed NAME: REASON`. The libraries have their own lock file here, so that kv's build does not contain them.
+ * Uses Redis libraries of npm as an application does: `libraries.mjs PORT`. The libraries have their own lock file here, so
+ * that kv's build does not contain them.
  */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createAdapter } from "@socket.io/redis-adapter";
 import { RedisStore } from "connect-redis";
@@ -18,13 +16,13 @@ import { createClient } from "redis";
 import Redlock from "redlock";
 import { Server } from "socket.io";
 import { io } from "socket.io-client";
+import { port, range, runInRounds } from "./rounds.mjs";
 
-const url = `redis://127.0.0.1:${process.argv[2]}`;
+const url = `redis://127.0.0.1:${port}`;
 const ROUND_PAUSE_MS = 100;
 /** With this many keys, a workload has some on every node. */
 const KEYS = 12;
 
-const range = (count) => Array.from({ length: count }, (_, i) => i);
 const keysOf = (prefix) => range(KEYS).map((i) => `${prefix}:${i}`);
 
 async function listening(server) {
@@ -32,7 +30,6 @@ async function listening(server) {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-/** Each returns `round`, which gets its number from 1, and perhaps `check`, which gets the number of rounds. */
 const WORKLOADS = {
   "ioredis"() {
     const redis = new Redis(url), counters = keysOf("io"), accounts = keysOf("io:account");
@@ -152,23 +149,4 @@ const WORKLOADS = {
   },
 };
 
-let isStopping = false;
-process.once("SIGTERM", () => isStopping = true);
-
-await Promise.all(
-  Object.entries(WORKLOADS).map(async ([name, start]) => {
-    try {
-      const { round, check } = await start();
-      let rounds = 0;
-      for (; !isStopping; await sleep(ROUND_PAUSE_MS)) {
-        await round(++rounds);
-        console.log(`round ${name}`);
-      }
-      await check?.(rounds);
-      console.log(`ok ${name}`);
-    } catch (error) {
-      console.log(`failed ${name}: ${JSON.stringify(error.stack ?? error)}`);
-    }
-  }),
-);
-process.exit(0);
+await runInRounds(WORKLOADS, ROUND_PAUSE_MS);

@@ -6,7 +6,8 @@ import { KvProcess, runKv } from "../harness/process.ts";
 /** Debian installs redis-py for this interpreter. */
 export const PYTHON = "/usr/bin/python3";
 
-function succeeds(command: string): boolean {
+/** Whether the shell command exits with 0. */
+export function succeeds(command: string): boolean {
   return new Deno.Command("sh", { args: ["-c", command] }).outputSync().success;
 }
 

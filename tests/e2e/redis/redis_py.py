@@ -1,11 +1,11 @@
-"""Uses redis-py as an application does: `redis_py.py PORT`. It talks to its test as libraries.mjs does."""
+"""Uses redis-py as an application does: `redis_py.py PORT`."""
 
-import signal
 import sys
 import time
-import traceback
 
 import redis
+
+from rounds import run_in_rounds
 
 client = redis.Redis(port=int(sys.argv[1]), db=1, client_name="py")
 counters = [f"py:{i}" for i in range(12)]
@@ -19,6 +19,7 @@ def add_one_if_unchanged(pipe):
 
 
 def one_round(n):
+    time.sleep(0.1)
     pipe = client.pipeline()
     for key in counters:
         pipe.incr(key)
@@ -28,18 +29,10 @@ def one_round(n):
         assert add(keys=["py:scripted"], args=[2]) == 2 * n
 
 
-stops = []
-signal.signal(signal.SIGTERM, lambda *_: stops.append(True))
-try:
-    rounds = 0
-    while not stops:
-        time.sleep(0.1)
-        rounds += 1
-        one_round(rounds)
-        print("round redis-py", flush=True)
+def check(rounds):
     assert client.mget(counters + ["py:watched"]) == [str(rounds).encode()] * 13
     assert client.info()["db1"]["keys"] == client.dbsize() == 14
     assert "py" in [each["name"] for each in client.client_list()]
-    print("ok redis-py")
-except Exception:
-    print("failed redis-py:", repr(traceback.format_exc()))
+
+
+run_in_rounds("redis-py", one_round, check)

@@ -1,0 +1,68 @@
+/** A cluster whose data nodes are killed behind a front end that stays, and workloads that run in rounds meanwhile. */
+
+import { assertEquals } from "@std/assert";
+import { Cluster } from "../harness/cluster.ts";
+import { inSync, type Observer } from "../harness/health.ts";
+import { openObserver } from "../harness/load.ts";
+import { eventually, KvProcess, TempDirectory } from "../harness/process.ts";
+import { Ensemble } from "../harness/zookeepers.ts";
+import { portOf } from "./programs.ts";
+
+/** The program of each workload, by name. It prints `round NAME`, and after SIGTERM `ok NAME` or `failed NAME: REASON`. */
+export type Workloads = ReadonlyMap<string, KvProcess>;
+
+export interface Stage {
+  readonly directory: string;
+  readonly cluster: Cluster;
+  readonly observer: Observer;
+  readonly frontEnd: KvProcess;
+  /** That of the front end. Each data node has a Redis port too. */
+  readonly port: string;
+}
+
+/** Starts three data nodes and `kv redis`. */
+export async function startStage(stack: AsyncDisposableStack): Promise<Stage> {
+  const directory = stack.use(await TempDirectory.make()).path;
+  const { addresses: zk } = stack.use(await Ensemble.start(directory, 1));
+  const nodeFlags = ["--redis", "127.0.0.1:"];
+  const cluster = stack.use(await Cluster.start({ zk, directory, masters: 1, data: 3, nodeFlags }));
+  const observer = stack.use(openObserver(cluster.masterAddresses));
+  await inSync(observer, cluster.nodes, 3);
+  // On a busy machine a failover may take longer than the default timeout.
+  const flags = ["--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join(), "--timeout-ms", "60000"];
+  const frontEnd = stack.use(new KvProcess(["redis", ...flags]));
+  return { directory, cluster, observer, frontEnd, port: portOf(await frontEnd.ready("redis")) };
+}
+
+/** Kills and restarts so many data nodes in turn. Each workload makes `rounds` rounds before, between and after. */
+export async function killInTurn(
+  { cluster, observer }: Stage,
+  workloads: Workloads,
+  { kills, rounds }: { readonly kills: number; readonly rounds: number },
+): Promise<void> {
+  const allProgress = () => Promise.all([...workloads].map((workload) => progress(...workload, rounds)));
+  for (let i = 0; i < kills; i++) {
+    const node = cluster.dataNodes[i % cluster.dataNodes.length]!;
+    await allProgress();
+    await node.process.kill();
+    await allProgress();
+    await cluster.restart(node);
+    await inSync(observer, cluster.nodes, 3);
+  }
+  await allProgress();
+}
+
+/** Waits for the workload's last line. */
+export async function assertSucceeds(name: string, program: KvProcess): Promise<void> {
+  assertEquals((await program.line(new RegExp(`^(ok|failed) ${name}.*`)))[0], `ok ${name}`);
+}
+
+/** Waits until the workload has made some more rounds, or has failed. */
+async function progress(name: string, program: KvProcess, count: number): Promise<void> {
+  const rounds = () => program.out.split(`round ${name}\n`).length;
+  const wanted = rounds() + count;
+  await eventually(
+    `${name} goes on`,
+    () => rounds() >= wanted || program.hasEnded || program.out.includes(`failed ${name}`) || undefined,
+  );
+}
