@@ -17,10 +17,10 @@ import { Job } from "./job.ts";
 import { KeyWait } from "./key_wait.ts";
 import type { Links } from "./links.ts";
 import { pushBackOf } from "./push_back.ts";
+import type { Routes } from "./routes.ts";
+import { TriesFirst } from "./tries_first.ts";
 import { type BlockedOn, Completion } from "../../../proto/gen/kv/v1/redis.ts";
 
-/** A job lets the blocked clients of its keys go first for at most this long. */
-const YIELD_MS = 50;
 /** The longest delay that a timer takes. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -56,41 +56,51 @@ interface Waitlist {
   readonly wait: KeyWait;
   /** The highest position that the wait has reported. A client that has seen less is due for a try. */
   changedAt: number;
+  /** This router has written the key, so its clients are due for a try before the wait has reported that. */
+  isDue: boolean;
 }
 
 /** The blocked clients of one user. */
 export class Blocking {
   readonly #lists = new Map<RowName, Waitlist>();
-  /** The keys of the tries that a change has caused, each with the number of those tries. */
-  readonly #inUse = new Map<RowName, number>();
-  /** Jobs that wait for those tries. */
-  readonly #yielding = new Map<Job, Line>();
+  /** Tries that other jobs let go first. */
+  readonly #precedence: TriesFirst;
 
   constructor(
     private readonly dispatcher: Dispatcher,
     private readonly links: Links,
+    routes: Routes,
     private readonly ports: Pick<World, "clock" | "random" | "log">,
-  ) {}
+  ) {
+    this.#precedence = new TriesFirst(routes, ports.clock);
+  }
 
   start(line: Line, unit: Unit, done: Done<Completion>): Blocker {
     const blocker = new Blocker(line, unit, done);
     const job = blocker.attempt = new Job(unit, (result) => this.#tried(blocker, result, new Map()));
     job.patience = "unless-in-flight";
     blocker.pops = job.writes;
-    this.addBehindBlocked(line, job);
+    this.#precedence.holdBack(line, job, true);
+    if (blocker.pops) this.#precedence.began(job);
+    this.dispatcher.add(line, job);
     return blocker;
   }
 
-  /**
-   * Queues a job behind the clients that are being served on its keys. In Redis they are served before the next command runs:
-   * a client that pushes and then reads finds its element gone, and a new blocking pop overtakes no older one.
-   */
-  addBehindBlocked(line: Line, job: Job): void {
-    if (this.#inUse.size > 0 && job.keys.some((key) => this.#inUse.has(key))) {
-      job.notBeforeMs = this.ports.clock.monotonicMs() + YIELD_MS;
-      this.#yielding.set(job, line);
-    }
+  /** Queues a job that does not block. */
+  add(line: Line, job: Job): void {
+    this.#precedence.holdBack(line, job, !job.writes);
     this.dispatcher.add(line, job);
+  }
+
+  /** A job has written these keys. If another slot holds one, its wait fires only with the write-back. */
+  wrote(keys: readonly RowName[]): void {
+    if (this.#lists.size > 0) this.#serveAll(this.#madeDue(keys));
+  }
+
+  #madeDue(keys: readonly RowName[]): Waitlist[] {
+    const lists = keys.flatMap((key) => this.#lists.get(key) ?? []);
+    for (const list of lists) list.isDue = true;
+    return lists;
   }
 
   /** Ends the command with this reply, or as timed out. A pop in flight decides first. */
@@ -100,7 +110,7 @@ export class Blocking {
     if (attempt?.withdraw() === false) return;
     blocker.attempt = undefined;
     blocker.line.wake();
-    if (attempt?.awaited !== undefined) this.#count(attempt, -1);
+    if (attempt !== undefined) this.#precedence.ended(attempt);
     this.#finish(blocker, blocker.ending);
   }
 
@@ -123,25 +133,16 @@ export class Blocking {
   #retry(blocker: Blocker): void {
     // The try sees all changes that have been reported by now, even if a slot that holds the key returns an older position.
     const known = new Map(blocker.seen.keys().map((list) => [list, list.changedAt]));
-    const job: Job = blocker.attempt = new Job(blocker.unit, (result) => {
-      this.#count(job, -1);
-      this.#tried(blocker, result, known);
-    });
+    const job = blocker.attempt = new Job(blocker.unit, (result) => this.#tried(blocker, result, known));
     job.patience = "unlimited";
     job.awaited = blocker.awaited;
-    this.#count(job, 1);
+    this.#precedence.began(job);
     this.dispatcher.add(blocker.line, job);
   }
 
-  #count({ keys }: Job, change: number): void {
-    for (const key of keys) {
-      const count = (this.#inUse.get(key) ?? 0) + change;
-      if (count > 0) this.#inUse.set(key, count);
-      else this.#inUse.delete(key);
-    }
-  }
-
   #tried(blocker: Blocker, result: Uint8Array | CommandError, known: ReadonlyMap<Waitlist, number>): void {
+    const attempt = blocker.attempt!;
+    this.#precedence.ended(attempt);
     blocker.attempt = undefined;
     if (result instanceof CommandError) {
       return this.#finish(blocker, isUnknown(result) ? result : blocker.ending ?? result);
@@ -150,7 +151,8 @@ export class Blocking {
     const { blocked } = completion;
     if (blocked === undefined) {
       if (blocker.done === undefined) this.#pushBack(blocker, completion);
-      return this.#finish(blocker, completion);
+      // More may be left for the next client, and BLMOVE has pushed to its destination.
+      return this.#finish(blocker, completion, blocker.pops ? this.#madeDue(attempt.keys) : []);
     }
     if (blocker.done === undefined || blocker.ending !== undefined) {
       return this.#finish(blocker, blocker.ending);
@@ -188,13 +190,13 @@ export class Blocking {
     blocker.cancelTimer = this.ports.clock.after(Math.min(ms, TIMER_MS_MAX), fire);
   }
 
-  #finish(blocker: Blocker, reply: Completion | CommandError | undefined): void {
+  #finish(blocker: Blocker, reply: Completion | CommandError | undefined, due: Waitlist[] = []): void {
     const [lists, { done }] = [[...blocker.seen.keys()], blocker];
     blocker.done = undefined;
     blocker.cancelTimer?.();
     blocker.seen.clear();
     for (const { poppers, readers } of lists) (blocker.pops ? poppers : readers).delete(blocker);
-    this.#serveAll(lists);
+    this.#serveAll([...lists, ...due]);
     if (reply !== undefined) done?.(reply);
   }
 
@@ -232,6 +234,7 @@ export class Blocking {
       readers: new Set(),
       wait,
       changedAt: 0,
+      isDue: false,
     };
     this.#lists.set(list.key, list);
     return list;
@@ -239,21 +242,18 @@ export class Blocking {
 
   #serveAll(lists: readonly Waitlist[]): void {
     for (const list of lists) if (this.#lists.get(list.key) === list) this.#serve(list);
-    for (const [job, line] of this.#yielding) {
-      if (job.state === "queued" && job.keys.some((key) => this.#inUse.has(key))) continue;
-      this.#yielding.delete(job);
-      job.notBeforeMs = 0;
-      line.wake();
-    }
+    this.#precedence.release();
   }
 
   /** Tries for all readers that are due, and for one popper at a time. Waits for the next change on behalf of the others. */
   #serve(list: Waitlist): void {
+    const { isDue } = list;
     let oldest = Infinity;
+    list.isDue = false;
     for (const blockers of [list.readers, list.poppers]) {
       for (const blocker of blockers) {
         const seen = blocker.seen.get(list)!;
-        if (blocker.attempt === undefined && seen < list.changedAt) this.#retry(blocker);
+        if (blocker.attempt === undefined && (isDue || seen < list.changedAt)) this.#retry(blocker);
         if (blocker.attempt === undefined) oldest = Math.min(oldest, seen);
         else if (blocker.pops) break;
       }

@@ -44,7 +44,7 @@ class Router implements Backend {
     this.links = new Links(options);
     this.routes = new Routes(this.links);
     this.dispatcher = new Dispatcher(this.links, this.routes, order, options);
-    this.blocking = new Blocking(this.dispatcher, this.links, options);
+    this.blocking = new Blocking(this.dispatcher, this.links, this.routes, options);
     this.subscriptions = new Subscriptions(this.links, keyspaceEvents, clock);
   }
 
@@ -106,7 +106,7 @@ class RouterLane implements Lane {
   }
 
   run(unit: Unit, done: Done<Completion>): void {
-    const { blocking, dispatcher, routes } = this.router;
+    const { blocking, routes } = this.router;
     if (!unit.multi && REDIS_COMMANDS.get(unit.calls[0]![0]!.toLowerCase())?.flags.includes("blocking")) {
       this.#blocker = blocking.start(this.#line, unit, done);
       return;
@@ -115,10 +115,11 @@ class RouterLane implements Lane {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
       const completion = Completion.decode(result);
       if (job.isScripted) routes.ran(job, completion.confined === true);
+      // A script declares many keys that it does not write.
+      else if (job.writes) blocking.wrote(job.keys);
       if (!this.#isClosed) done(completion);
     });
-    if (job.writes) dispatcher.add(this.#line, job);
-    else blocking.addBehindBlocked(this.#line, job);
+    blocking.add(this.#line, job);
   }
 
   /** Each key is read at its own slot, because positions are those of that slot's log. */

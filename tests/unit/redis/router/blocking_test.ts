@@ -2,12 +2,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { CommandError } from "../../../../core/keyspace/redis/reply.ts";
+import { resetScripting } from "../../../../core/keyspace/redis/scripting/runtime.ts";
 import { pushBackOf } from "../../../../core/redis/router/push_back.ts";
 import { BatchKind } from "../../../../proto/gen/kv/v1/redis.ts";
-import { addFakeLists } from "./fake_lists.ts";
 import { world } from "./world.ts";
-
-addFakeLists();
 
 async function blockingWorld() {
   const base = await world();
@@ -52,6 +50,49 @@ Deno.test("blocked clients", async (t) => {
     const { reply } = await block("blpop k3 0", newRouter());
     await call("incr k1; incr k2; rpush k3 x; incr k4; incr k5");
     assertEquals(await run(reply), "k3 x");
+  });
+
+  await t.step("keep their order when they arrive together, at different slots", async () => {
+    for (let i = 0; i < 8; i++) {
+      const replies = [
+        `brpoplpush s${i} a${i} 0`,
+        `brpoplpush s${i} b${i} 0`,
+        `lpush s${i} 1`,
+        `lpush s${i} 2`,
+      ];
+      const [first, second] = await run(Promise.all(replies.map((text) => connect().send(text))));
+      assertEquals([first, second], ["1", "2"]);
+    }
+  });
+
+  await t.step("pass an element down a chain before the next read", async () => {
+    await block("blmove c1 c2 right left 0"), await block("blmove c2 c3 left right 0");
+    const pusher = connect();
+    const lengths = pusher.send("rpush c1 x").then(
+      async () => [await pusher.send("llen c1"), await pusher.send("llen c2"), await pusher.send("llen c3")],
+    );
+    assertEquals(await run(lengths), ["0", "0", "1"]);
+  });
+
+  await t.step("all wake if they only read, also from a key that a hot group holds", async () => {
+    await resetScripting();
+    const script =
+      "redis.call('xadd', 'q:a:events', ARGV[1], 'f', 'v') return redis.call('zadd', 'q:a:marker', 0, ARGV[1])";
+    const add = (id: string) => run(connect().send("", { calls: [["eval", script, "1", "q:a:id", id]] }));
+    await add("1-1"), await call("del q:a:marker");
+    const readers = [
+      await block("xread block 0 streams q:a:events $"),
+      await block("xread block 0 streams q:a:events 1-1", newRouter()),
+    ];
+    const poppers = [await block("bzpopmin q:a:marker 0"), await block("bzpopmin q:a:marker 0")];
+    await add("2-1");
+    assertEquals(await run(Promise.all(readers.map(({ reply }) => reply))), [
+      "q:a:events 2-1 f v",
+      "q:a:events 2-1 f v",
+    ]);
+    assertEquals([await run(poppers[0]!.reply), poppers[1]!.lane.isBlocked], ["q:a:marker 2-1 0", true]);
+    await add("3-1");
+    assertEquals(await run(poppers[1]!.reply), "q:a:marker 3-1 0");
   });
 
   await t.step("time out, or are unblocked", async () => {
