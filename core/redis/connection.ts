@@ -46,6 +46,8 @@ export class Connection implements ByteReceiver, Link {
   #replyBytes = 256 << 10;
   /** No command starts while this is above 0. */
   #holds = 0;
+  /** Those of the holds that are subscriptions in progress. */
+  #subscribing = 0;
   /** A blocking command is in flight. */
   #mayBlock = false;
   #state: "open" | "quitting" | "closed" = "open";
@@ -149,7 +151,7 @@ export class Connection implements ByteReceiver, Link {
 
   /** Starts all commands that may start. True if the input has run out. */
   #advance(): boolean {
-    while (this.#state === "open" && this.#holds === 0 && !this.#mayBlock && this.#hasRoom) {
+    while (this.#state === "open" && this.#holds === this.#subscribing && !this.#mayBlock && this.#hasRoom) {
       const request = this.#next ?? this.#parser.next(this.session.isAuthenticated);
       if (request === undefined) return true;
       this.#next = this.#start(request) ? undefined : request;
@@ -177,6 +179,8 @@ export class Connection implements ByteReceiver, Link {
       return true;
     }
     const row = server.commands.get(args[0]?.toLowerCase() ?? "");
+    const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
+    if (this.#subscribing > 0 && !joins) return false;
     const refusal = refusalOf(session, request, row);
     if (refusal !== undefined || row === undefined) {
       this.#refuse(row, refusal!);
@@ -186,7 +190,7 @@ export class Connection implements ByteReceiver, Link {
       this.#reply(QUEUED);
     } else {
       const isAlone = row.where === "here" && row.command.isPipelined?.(session) !== true;
-      if (isAlone && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
+      if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
       this.#run(row, args, this.#begin(row, bytes), isAlone);
     }
     return true;
@@ -280,7 +284,13 @@ export class Connection implements ByteReceiver, Link {
     const outcome = command.run(session, args);
     if (!(outcome instanceof Promise)) return reply(outcome);
     const finished = outcome.then(reply, fail);
-    if (isAlone) this.hold(finished);
+    if (!isAlone) return;
+    if (command.name.endsWith("subscribe")) {
+      this.#subscribing++;
+      const release = () => void this.#subscribing--;
+      finished.then(release, release);
+    }
+    this.hold(finished);
   }
 
   #submit({ args, scripts }: Prepared, finish: Finish): void {
@@ -360,4 +370,15 @@ export class Connection implements ByteReceiver, Link {
     this.server.totals.requestBytes -= this.requestBytes;
     this.stream.end();
   }
+}
+
+/**
+ * Whether the command may start while earlier subscriptions wait for a node. Celery subscribes to the result of each task
+ * without awaiting the reply, and would miss a result that came before its turn.
+ */
+function joinsSubscribing({ subscriptions }: ClientSession, row: Row | undefined, args: Args): boolean {
+  const name = row?.command.name ?? "";
+  const isKnown = (word: string) => Object.values(subscriptions).some((names) => names.has(word));
+  if (name.endsWith("unsubscribe")) return args.length > 1;
+  return name.endsWith("subscribe") && !args.slice(1).some(isKnown);
 }

@@ -305,6 +305,11 @@ export class Engine {
     return taken;
   }
 
+  /** Calls back for each row of `Space.Replies` that a committed record puts. The value is valid during the call. */
+  onReplyRow(listener: (slot: number, key: string, lsn: number, value: Uint8Array) => void): void {
+    this.recovered.entries.replyRows.add(listener);
+  }
+
   /** The epoch of a record in the tail, or of the last committed record; otherwise undefined. */
   epochAt(slot: number, lsn: number): number | undefined {
     return this.#slot(slot).epochAt(lsn);

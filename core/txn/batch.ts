@@ -6,6 +6,7 @@ import type { Steps } from "../keyspace/steps.ts";
 import type { KvError } from "../platform/errors.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { WriteIdentity } from "../replication/write.ts";
+import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
 /** The unit of atomicity: a Redis command, a MULTI, a script, or the commit of a native transaction. */
@@ -77,7 +78,7 @@ export interface BatchWaiter {
 export interface Subscribers {
   /** The number of subscriptions that a message on this channel would reach. */
   count(channel: string, isSharded?: boolean): number;
-  publish(channel: string, message: string, isSharded?: boolean): void;
+  publish(channel: string, message: string, isSharded?: boolean, place?: MessagePlace): void;
   /** Whether any keyspace notification of this class is wanted. */
   wants(kind: string): boolean;
   notify(kind: string, event: string, db: number, key: string): void;

@@ -11,6 +11,7 @@ import { Outcome } from "../storage/log/record.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
+import { messagesRow } from "./messages.ts";
 import { ageOf, priorityOf } from "./pins.ts";
 import { isLong, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
@@ -198,6 +199,7 @@ export class BatchJob implements Waiting {
     const own = effects.get(batch.slot) ?? [];
     effects.delete(batch.slot);
     if (batch.kind === "write") own.push(this.#replyRow(run.results));
+    if (run.published.length > 0) own.push(messagesRow(this.parts, run.published));
     const all = (
       number: number,
     ) => [...own, ...holder.outboxEffects({ epoch: owner.epoch, number }, effects)];
@@ -208,7 +210,7 @@ export class BatchJob implements Waiting {
     const appendedMs = clock.monotonicMs();
     const done = () => {
       pace.committed(clock.monotonicMs() - appendedMs);
-      for (const send of run.messages) send(subscribers());
+      for (const send of run.messages) send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
       this.#reply(outcome, run.results);
     };
     owner.appender.whenCommitted(lsn, {

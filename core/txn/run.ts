@@ -13,9 +13,11 @@ import { errorToDetail } from "../rpc/errors.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Atomic, Batch, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
+import { bytesOfMessage, type Message } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
 import { type Miss, MISSED, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
+import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
 /** The work of one command, in units of about a microsecond. */
@@ -52,7 +54,9 @@ export class Run implements RunHooks {
   readonly rows: RunRows;
   readonly results: CommandResult[] = [];
   /** To be sent when the run's record has committed. */
-  readonly messages: ((subscribers: Subscribers) => void)[] = [];
+  readonly messages: ((subscribers: Subscribers, record: Omit<MessagePlace, "index">) => void)[] = [];
+  /** Those of them that are logged. */
+  readonly published: Message[] = [];
   /** Of the commands that are not done because of them. */
   readonly misses: Miss[] = [];
   readonly missedClaims: Claim[] = [];
@@ -64,6 +68,7 @@ export class Run implements RunHooks {
   isFinished = false;
   readonly #steps = this.#executeAll();
   #replyBytes = 0;
+  #publishedBytes = 0;
   #units = 0;
   /** The units at which the current command, and its current step, began. */
   #commandStart = 0;
@@ -157,6 +162,7 @@ export class Run implements RunHooks {
     if (slot !== undefined) return { slot };
     const { rows, messages } = this;
     const [messageCount, isFirst] = [messages.length, this.#replyBytes === 0 && !this.hasEffects];
+    const [publishedCount, publishedBytes] = [this.published.length, this.#publishedBytes];
     [this.#command, this.#declared, this.#drawn, this.#draws] = [command, undefined, drawn, 0];
     this.#commandStart = this.#stepStart = this.#units;
     rows.next();
@@ -177,7 +183,11 @@ export class Run implements RunHooks {
       return { result: { $case: "done", done: outcome } };
     }
     rows.overlay.rollBack();
-    messages.length = messageCount;
+    [messages.length, this.published.length, this.#publishedBytes] = [
+      messageCount,
+      publishedCount,
+      publishedBytes,
+    ];
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true };
     if (outcome === TOO_LONG) return { isLong: true };
@@ -237,7 +247,8 @@ export class Run implements RunHooks {
     if (overlay.size > RECORD_ROWS_MAX) {
       return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
     }
-    const logged = overlay.bytes + (this.batch.kind === "write" && this.hasEffects ? replies : 0);
+    const logged = overlay.bytes + this.#publishedBytes +
+      (this.batch.kind === "write" && this.hasEffects ? replies : 0);
     if (logged <= RECORD_BYTES_MAX) return undefined;
     return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
   }
@@ -282,7 +293,9 @@ export class Run implements RunHooks {
           throw new Refusal("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
         }
         this.spend(2 + (message.length >> 8));
-        this.messages.push((to) => to.publish(channel, message, isSharded));
+        const index = this.published.push({ channel, payload: message, isSharded: isSharded === true }) - 1;
+        this.#publishedBytes += bytesOfMessage(this.published[index]!);
+        this.messages.push((to, record) => to.publish(channel, message, isSharded, { ...record, index }));
         return subscribers().count(channel, isSharded);
       },
       notify: (kind, event, space, key) => {

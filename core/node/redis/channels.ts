@@ -6,7 +6,7 @@ import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Subscribers } from "../../txn/batch.ts";
-import { type Published, Topic } from "../../../proto/gen/kv/v1/redis.ts";
+import { type MessagePlace, type Published, Topic } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** What the subscriptions of one front end and user may take. Each counts its name and {@link ENTRY_BYTES}. */
 const CHANNEL_BYTES_MAX = 32 << 20;
@@ -93,8 +93,8 @@ export class Channels implements Subscribers {
     return sum;
   }
 
-  publish(channel: string, message: string, isSharded = false): void {
-    this.#deliver(channel, message, isSharded, channel, () => true);
+  publish(channel: string, message: string, isSharded = false, place?: MessagePlace, only?: Audience): void {
+    this.#deliver(channel, message, isSharded, channel, (to) => only === undefined || to === only, place);
   }
 
   wants(kind: string): boolean {
@@ -116,12 +116,19 @@ export class Channels implements Subscribers {
     isSharded: boolean,
     key: string,
     wants: (to: Audience) => boolean,
+    place?: MessagePlace,
   ): void {
     let payload: Uint8Array | undefined;
     this.#forEachMatch(channel, isSharded, key, (audience, topic, name) => {
       if (!wants(audience)) return;
       payload ??= bytesFromBinary(text);
-      audience.send({ topic, name: bytesFromBinary(name), channel: bytesFromBinary(channel), payload });
+      audience.send({
+        topic,
+        name: bytesFromBinary(name),
+        channel: bytesFromBinary(channel),
+        payload,
+        place,
+      });
     });
   }
 

@@ -12,6 +12,7 @@ import type { OperationMetrics } from "../operation_metrics.ts";
 import { WriteIdValidator } from "../write_ids.ts";
 import { Channels } from "./channels.ts";
 import { KeyWaits } from "./key_waits.ts";
+import { MessageHistory } from "./message_history.ts";
 import { RedisStream } from "./stream.ts";
 
 interface ServiceParts {
@@ -28,15 +29,23 @@ interface ServiceParts {
 export class RedisService {
   readonly #channels = new Channels();
   readonly #waits: KeyWaits;
+  readonly #history: MessageHistory;
 
   constructor(private readonly parts: ServiceParts) {
     this.#waits = new KeyWaits(parts.engine, parts.ownership);
+    this.#history = new MessageHistory(parts.engine, parts.ownership);
     parts.transactions.subscribers = this.#channels;
   }
 
   bind(services: Services): void {
     const validator = new WriteIdValidator(this.parts.clock);
-    const parts = { ...this.parts, validator, channels: this.#channels, waits: this.#waits };
+    const parts = {
+      ...this.parts,
+      validator,
+      channels: this.#channels,
+      waits: this.#waits,
+      history: this.#history,
+    };
     services.stream(redis.run, (replies, caller) => new RedisStream(parts, replies, caller));
   }
 

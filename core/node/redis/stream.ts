@@ -16,11 +16,13 @@ import type { WriteIdValidator } from "../write_ids.ts";
 import { atomicOf, checkDatabase } from "./atomic.ts";
 import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
+import type { MessageHistory } from "./message_history.ts";
 import { Outbox } from "./outbox.ts";
 import {
   BatchKind,
   type Census,
   type KeyPosition,
+  type MessagePlace,
   type Published,
   type RedisBatch,
   type RedisEvents,
@@ -61,6 +63,7 @@ export interface StreamParts {
   readonly metrics: Pick<OperationMetrics, "addRedis">;
   readonly channels: Channels;
   readonly waits: Pick<KeyWaits, "add">;
+  readonly history: Pick<MessageHistory, "places" | "after">;
 }
 
 /** Requests start in order. While the front end does not read its replies, none starts and no message is read. */
@@ -162,6 +165,8 @@ export class RedisStream implements Incoming<RedisRequests> {
         return this.#waits.get(id)?.();
       case "subscribe":
         return this.#subscribe(id, body.subscribe);
+      case "resume":
+        return this.#resume(id, body.resume);
       case "census":
         return this.#census(id, body.census);
       default:
@@ -270,11 +275,21 @@ export class RedisStream implements Incoming<RedisRequests> {
       return error === undefined ? [] : [{ ...each, error: errorToDetail(error) }];
     });
     channels.setKeyspaceEvents(this.#audience, keyspaceEvents);
+    const places = this.parts.history.places();
     this.#outbox.add(
       id,
-      { $case: "refused", refused: { subscriptions: refused, keyspaceEvents: "" } },
-      bytesOfAll(refused),
+      { $case: "refused", refused: { subscriptions: refused, keyspaceEvents: "", places } },
+      bytesOfAll(refused) + 32 * places.length,
     );
+  }
+
+  #resume(id: number, known: MessagePlace): void {
+    checkSlots([known.slot], this.parts.msn);
+    const { epoch, messages } = this.parts.history.after(known);
+    this.#outbox.add(id, { $case: "resumed", resumed: { epoch, isComplete: messages !== undefined } });
+    for (const { channel, payload, isSharded, place } of messages ?? []) {
+      this.parts.channels.publish(channel, payload, isSharded, place, this.#audience);
+    }
   }
 
   #census(id: number, { topic, names, pattern }: Census): void {
@@ -291,7 +306,7 @@ export class RedisStream implements Incoming<RedisRequests> {
       .map(([name, count]) => ({ topic, name: bytesFromBinary(name), count, error: undefined }));
     this.#outbox.add(
       id,
-      { $case: "census", census: { subscriptions, keyspaceEvents: "" } },
+      { $case: "census", census: { subscriptions, keyspaceEvents: "", places: [] } },
       bytesOfAll(subscriptions),
     );
   }

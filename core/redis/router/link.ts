@@ -37,7 +37,7 @@ export interface LinkListener {
   /** The link may have become ready, or may be opened again. */
   changed(): void;
   /** Undefined: the node has dropped messages. */
-  published(message: Published | undefined): void;
+  published(link: Link, message: Published | undefined): void;
 }
 
 interface Pending {
@@ -178,8 +178,8 @@ export class Link {
   }
 
   #dispatch({ id, body }: RedisEvent): void {
-    if (body?.$case === "published") return this.listener.published(body.published);
-    if (body?.$case === "gap") return this.listener.published(undefined);
+    if (body?.$case === "published") return this.listener.published(this, body.published);
+    if (body?.$case === "gap") return this.listener.published(this, undefined);
     const response = body?.$case === "error" ? errorFromDetail(body.error) : body;
     this.#take(id)?.done(response ?? new KvError("internal", "this version does not know the node's reply"));
   }

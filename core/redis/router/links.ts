@@ -23,7 +23,7 @@ export class Links implements RingListener, LinkListener {
   readonly onOpened = this.#opened.add;
   readonly #broke = new Listeners<[Link, KvError]>();
   readonly onBroke = this.#broke.add;
-  readonly #published = new Listeners<[Published | undefined]>();
+  readonly #published = new Listeners<[Link, Published | undefined]>();
   readonly onPublished = this.#published.add;
   readonly #rings = new Listeners<[]>();
   readonly onRing = this.#rings.add;
@@ -58,6 +58,11 @@ export class Links implements RingListener, LinkListener {
   /** The nodes that own slots. */
   get owners(): Set<Link> {
     return new Set(this.#owners.filter((link) => link !== undefined));
+  }
+
+  /** 0 before the first ring. */
+  get slotCount(): number {
+    return this.#owners.length;
   }
 
   /** Undefined before the first ring. */
@@ -144,8 +149,8 @@ export class Links implements RingListener, LinkListener {
     this.#broke.emit(link, error);
   }
 
-  published(message: Published | undefined): void {
-    this.#published.emit(message);
+  published(link: Link, message: Published | undefined): void {
+    this.#published.emit(link, message);
   }
 
   changed(): void {

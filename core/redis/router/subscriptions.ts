@@ -1,6 +1,6 @@
 /**
  * The subscriptions of one user's connections. Any slot can publish, so every node is told of them, standbys included.
- * Delivery is at most once. Where a message may have been lost, the subscribers are told of a gap.
+ * A message is delivered once, also through a failover. Where one may have been lost, the subscribers are told of a gap.
  */
 
 import { CommandError } from "../../keyspace/redis/reply.ts";
@@ -11,6 +11,7 @@ import type { Cancel, Clock } from "../../platform/ports.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import type { Done, LaneListener, Topic } from "../backend.ts";
 import { refusal, tryAgain } from "./errors.ts";
+import { Feeds } from "./feeds.ts";
 import type { KeyspaceEvents } from "./keyspace_events.ts";
 import type { Link } from "./link.ts";
 import type { Links } from "./links.ts";
@@ -18,6 +19,11 @@ import { type Published, type Subscription, Topic as WireTopic } from "../../../
 
 /** So a request stays well below the message limit. */
 const NAMES_PER_REQUEST = 128;
+/** The nodes are asked this often how far they have sent, so that a failover needs only their latest messages. */
+const REFRESH_MS = 1000;
+const RETRY_MS = 50;
+/** A subscription that is not confirmed keeps its newest messages, up to this size. */
+const EARLY_BYTES_MAX = 4 << 20;
 
 export const WIRE_TOPICS = {
   channel: WireTopic.CHANNEL,
@@ -44,6 +50,9 @@ interface Unconfirmed {
   readonly names: readonly Name[];
   readonly done: Done<undefined>;
   readonly cancelTimer: Cancel;
+  /** Messages for its names from nodes that have confirmed it. They follow the confirmation. */
+  readonly early: Published[];
+  earlyBytes: number;
 }
 
 /** The nodes get the number of connections for each name, because PUBLISH returns it. */
@@ -57,6 +66,13 @@ export class Subscriptions {
   /** The owners, and the former owners whose last messages may still be on their way. */
   readonly #publishers = new Set<Link>();
   readonly #stopListening: Cancel;
+  readonly #feeds = new Feeds({
+    gap: (reason) => this.#gap(reason),
+    retry: (link) => this.#refreshSoon(link),
+  });
+  /** Defined while anybody is subscribed. */
+  #cancelRefresh: Cancel | undefined;
+  readonly #retries = new Map<Link, Cancel>();
 
   constructor(
     private readonly links: Links,
@@ -64,11 +80,14 @@ export class Subscriptions {
     private readonly clock: Clock,
   ) {
     links.onOpened((link) => this.#send(link, [...this.#byName.keys()]));
-    links.onPublished((message) => this.#deliver(message));
+    links.onPublished((link, message) => this.#deliver(link, message));
     links.onRing(() => this.#ringChanged());
     links.onBroke((link, error) => {
       this.#confirmed.delete(link);
-      if (this.#publishers.delete(link)) this.#gap(`the connection to an owner broke: ${error.message}`);
+      this.#feeds.broke(link);
+      if (this.#publishers.delete(link)) {
+        this.#interrupted(`the connection to an owner broke: ${error.message}`);
+      }
       this.#connect();
     });
     this.#stopListening = events.onChange(() =>
@@ -88,6 +107,7 @@ export class Subscriptions {
       subscriber.names.set(name, false);
       this.#byName.set(name, (this.#byName.get(name) ?? new Set<Subscriber>()).add(subscriber));
     }
+    this.#cancelRefresh ??= this.clock.every(REFRESH_MS, () => this.#refresh(this.links.all));
     this.#change(subscriber, added, done);
   }
 
@@ -107,6 +127,33 @@ export class Subscriptions {
     this.#stopListening();
     for (const change of this.#unconfirmed) this.#fail(change, tryAgain("the front end is stopping"));
     this.#gap("the front end is stopping");
+    this.#rest();
+  }
+
+  #refresh(links: Iterable<Link>): void {
+    if (this.#byName.size === 0) return this.#rest();
+    for (const link of links) if (link.isReady) this.#send(link, []);
+  }
+
+  #refreshSoon(link: Link): void {
+    if (this.#retries.has(link)) return;
+    const fire = () => (this.#retries.delete(link), this.#refresh([link]));
+    this.#retries.set(link, this.clock.after(RETRY_MS, fire));
+  }
+
+  /** Nobody is subscribed. */
+  #rest(): void {
+    for (const cancel of [this.#cancelRefresh, ...this.#retries.values()]) cancel?.();
+    this.#cancelRefresh = undefined;
+    this.#retries.clear();
+    this.#feeds.clear();
+  }
+
+  /** An owner could not send for a while. Messages are resumed where their feed is known; notifications are not logged. */
+  #interrupted(reason: string): void {
+    if (this.#feeds.size < this.links.slotCount) return this.#gap(reason);
+    if (!/[KE]/.test(this.events.letters)) return;
+    this.#gap(reason, [...this.#byName].flatMap(([name, each]) => mayBeNotified(name) ? [...each] : []));
   }
 
   #change(subscriber: Subscriber | undefined, names: readonly Name[], done: Done<undefined>): void {
@@ -115,7 +162,15 @@ export class Subscriptions {
       const reason = late?.lastError?.message ?? (late && `${late.node.address} does not answer`);
       this.#fail(change, tryAgain(reason ?? this.links.trouble(undefined)));
     });
-    const change = { version: ++this.#version, subscriber, names, done, cancelTimer };
+    const change = {
+      version: ++this.#version,
+      subscriber,
+      names,
+      done,
+      cancelTimer,
+      early: [],
+      earlyBytes: 0,
+    };
     this.#unconfirmed.add(change);
     for (const link of this.links.all) if (link.isOpen) this.#send(link, names);
     this.#connect();
@@ -128,6 +183,7 @@ export class Subscriptions {
       const subscribers = this.#byName.get(name)!;
       if (subscribers.delete(subscriber) && subscribers.size === 0) this.#byName.delete(name);
     }
+    if (this.#byName.size === 0) this.#rest();
     for (const link of this.links.all) if (link.isOpen) this.#send(link, names);
   }
 
@@ -139,7 +195,9 @@ export class Subscriptions {
       closed.find((link) => link.lastError?.code === "forbidden")?.lastError;
     for (const link of closed) link.open();
     if (closed.length > 0 || this.links.owners.size === 0) this.links.afterChange(this.#connect);
-    if (error !== undefined) { for (const change of this.#unconfirmed) this.#fail(change, refusal(error)); }
+    if (error === undefined) return;
+    for (const change of this.#unconfirmed) this.#fail(change, refusal(error));
+    this.#gap(error.message);
   };
 
   /** Sends the present state of the names. The reply to the last request confirms all that the link has carried. */
@@ -152,13 +210,16 @@ export class Subscriptions {
         count: this.#byName.get(name)?.size ?? 0,
         error: undefined,
       }));
-      const subscribe = { subscriptions, keyspaceEvents: this.events.letters };
+      const subscribe = { subscriptions, keyspaceEvents: this.events.letters, places: [] };
       const bytes = subscriptions.reduce((sum, { name }) => sum + name.length + 16, 32);
       const wasOwner = this.links.owners.has(link);
       link.request({ $case: "subscribe", subscribe }, bytes, undefined, (response) => {
         if (response instanceof KvError || response.$case !== "refused") return;
         for (const refused of response.refused.subscriptions) this.#refused(refused);
         if (from + NAMES_PER_REQUEST < names.length) return;
+        if (this.#byName.size > 0) {
+          for (const place of response.refused.places) this.#feeds.reached(link, place);
+        }
         this.#confirmed.set(link, version);
         if (this.links.owners.has(link)) this.#publishers.add(link);
         else if (!wasOwner) this.#publishers.delete(link);
@@ -188,6 +249,7 @@ export class Subscriptions {
       cancelTimer();
       for (const name of names) if (subscriber?.names.has(name)) subscriber.names.set(name, true);
       done(undefined);
+      for (const message of change.early) tell([subscriber!], message);
     }
   }
 
@@ -200,21 +262,29 @@ export class Subscriptions {
 
   #ringChanged(): void {
     const { owners } = this.links;
-    for (const link of this.#publishers) if (!owners.has(link) && link.isOpen) this.#send(link, []);
+    for (const link of new Set([...this.#publishers, ...owners])) {
+      if (link.isOpen && (this.#byName.size > 0 || !owners.has(link))) this.#send(link, []);
+    }
     for (const link of owners) {
       if (this.#confirmed.has(link)) this.#publishers.add(link);
-      else this.#gap(`${link.node.address} became an owner before it had the subscriptions`);
+      else this.#interrupted(`${link.node.address} became an owner before it had the subscriptions`);
     }
     this.#confirm();
     this.#connect();
   }
 
-  #deliver(message: Published | undefined): void {
+  #deliver(link: Link, message: Published | undefined): void {
     if (message === undefined) return this.#gap("the front end has fallen too far behind a node's messages");
-    const [name, topic] = [nameOf(message.topic, readBinary(message.name)), TOPICS.get(message.topic)];
-    const [channel, payload] = [readBinary(message.channel), readBinary(message.payload)];
-    for (const { names, listener } of this.#byName.get(name) ?? []) {
-      if (names.get(name)) listener.message(topic!, name.slice(1), channel, payload);
+    if (this.#byName.size === 0 || message.place !== undefined && !this.#feeds.reached(link, message.place)) {
+      return;
+    }
+    const name = nameOf(message.topic, readBinary(message.name));
+    tell(this.#byName.get(name) ?? [], message);
+    for (const change of this.#unconfirmed) {
+      if (change.version > (this.#confirmed.get(link) ?? -1) || !change.names.includes(name)) continue;
+      change.early.push(message);
+      change.earlyBytes += bytesOf(message);
+      while (change.earlyBytes > EARLY_BYTES_MAX) change.earlyBytes -= bytesOf(change.early.shift()!);
     }
   }
 
@@ -230,6 +300,27 @@ export class Subscriptions {
 
 function nameOf(topic: number, name: string): Name {
   return String.fromCharCode(topic) + name;
+}
+
+/** Hands the message to those whose subscription is confirmed. */
+function tell(subscribers: Iterable<Subscriber>, message: Published): void {
+  const [name, topic] = [nameOf(message.topic, readBinary(message.name)), TOPICS.get(message.topic)];
+  const [channel, payload] = [readBinary(message.channel), readBinary(message.payload)];
+  for (const { names, listener } of subscribers) {
+    if (names.get(name)) listener.message(topic!, name.slice(1), channel, payload);
+  }
+}
+
+function bytesOf({ name, channel, payload }: Published): number {
+  return 256 + name.length + channel.length + payload.length;
+}
+
+/** Whether the channel or pattern may match that of a keyspace notification. */
+function mayBeNotified(name: Name): boolean {
+  const literal = name.charCodeAt(0) === WireTopic.PATTERN
+    ? /^[^*?[\\]*/.exec(name.slice(1))![0]
+    : name.slice(1);
+  return literal.startsWith("__key") || literal.length < name.length - 1 && "__key".startsWith(literal);
 }
 
 function lengthFault({ length }: string): KvError | undefined {

@@ -1,6 +1,6 @@
 /** The committed state of the slots: keys in memory, values in the data files. */
 
-import { DATABASES, RowType } from "../../keyspace/rows.ts";
+import { DATABASES, RowType, Space } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
@@ -40,6 +40,7 @@ export class Entries {
 
   /** Fires once for each slot that is found to be corrupt. */
   readonly damages = new Listeners<[slot: number, damage: Damage]>();
+  readonly replyRows = new Listeners<[slot: number, key: string, lsn: number, value: Uint8Array]>();
 
   constructor(readonly files: DataFiles, readonly places: Places, readonly log: Log) {}
 
@@ -81,6 +82,7 @@ export class Entries {
       }
       const entry = { key, hash, lsn, value: row.value, expiresAtMs: row.expiresAtMs };
       this.put(slot, this.#append(slot, PUT, tagOf(space, row.type), entry), hash);
+      if (space === Space.Replies) this.replyRows.emit(slot.slot, key, lsn, row.value);
     }
   }
 

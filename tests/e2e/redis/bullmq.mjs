@@ -20,7 +20,9 @@ async function open(name, work, options = {}) {
   const queue = watched(new Queue(name, { connection }));
   const events = watched(new QueueEvents(name, { connection, lastEventId: "0" }));
   events.on("completed", ({ returnvalue }) => results.push(returnvalue));
-  const worker = watched(new Worker(name, (job) => (runs.push(job.name), work(job)), { connection, ...options }));
+  const worker = watched(
+    new Worker(name, (job) => (runs.push(job.name), work(job)), { connection, ...options }),
+  );
   await Promise.all([queue, events, worker].map((part) => part.waitUntilReady()));
   return { queue, worker, runs, results };
 }
@@ -48,12 +50,14 @@ await runInRounds({
     const names = [];
     return {
       async round(n) {
-        await Promise.all(range(2).flatMap((i) =>
-          Object.entries(kinds).map(([kind, options]) => {
-            names.push(`${kind} ${n}.${i}`);
-            return queue.add(names.at(-1), { n }, options);
-          })
-        ));
+        await Promise.all(
+          range(2).flatMap((i) =>
+            Object.entries(kinds).map(([kind, options]) => {
+              names.push(`${kind} ${n}.${i}`);
+              return queue.add(names.at(-1), { n }, options);
+            })
+          ),
+        );
         await until(() => results.length >= names.length);
       },
       async check() {

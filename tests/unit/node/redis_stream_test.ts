@@ -64,6 +64,7 @@ function open(caller: Caller = MEMBER) {
     validator: new WriteIdValidator(clock),
     metrics: { addRedis: () => {} },
     channels,
+    history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
     waits: { add: () => (state.waits++, () => void state.waits--) },
   };
   const stream = new RedisStream(parts, {
@@ -91,6 +92,7 @@ const subscribe = (topic: Topic, name: string): RedisRequest["body"] => ({
   subscribe: {
     subscriptions: [{ topic, name: bytes(name), count: 1, error: undefined }],
     keyspaceEvents: "",
+    places: [],
   },
 });
 

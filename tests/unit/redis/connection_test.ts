@@ -84,6 +84,19 @@ Deno.test("WATCH keeps the first position of a key, and a WATCH that failed abor
   assertMatch(await client.ask("watch a", "multi", "incr a", "exec", "get a"), /^-TRYAGAIN .* \*-1 \$1 2$/);
 });
 
+Deno.test("a subscription does not wait for an earlier one, and other commands do", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  await client.ask("subscribe a");
+  const confirms: ((result: undefined) => void)[] = [];
+  world.lanes[0]!.subscribe = (_topic, _names, done) => void confirms.push(done);
+  assertEquals([await client.ask("subscribe b", "unsubscribe a", "subscribe c", "ping"), confirms.length], [
+    "",
+    2,
+  ]);
+  for (const done of confirms) done(undefined);
+  assertMatch(await client.ask(), /subscribe \$1 b :2 .*unsubscribe \$1 a :1 .*subscribe \$1 c :2 .*pong/);
+});
+
 Deno.test("a subscriber gets counts and messages, and in RESP2 may send little else", async () => {
   const world = await FrontWorld.start(), client = world.connect();
   assertEquals(

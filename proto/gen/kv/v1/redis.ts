@@ -39,6 +39,7 @@ export interface RedisRequest {
     | { $case: "endWait"; endWait: boolean }
     | { $case: "subscribe"; subscribe: Subscriptions }
     | { $case: "census"; census: Census }
+    | { $case: "resume"; resume: MessagePlace }
     | undefined;
 }
 
@@ -63,6 +64,7 @@ export interface RedisEvent {
     | { $case: "census"; census: Subscriptions }
     | { $case: "published"; published: Published }
     | { $case: "gap"; gap: boolean }
+    | { $case: "resumed"; resumed: Resumed }
     | undefined;
 }
 
@@ -85,6 +87,8 @@ export interface Subscriptions {
   subscriptions: Subscription[];
   /** The letters of Redis' notify-keyspace-events, with "A" spelled out. */
   keyspaceEvents: string;
+  /** In the reply to `subscribe`: for each slot of the node, the place through which it has sent all messages. */
+  places: MessagePlace[];
 }
 
 export interface Subscription {
@@ -110,6 +114,24 @@ export interface Published {
   name: Uint8Array;
   channel: Uint8Array;
   payload: Uint8Array;
+  /** Absent for a keyspace notification, which is not logged. */
+  place?: MessagePlace | undefined;
+}
+
+/** A message's place in the log of the slot that has published it. */
+export interface MessagePlace {
+  slot: number;
+  /** That of the owner that sends it. */
+  epoch: number;
+  lsn: number;
+  /** Among the record's messages. */
+  index: number;
+}
+
+export interface Resumed {
+  epoch: number;
+  /** If not, the owner no longer has all the messages, and sends none of them. */
+  isComplete: boolean;
 }
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
@@ -237,6 +259,9 @@ export const RedisRequest = {
       case "census":
         Census.encode(message.body.census, writer.uint32(50).fork()).ldelim();
         break;
+      case "resume":
+        MessagePlace.encode(message.body.resume, writer.uint32(58).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -289,6 +314,13 @@ export const RedisRequest = {
           }
 
           message.body = { $case: "census", census: Census.decode(reader, reader.uint32(), message.body?.$case === "census" ? message.body.census : undefined) };
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+
+          message.body = { $case: "resume", resume: MessagePlace.decode(reader, reader.uint32(), message.body?.$case === "resume" ? message.body.resume : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -397,6 +429,9 @@ export const RedisEvent = {
       case "gap":
         writer.uint32(72).bool(message.body.gap);
         break;
+      case "resumed":
+        Resumed.encode(message.body.resumed, writer.uint32(82).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -470,6 +505,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "gap", gap: reader.bool() };
+          continue;
+        case 10:
+          if (tag !== 82) {
+            break;
+          }
+
+          message.body = { $case: "resumed", resumed: Resumed.decode(reader, reader.uint32(), message.body?.$case === "resumed" ? message.body.resumed : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -565,7 +607,7 @@ export const RedisBatch = {
 };
 
 function createBaseSubscriptions(): Subscriptions {
-  return { subscriptions: [], keyspaceEvents: "" };
+  return { subscriptions: [], keyspaceEvents: "", places: [] };
 }
 
 export const Subscriptions = {
@@ -575,6 +617,9 @@ export const Subscriptions = {
     }
     if (message.keyspaceEvents !== "") {
       writer.uint32(18).string(message.keyspaceEvents);
+    }
+    for (const v of message.places) {
+      MessagePlace.encode(v!, writer.uint32(26).fork()).ldelim();
     }
     return writer;
   },
@@ -600,6 +645,14 @@ export const Subscriptions = {
           }
 
           message.keyspaceEvents = reader.string();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          reader.countElement();
+          message.places.push(MessagePlace.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);
@@ -729,7 +782,13 @@ export const Census = {
 };
 
 function createBasePublished(): Published {
-  return { topic: 0, name: _m0.EMPTY_BYTES, channel: _m0.EMPTY_BYTES, payload: _m0.EMPTY_BYTES };
+  return {
+    topic: 0,
+    name: _m0.EMPTY_BYTES,
+    channel: _m0.EMPTY_BYTES,
+    payload: _m0.EMPTY_BYTES,
+    place: undefined,
+  };
 }
 
 export const Published = {
@@ -745,6 +804,9 @@ export const Published = {
     }
     if (message.payload.length !== 0) {
       writer.uint32(34).bytes(message.payload);
+    }
+    if (message.place !== undefined) {
+      MessagePlace.encode(message.place, writer.uint32(42).fork()).ldelim();
     }
     return writer;
   },
@@ -783,6 +845,121 @@ export const Published = {
           }
 
           message.payload = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.place = MessagePlace.decode(reader, reader.uint32(), message.place);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseMessagePlace(): MessagePlace {
+  return { slot: 0, epoch: 0, lsn: 0, index: 0 };
+}
+
+export const MessagePlace = {
+  encode(message: MessagePlace, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.slot !== 0) {
+      writer.uint32(8).uint32(message.slot);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).uint64(message.epoch);
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(24).uint64(message.lsn);
+    }
+    if (message.index !== 0) {
+      writer.uint32(32).uint32(message.index);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: MessagePlace): MessagePlace {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseMessagePlace();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.index = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseResumed(): Resumed {
+  return { epoch: 0, isComplete: false };
+}
+
+export const Resumed = {
+  encode(message: Resumed, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.epoch !== 0) {
+      writer.uint32(8).uint64(message.epoch);
+    }
+    if (message.isComplete !== false) {
+      writer.uint32(16).bool(message.isComplete);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: Resumed): Resumed {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseResumed();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.isComplete = reader.bool();
           continue;
       }
       reader.skip(tag);

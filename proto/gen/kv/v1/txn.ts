@@ -153,6 +153,19 @@ export interface NotDone {
   isLong?: boolean | undefined;
 }
 
+/** The messages that one record has published. */
+export interface LoggedMessages {
+  /** The LSN of the slot's last record with messages before this one; 0: none. */
+  previous: number;
+  messages: LoggedMessage[];
+}
+
+export interface LoggedMessage {
+  channel: Uint8Array;
+  payload: Uint8Array;
+  isSharded: boolean;
+}
+
 function createBaseDelivered(): Delivered {
   return {};
 }
@@ -1111,6 +1124,105 @@ export const NotDone = {
           }
 
           message.isLong = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLoggedMessages(): LoggedMessages {
+  return { previous: 0, messages: [] };
+}
+
+export const LoggedMessages = {
+  encode(message: LoggedMessages, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.previous !== 0) {
+      writer.uint32(8).uint64(message.previous);
+    }
+    for (const v of message.messages) {
+      LoggedMessage.encode(v!, writer.uint32(18).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LoggedMessages): LoggedMessages {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoggedMessages();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.previous = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          reader.countElement();
+          message.messages.push(LoggedMessage.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseLoggedMessage(): LoggedMessage {
+  return { channel: _m0.EMPTY_BYTES, payload: _m0.EMPTY_BYTES, isSharded: false };
+}
+
+export const LoggedMessage = {
+  encode(message: LoggedMessage, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.channel.length !== 0) {
+      writer.uint32(10).bytes(message.channel);
+    }
+    if (message.payload.length !== 0) {
+      writer.uint32(18).bytes(message.payload);
+    }
+    if (message.isSharded !== false) {
+      writer.uint32(24).bool(message.isSharded);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: LoggedMessage): LoggedMessage {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseLoggedMessage();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.channel = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.payload = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.isSharded = reader.bool();
           continue;
       }
       reader.skip(tag);

@@ -1,6 +1,6 @@
 /** Pub/sub and keyspace notifications through routers, on a simulated cluster. */
 
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KeyspaceEvents } from "../../../../core/redis/router/keyspace_events.ts";
 import { UserRights } from "../../../../core/ring/users.ts";
 import { KeyAccess } from "../../../../proto/gen/kv/v1/ring.ts";
@@ -70,15 +70,63 @@ Deno.test("messages reach the subscribers of all front ends", async (t) => {
   );
 });
 
-Deno.test("a subscriber is notified of a gap when an owner dies, and can subscribe again at once", async () => {
+Deno.test("subscribers get each message once and in order through failovers, and stay connected", async (t) => {
+  const { call, connect, killAtCommit, newRouter, run, stage } = await world();
+  const keyspaceEvents = new KeyspaceEvents();
+  const [near, far, notified] = [connect(), connect(newRouter()), connect(newRouter({ keyspaceEvents }))];
+  await run(keyspaceEvents.set("KA"));
+  await run(Promise.all([near.subscribe("channel", "news"), far.subscribe("pattern", "n*")]));
+  await run(notified.subscribe("pattern", "__keyspace*"));
+  const sent: string[] = [];
+  const assertDelivered = async () => {
+    await stage.pass(3000);
+    assertEquals([near.gaps, far.gaps, near.messages], [[], [], sent]);
+    assertEquals(far.messages, sent.map((text) => `n* ${text}`));
+  };
+
+  await t.step("also one that has committed, and that its owner could no longer send", async () => {
+    await call("publish news 1");
+    const owner = stage.ownerOf("news");
+    killAtCommit("news");
+    await call("publish news 2; publish news 3");
+    await call("publish news 4");
+    sent.push("news 1", "news 2", "news 3", "news 4");
+    await assertDelivered();
+    owner.start();
+  });
+
+  await t.step("also while the slot goes back to its former owner", async () => {
+    const interim = stage.ownerOf("news");
+    for (let i = 0, after = 0; after < 20; i++, after += Number(stage.ownerOf("news") !== interim)) {
+      assert(i < 5000, "the slot moves");
+      await call(`publish news a${i}`);
+      sent.push(`news a${i}`);
+      await stage.pass(20);
+    }
+    await assertDelivered();
+  });
+
+  await t.step("notifications are not logged, so their subscribers are told of a gap", () => {
+    assertEquals(notified.gaps.length, 1);
+  });
+});
+
+Deno.test("a subscription that waits for a dead owner gets what others publish meanwhile", async () => {
   const { call, connect, run, stage } = await world();
-  const [first, second] = [connect(), connect()];
-  await run(first.subscribe("channel", "news"));
-  stage.ownerOf("news").kill("process");
-  await stage.until("the gap is reported", () => first.gaps.length > 0);
-  assertEquals(await run(second.subscribe("channel", "news")), "OK");
-  assertEquals(await call("publish news 1"), "1");
-  assertEquals([first.gaps.length, first.messages, second.gaps, second.messages], [1, [], [], ["news 1"]]);
+  const [subscriber, dying] = [connect(), stage.ownerOf("other")];
+  const channel = ["a", "b", "c", "d", "e", "f"].find((name) => stage.ownerOf(name) !== dying)!;
+  await call(`publish ${channel} 0`);
+  stage.cluster.network.cut(stage.cluster.clients[0]!.name, dying.name);
+  let reply: string | undefined;
+  void subscriber.subscribe("channel", channel).then((text) => reply = text);
+  assertEquals([await run(connect().send(`publish ${channel} 1`)), reply, subscriber.messages], [
+    "1",
+    undefined,
+    [],
+  ]);
+  dying.kill("process");
+  await stage.until("the subscription is confirmed", () => reply !== undefined);
+  assertEquals([reply, subscriber.messages], ["OK", [`${channel} 1`]]);
 });
 
 Deno.test("notify-keyspace-events reads back as in Redis", async () => {

@@ -1,0 +1,70 @@
+/** The latest published messages of the slots that this node replicates. As their new owner it sends what a front end has missed. */
+
+import { Space } from "../../keyspace/rows.ts";
+import { copyOf, readBinary } from "../../platform/bytes.ts";
+import { LruCache } from "../../platform/lru_cache.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import type { Engine } from "../../storage/engine.ts";
+import { type Message, MESSAGES_KEY } from "../../txn/messages.ts";
+import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
+import { LoggedMessages } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** For all slots. A front end asks for about the last second before a failover, and for what has come since. */
+const BYTES_MAX = 16 << 20;
+/** The index of a place that lies after all messages of its record. */
+const ALL = 2 ** 30;
+
+export interface Missed {
+  readonly epoch: number;
+  /** Undefined if some are no longer kept. */
+  readonly messages: readonly (Message & { readonly place: MessagePlace })[] | undefined;
+}
+
+/** In memory only, but for each slot's last record with messages, which is a row. */
+export class MessageHistory {
+  /** By slot and LSN. */
+  readonly #rows = new LruCache<Uint8Array>(BYTES_MAX, ({ length }) => length);
+
+  constructor(
+    private readonly engine: Pick<Engine, "onReplyRow" | "readRow">,
+    private readonly ownership: Pick<Ownership, "owners" | "refuse">,
+  ) {
+    engine.onReplyRow((slot, key, lsn, value) => {
+      if (key === MESSAGES_KEY) this.#rows.set(`${slot} ${lsn}`, copyOf(value));
+    });
+  }
+
+  /** For each slot that this node owns, the place through which it has sent all messages. */
+  places(): MessagePlace[] {
+    return [...this.ownership.owners.values()].map(({ slot, epoch, committedLsn }) => (
+      { slot, epoch, lsn: committedLsn, index: ALL }
+    ));
+  }
+
+  /** @throws KvError if this node does not serve the slot */
+  after({ slot, lsn: knownLsn, index: knownIndex }: MessagePlace): Missed {
+    const owner = this.ownership.owners.get(slot) ?? this.ownership.refuse(slot);
+    if (owner.state !== "serving") throw owner.readRefusal();
+    const { epoch } = owner;
+    // The slot has lost data.
+    if (knownLsn > owner.committedLsn) return { epoch, messages: undefined };
+    const last = this.engine.readRow(slot, Space.Replies, MESSAGES_KEY);
+    const records: NonNullable<Missed["messages"]>[] = [];
+    for (let lsn = last?.version ?? 0; lsn > knownLsn || lsn === knownLsn && lsn > 0 && knownIndex < ALL;) {
+      const value = lsn === last!.version ? last!.value : this.#rows.get(`${slot} ${lsn}`);
+      if (value === undefined) return { epoch, messages: undefined };
+      const { previous, messages } = LoggedMessages.decode(value);
+      const all = messages.map(({ channel, payload, isSharded }, index) => (
+        {
+          channel: readBinary(channel),
+          payload: readBinary(payload),
+          isSharded,
+          place: { slot, epoch, lsn, index },
+        }
+      ));
+      records.push(lsn === knownLsn ? all.slice(knownIndex + 1) : all);
+      lsn = previous;
+    }
+    return { epoch, messages: records.reverse().flat() };
+  }
+}

@@ -1,0 +1,37 @@
+/** Published messages are logged with their command, so that the slot's next owner can send what its predecessor could not. */
+
+import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
+import type { SlotParts } from "./slot.ts";
+import { LoggedMessages } from "../../proto/gen/kv/v1/txn.ts";
+
+/** The row in `Space.Replies` with the messages of the slot's last record that has any. No client ID is so short. */
+export const MESSAGES_KEY = "messages";
+
+export interface Message {
+  readonly channel: string;
+  readonly payload: string;
+  readonly isSharded: boolean;
+}
+
+/** About what a message takes in a record. */
+export function bytesOfMessage({ channel, payload }: Message): number {
+  return channel.length + payload.length + 16;
+}
+
+/** The row for the next record. It names the record that it replaces, so a reader can tell whether it has missed one. */
+export function messagesRow({ engine, owner }: SlotParts, published: readonly Message[]): Effect {
+  const previous =
+    owner.appender.pending.lastOfRow(Space.Replies, MESSAGES_KEY, fnv1a32Binary(MESSAGES_KEY))?.lsn ??
+      engine.rowInfo(owner.slot, Space.Replies, MESSAGES_KEY)?.version ?? 0;
+  const messages = published.map(({ channel, payload, isSharded }) => (
+    { channel: bytesFromBinary(channel), payload: bytesFromBinary(payload), isSharded }
+  ));
+  const row = {
+    type: RowType.String,
+    value: LoggedMessages.encode({ previous, messages }).finish(),
+    expiresAtMs: 0,
+  };
+  return { space: Space.Replies, key: MESSAGES_KEY, row, expired: false };
+}
