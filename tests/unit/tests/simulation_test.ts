@@ -23,7 +23,8 @@ import { fieldsOf } from "../storage/world.ts";
 import { play, Stage } from "../../sim/stories/stage.ts";
 
 Deno.test("simulation: the same seed twice is the same run, line by line", async () => {
-  for (const seed of [3, 4]) {
+  // The last one has collections.
+  for (const seed of [3, 4, 30]) {
     const traces = [[], []] as string[][];
     const reports = [];
     for (const trace of traces) {
