@@ -15,7 +15,7 @@ export interface SlotRows {
   readonly garbage: Iterable<Garbage>;
 }
 
-/** Returns what is wrong. Counts must add up, no page may be empty, and exactly one key or garbage row must reach each. */
+/** Returns what is wrong. Counts must add up, keys must ascend, no page may be empty, and exactly one key or garbage row must reach each. */
 export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
   const problems: string[] = [];
   const reached = new Set<string>();
@@ -42,9 +42,14 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
   for (const [name, { type, value }] of keys) {
     if (type === RowType.String) continue;
     check(`key ${JSON.stringify(name)}`, () => {
-      const { id, roots } = decodeHead(value);
+      const { id, roots, header } = decodeHead(value);
+      // A list has no keys, and a small hash or set keeps the order of insertion.
+      const isSorted = type === RowType.SortedSet || type === RowType.Stream || header !== "";
       if (roots[0].length === 0 && type !== RowType.Stream) throw new DamagedCollection("it is empty");
-      for (const child of roots.flatMap((root) => root.children())) visit(id, child);
+      for (const root of roots) {
+        for (const child of root.children()) visit(id, child);
+        if (isSorted) checkOrder(root, id, pages, "", undefined);
+      }
     });
   }
   for (const row of garbage) {
@@ -54,4 +59,24 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
   return leaked === 0
     ? problems
     : [...problems, `no key or garbage row reaches ${leaked} of ${pages.size} pages`];
+}
+
+/** All keys at or below the page must ascend from `low` to before `high`. Its pages exist. */
+function checkOrder(
+  page: Page,
+  id: string,
+  pages: SlotRows["pages"],
+  low: string,
+  high: string | undefined,
+): void {
+  for (let index = 0; index < page.length; index++) {
+    const next = index + 1 < page.length ? page.keyAt(index + 1) : high;
+    const key = page.height > 0 && index === 0 ? low : page.keyAt(index);
+    if (key < low || next !== undefined && key >= next) {
+      throw new DamagedCollection("its keys are out of order");
+    }
+    if (page.height === 0) continue;
+    const { number, height } = page.childAt(index);
+    checkOrder(new Page(readBinary(pages.get(pageName(id, number))!), height), id, pages, key, next);
+  }
 }

@@ -1,6 +1,6 @@
 /** The counted B+tree against a sorted array. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { openCollection, type StoredCollection } from "../../../core/keyspace/redis/collection.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { type Entry, firstWhere } from "../../../core/keyspace/tree/page.ts";
@@ -81,3 +81,19 @@ for (const padding of [0, 120]) {
     assertEquals(keyspace.pages.size, 0);
   });
 }
+
+Deno.test("tree: the audit finds keys out of order, a leaked page, and a page that two keys share", () => {
+  const audited = (keys: string, spoil: (keyspace: MemoryKeyspace) => void) => {
+    const keyspace = new MemoryKeyspace();
+    change(
+      keyspace,
+      ({ tree }) => tree.insertAt(0, [...keys].map((key) => ({ key, value: "v".repeat(600) }))),
+    );
+    spoil(keyspace);
+    return keyspace.audit().join();
+  };
+  assertEquals(audited("abc", () => {}), "");
+  assertMatch(audited("acb", () => {}), /out of order/);
+  assertMatch(audited("abc", ({ keys }) => keys.clear()), /no key or garbage row reaches 3/);
+  assertMatch(audited("abc", ({ keys }) => keys.set("\x01key", keys.get("\0key")!)), /reached twice/);
+});
