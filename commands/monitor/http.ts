@@ -1,18 +1,14 @@
-/** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the status page. */
+/** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the console. */
 
-import page from "./page.html" with { type: "text" };
+import { ConsoleRoutes } from "./console/routes.ts";
 import { HttpListener, type HttpReply, type HttpRequest } from "./listener.ts";
 import { type Monitored, type Source, sourceOf } from "./sources.ts";
-import { statusDocuments } from "../status.ts";
-import type { Client } from "../../core/client/api.ts";
-import { connect } from "../../core/client/connect.ts";
 import { VERSION } from "../../core/cluster/rings.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { stderrLog, systemClock } from "../../core/platform/system.ts";
-import { ringToMessage } from "../../core/ring/document.ts";
 
 export type { Monitored };
 
@@ -27,20 +23,22 @@ interface MonitorOptions {
   readonly certificates?: Certificates | undefined;
 }
 
-/** Requests within this time share one status of the cluster. */
-const STATUS_CACHE_MS = 1000;
-
 /** Serves until it is closed. With TLS, everything but the health checks needs a user's token. */
 export class Monitor {
   readonly #certificates: Certificates | undefined;
   readonly #listener: HttpListener;
-  #client: Client | undefined;
-  #status: Promise<string> | undefined;
+  readonly #console: ConsoleRoutes;
 
   private constructor(private readonly options: MonitorOptions) {
     this.#certificates = options.certificates ??
       certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") });
     this.#certificates?.checkServer();
+    this.#console = new ConsoleRoutes({
+      cluster: options.cluster,
+      ownAddresses: () => [options.address, ...this.#sources.map(({ address }) => address)],
+      redis: () => this.#sources.find(({ redis }) => redis !== undefined)?.redis,
+      certificates: this.#certificates,
+    });
     this.#listener = new HttpListener(
       this.#certificates,
       (request) => this.#reply(request).catch((error) => ({ status: 503, body: `${messageOf(error)}\n` })),
@@ -59,7 +57,7 @@ export class Monitor {
     return monitor;
   }
 
-  /** The URL of the status page. */
+  /** The URL of the console. */
   get url(): string {
     return this.#listener.url;
   }
@@ -67,14 +65,15 @@ export class Monitor {
   async close(): Promise<void> {
     if (this.options.certificates === undefined) this.#certificates?.close();
     await this.#listener.close();
-    this.#client?.close();
+    this.#console.close();
   }
 
   get #sources(): Source[] {
     return this.options.servers.map((server) => sourceOf(server, this.#certificates));
   }
 
-  async #reply({ path, authorization }: HttpRequest): Promise<HttpReply> {
+  async #reply(request: HttpRequest): Promise<HttpReply> {
+    const { path, authorization } = request;
     if (path === "/livez") return { status: 200, body: "ok\n" };
     if (path === "/readyz") {
       const states = await Promise.all(this.#sources.map((source) => source.isReady()));
@@ -88,9 +87,8 @@ export class Monitor {
       return { status: 401, body: "a token is needed: kv user add NAME --token\n", headers };
     }
     if (path === "/metrics") return found("text/plain; version=0.0.4", await this.#metrics(token));
-    if (path === "/cluster.json") return found("application/json", await this.#clusterJson());
-    if (path === "/") return found("text/html; charset=utf-8", page);
-    return { status: 404, body: "not found; the paths are /, /cluster.json, /metrics, /livez and /readyz\n" };
+    return await this.#console.reply(request, token) ??
+      { status: 404, body: "not found; the paths are /, /cluster.json, /metrics, /livez and /readyz\n" };
   }
 
   /** The first server that responds decides. Without any, nobody is admitted. */
@@ -123,20 +121,6 @@ export class Monitor {
       own.push(gauge("kv_certificate_expires_seconds", help, this.#certificates.expiresAtMs / 1000));
     }
     return textOf(own) + mergeTexts(texts, own.map(({ name }) => name));
-  }
-
-  #clusterJson(): Promise<string> {
-    if (this.#status === undefined) {
-      const { cluster, tls } = this.options;
-      this.#client ??= connect(cluster().join(), { tls, logLevel: "error" });
-      this.#status = this.#client.status().then((status) => {
-        const [verdict, ...servers] = statusDocuments(status);
-        const ring = status.ring && ringToMessage({ ...status.ring, users: [] });
-        return JSON.stringify({ ...verdict as object, servers, ring });
-      });
-      setTimeout(() => this.#status = undefined, STATUS_CACHE_MS);
-    }
-    return this.#status;
   }
 }
 

@@ -10,9 +10,17 @@ import type { Address, Cancel } from "../../core/platform/ports.ts";
 import { systemClock } from "../../core/platform/system.ts";
 
 export interface HttpRequest {
+  readonly method: string;
   readonly path: string;
-  /** The header of this name; empty if it is missing. */
+  /** As `URL.search`. */
+  readonly search: string;
+  /** The IP address at which the request has arrived. */
+  readonly localAddress: string;
+  /** The headers Authorization, Host, Origin and Sec-Fetch-Site; empty if they are missing. */
   readonly authorization: string;
+  readonly host: string;
+  readonly origin: string;
+  readonly fetchSite: string;
 }
 
 export interface HttpReply {
@@ -25,6 +33,20 @@ export interface HttpReply {
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The time that requests in flight get when the listener closes. */
 const DRAIN_MS = 500;
+/** Enough for a URL with two keys of the greatest length, in which every byte is escaped. */
+const LIMITS = { maxHeaderSize: 32 * 1024 };
+
+/** On every reply. A page may load only this server's own files, and can neither parse strings as markup nor be framed. */
+const HEADERS = {
+  "content-type": "text/plain; charset=utf-8",
+  "cache-control": "no-store",
+  "content-security-policy":
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'",
+  "x-content-type-options": "nosniff",
+  "cross-origin-resource-policy": "same-origin",
+  "referrer-policy": "no-referrer",
+};
 
 export class HttpListener {
   readonly #server: http.Server | https.Server;
@@ -40,8 +62,8 @@ export class HttpListener {
     const serve = (request: http.IncomingMessage, response: http.ServerResponse) =>
       void this.#serve(request, response);
     const identity = () => ({ cert: certificates?.pems.cert, key: certificates?.pems.key });
-    const secure = certificates && https.createServer(identity(), serve);
-    this.#server = secure ?? http.createServer(serve);
+    const secure = certificates && https.createServer({ ...LIMITS, ...identity() }, serve);
+    this.#server = secure ?? http.createServer(LIMITS, serve);
     this.#server.on("connection", (socket: Socket) => this.#track(socket));
     this.#stopReloading = certificates?.onChange(() => secure?.setSecureContext(identity())) ?? (() => {});
   }
@@ -86,16 +108,14 @@ export class HttpListener {
   async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     const key = clientOf(request.socket);
     this.#connections.get(key)?.cancelTimeout();
-    const { host = "localhost", authorization = "" } = request.headers;
-    const url = URL.parse(request.url ?? "", `http://${host}`);
+    const { method = "", socket: { localAddress = "" } } = request;
+    const { host, authorization = "", origin = "", "sec-fetch-site": site = "" } = request.headers;
+    const url = URL.parse(request.url ?? "", `http://${host ?? "localhost"}`);
+    const sender = { authorization, host: host ?? "", origin, fetchSite: String(site) };
     const { status, body, headers } = url === null
       ? { status: 400, body: "the Host header or the path is malformed\n", headers: {} }
-      : await this.reply({ path: url.pathname, authorization });
-    response.writeHead(status, {
-      "content-type": "text/plain; charset=utf-8",
-      "cache-control": "no-store",
-      ...headers,
-    });
+      : await this.reply({ method, path: url.pathname, search: url.search, localAddress, ...sender });
+    response.writeHead(status, { ...HEADERS, ...headers });
     response.end(body);
     const connection = this.#connections.get(key);
     connection?.cancelTimeout();

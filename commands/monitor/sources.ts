@@ -25,9 +25,17 @@ export interface ChildServer {
 
 export type Monitored = LocalServer | ChildServer | Source;
 
+/** A port for Redis clients. */
+export interface RedisEndpoint {
+  readonly address: Address;
+  readonly hasTls: boolean;
+}
+
 /** What the HTTP port asks a server. Each result is undefined if the server does not respond. */
 export interface Source {
   readonly address: Address;
+  /** Only if the server is a Redis front end. */
+  readonly redis?: RedisEndpoint;
   isReady(): Promise<boolean | undefined>;
   /** Whether the token is that of a user. */
   admits(token: string): Promise<boolean | undefined>;

@@ -79,9 +79,13 @@ export class RedisPort {
   get source(): Source {
     const address = () => this.address,
       accounts = () => this.#isStopped ? undefined : this.#listening?.accounts;
+    const hasTls = this.certificates !== undefined && !this.options.isPlain;
     return {
       get address() {
         return address();
+      },
+      get redis() {
+        return { address: address(), hasTls };
       },
       // With users, the front end cannot reach the cluster before one of them has authenticated.
       isReady: async () =>

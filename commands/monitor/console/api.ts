@@ -1,0 +1,137 @@
+/** The JSON that the console's page gets from its server. Times are Unix milliseconds by that server's clock. */
+
+/** Bytes in base64. */
+export type Base64 = string;
+
+/** `/console/overview.json` */
+export interface Overview {
+  readonly nowMs: number;
+  /** Of the server that serves the page. */
+  readonly version: string;
+  readonly verdict: {
+    readonly state: "healthy" | "degraded" | "unavailable";
+    readonly problems: readonly { readonly what: string; readonly todo: string }[];
+  };
+  readonly nodes: readonly NodeRow[];
+  readonly masters: readonly ServerRow[];
+  /** By slot. The numbers are positions in `nodes`; the owner is -1 if there is none. */
+  readonly slots: readonly {
+    readonly owner: number;
+    readonly followers: readonly number[];
+    readonly isServed: boolean;
+  }[];
+  /** The replication factor. */
+  readonly copies: number;
+  /** Of the nodes that answer, in their last step. `p99Ms` is that of the slowest one. */
+  readonly totals: { readonly reads: number; readonly writes: number; readonly p99Ms: number };
+  /** Newest first. */
+  readonly events: readonly ClusterEvent[];
+  readonly connect: readonly { readonly title: string; readonly text: string }[];
+}
+
+/** The optional fields are absent if the server does not answer, or is of an older release. */
+export interface ServerRow {
+  readonly name: string;
+  readonly address: string;
+  readonly role: string;
+  readonly state: string;
+  readonly tone: "good" | "warn" | "bad" | "plain";
+  readonly version?: string | undefined;
+  readonly uptimeMs?: number | undefined;
+}
+
+/** A data node or standby. */
+export interface NodeRow extends ServerRow {
+  readonly color: number;
+  readonly zone: string;
+  readonly owned: number;
+  /** Slots of other owners of which it has an in-sync replica. */
+  readonly followed: number;
+  /** In the slots that it owns. */
+  readonly keys?: number | undefined;
+  readonly storedBytes?: number | undefined;
+  readonly freeBytes?: number | undefined;
+  /** The snapshots that it is receiving. */
+  readonly transfer?: Transfer | undefined;
+}
+
+export interface Transfer {
+  readonly slots: number;
+  readonly bytesSent: number;
+  readonly bytesLeft: number;
+  readonly bytesPerSecond: number;
+}
+
+export interface ClusterEvent {
+  readonly atMs: number;
+  readonly kind: "failover" | "join" | "leave" | "move" | "restart" | "down" | "up";
+  readonly text: string;
+}
+
+/** Rates are per second. `lag` counts the records that the node lacks as a follower, in its worst slot. */
+export type Measure = "reads" | "writes" | "errors" | "p50Ms" | "p99Ms" | "lag" | "storedBytes" | "freeBytes";
+
+/** `/console/history.json?from=STEP`. Step n ends at n * stepMs. */
+export interface History {
+  readonly stepMs: number;
+  /** The steps of the columns, and the oldest one that is kept. */
+  readonly first: number;
+  readonly last: number;
+  readonly oldest: number;
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly name: string;
+    readonly color: number;
+    /** Null: not known. */
+    readonly columns: Readonly<Record<Measure, readonly (number | null)[]>>;
+  }[];
+}
+
+/** `/console/keys.json?db=N&prefix=BYTES&from=BYTES` */
+export interface KeyList {
+  /** Empty if the cluster has no users. */
+  readonly user: string;
+  /** The keys of each database; absent unless the user may read all of them. */
+  readonly sizes?: readonly number[] | undefined;
+  readonly entries: readonly (KeyRow | { readonly directory: Base64; readonly keys: number })[];
+  readonly next?: Base64 | undefined;
+  /** Why some keys are missing. */
+  readonly incomplete?: string | undefined;
+}
+
+export interface KeyRow {
+  readonly key: Base64;
+  readonly type: string;
+  /** Of a string's value. */
+  readonly bytes: number;
+  readonly version: number;
+  readonly ttlMs?: number | undefined;
+}
+
+/** The start of a value, and the length of all of it. */
+export interface Clip {
+  readonly data: Base64;
+  readonly bytes: number;
+}
+
+/** `/console/key.json?db=N&key=BYTES&cursor=TEXT&whole=1&known=VERSION` */
+export interface KeyDetail {
+  readonly slot: number;
+  /** Absent: the key does not exist. */
+  readonly found?: KeyRow | undefined;
+  /** Absent too if the version is still the known one. */
+  readonly content?: { readonly value: Clip } | Members | undefined;
+}
+
+export interface Members {
+  readonly total: number;
+  readonly members: readonly {
+    readonly field?: Clip | undefined;
+    readonly index?: number | undefined;
+    readonly score?: string | undefined;
+    readonly value?: Clip | undefined;
+    readonly id?: string | undefined;
+    readonly fields?: readonly (readonly [Clip, Clip])[] | undefined;
+  }[];
+  readonly next?: string | undefined;
+}
