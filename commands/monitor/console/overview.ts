@@ -34,7 +34,8 @@ export function overviewOf(status: ClusterStatus, past: Past, reach: Reach, nowM
       slot
     ),
   );
-  const masters = servers.filter(({ node, standby }) => node === undefined && !standby);
+  const masters = servers.filter(({ node, standby }) => node === undefined && !standby)
+    .sort((a, b) => a.address < b.address ? -1 : 1);
   const traffics = servers.flatMap(({ reply }) => reply?.traffic ?? []);
   const rate = (of: (traffic: Traffic) => readonly number[]) =>
     sum(traffics.map((traffic) => 1000 * (of(traffic).at(-1) ?? 0) / traffic.stepMs));
@@ -83,7 +84,7 @@ function masterRow({ address, reply }: ServerStatus): ServerRow {
   };
 }
 
-/** In the order of their colours, so that a node keeps its row. */
+/** By name, so that a node keeps its row when its role changes. */
 function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { id: string; row: NodeRow }[] {
   const { copies } = placementOf(ring);
   return membersOf(ring).map((member) => {
@@ -94,13 +95,14 @@ function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { i
     const isBehind = ring.slots.some(({ owner, isr }, slot) =>
       owner !== undefined && has(copies[slot]!) && !has(isr)
     );
+    const transfer = transferTo(ref, servers);
     const states: [boolean, Pick<ServerRow, "state" | "tone">][] = [
       [reply === undefined, SILENT],
       [!sameRef(reply?.node, ref), { state: "restarting", tone: "warn" }],
       [reply?.refusesWrites !== "", { state: "refuses writes", tone: "bad" }],
       [reply?.slots.some(({ serving }) => !serving) ?? false, { state: "not serving all", tone: "warn" }],
       [leaving, { state: "draining", tone: "warn" }],
-      [isBehind, { state: "catching up", tone: "warn" }],
+      [isBehind || transfer !== undefined, { state: "catching up", tone: "warn" }],
       [true, { state: sync?.owned ? "serving" : "in sync", tone: "good" }],
     ];
     const row: NodeRow = {
@@ -117,10 +119,10 @@ function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { i
       keys: reply && sum(reply.slots.map(({ keys }) => keys)),
       storedBytes: reply?.storedBytes,
       freeBytes: reply?.freeBytes,
-      transfer: transferTo(ref, servers),
+      transfer,
     };
     return { id: ref.id, row };
-  }).sort((a, b) => a.row.color - b.row.color);
+  }).sort((a, b) => a.row.name.localeCompare(b.row.name, "en", { numeric: true }));
 }
 
 function transferTo({ id }: NodeRef, servers: readonly ServerStatus[]): Transfer | undefined {

@@ -18,8 +18,8 @@ interface KnownNode {
   address: string;
   /** Undefined until it has answered. */
   name: string | undefined;
-  /** The lowest number that was free when the node was first seen. */
-  readonly color: number;
+  /** Set once, by {@link Past.assignColors}. No two nodes have the same. */
+  color: number | undefined;
   readonly series: Series;
 }
 
@@ -66,6 +66,25 @@ export class Past {
     this.#addTraffic(status, memory, atMs);
   }
 
+  /**
+   * Call it when the servers' memories have been added. New nodes get the lowest free colours, in the order in which they
+   * joined. So a server that starts later mostly chooses the same ones.
+   */
+  assignColors(): void {
+    const layouts = this.#layouts.all;
+    const newcomers = [...this.#nodes].filter(([, { color }]) => color === undefined).map(([id, node]) => ({
+      node,
+      joined: layouts.findIndex(({ members }) => members.some(({ ref }) => ref?.id === id)),
+      label: `${node.name} ${node.address}`,
+    }));
+    const taken = new Set(this.#nodes.values().map(({ color }) => color));
+    let color = 0;
+    for (const { node } of newcomers.sort((a, b) => a.joined - b.joined || (a.label < b.label ? -1 : 1))) {
+      while (taken.has(color)) color++;
+      node.color = color++;
+    }
+  }
+
   /** The name of the node's data directory, unless another node has the same one; then its address. */
   nameOf(id: string | undefined, address: string): string {
     const name = this.#nodes.get(id ?? "")?.name;
@@ -96,9 +115,9 @@ export class Past {
   /** The steps from `from` on. */
   history(from: number, nowMs: number): History {
     const last = stepAt(nowMs), oldest = last - STEPS, first = Math.min(last, Math.max(from, oldest));
-    const nodes = [...this.#nodes].map(([id, { address, color, series }]) => (
-      { id, name: this.nameOf(id, address), color, columns: series.columns(first, last) }
-    ));
+    const nodes = [...this.#nodes].flatMap(([id, { address, color, series }]) =>
+      color === undefined ? [] : [{ id, name: this.nameOf(id, address), color, columns: series.columns(first, last) }]
+    );
     return { stepMs: STEP_MS, first, last, oldest, nodes };
   }
 
@@ -111,28 +130,19 @@ export class Past {
     if (traffic !== undefined) this.#seriesOf(status)?.addTraffic(traffic, process, atMs);
   }
 
-  /** New nodes get their colours in the order of their names, so that the pages of different servers mostly agree. */
   #meet(ring: Ring, servers: readonly ServerStatus[], atMs: number): void {
     const names = new Map(servers.map(({ reply }) => [reply?.node?.id, reply?.name]));
-    const members = membersOf(ring).map(({ ref: { id }, address }) => ({ id, address, name: names.get(id) }));
-    const order = ({ name, address }: typeof members[number]) => `${name ?? "~"} ${address}`;
+    const members = membersOf(ring);
     if (stepAt(atMs) !== stepAt(this.#lastMs)) {
       for (const [id, { series }] of this.#nodes) {
         series.forgetBefore(stepAt(atMs) - STEPS);
-        if (series.isEmpty && members.every((member) => member.id !== id)) this.#nodes.delete(id);
+        if (series.isEmpty && members.every(({ ref }) => ref.id !== id)) this.#nodes.delete(id);
       }
     }
-    for (const { id, address, name } of members.sort((a, b) => order(a) < order(b) ? -1 : 1)) {
-      const node = this.#nodes.get(id) ?? { address, name, color: this.#freeColor(), series: new Series() };
-      this.#nodes.set(id, Object.assign(node, { address, name: name ?? node.name }));
+    for (const { ref: { id }, address } of members) {
+      const node = this.#nodes.get(id) ?? { address, name: undefined, color: undefined, series: new Series() };
+      this.#nodes.set(id, Object.assign(node, { address, name: names.get(id) ?? node.name }));
     }
-  }
-
-  #freeColor(): number {
-    const taken = new Set(this.#nodes.values().map(({ color }) => color));
-    let color = 0;
-    while (taken.has(color)) color++;
-    return color;
   }
 
   #noteAnswers(servers: readonly ServerStatus[], atMs: number): void {

@@ -87,6 +87,7 @@ export class Recorder {
       if (after !== undefined) fetched.set(address, after);
     }));
     this.#fetched = fetched;
+    this.past.assignColors();
     return status;
   }
 

@@ -104,6 +104,8 @@ export class ConsoleRoutes {
         );
       }
       case "/console/history.json":
+        // A page that opens asks for the overview at the same time, so this costs no further status.
+        if (query.text("from") === "0") await this.#recorder.status();
         return past.history(query.number("from", Number.MAX_SAFE_INTEGER), Date.now());
       case "/console/keys.json":
         return await keyList(await this.#account(request, token), query);

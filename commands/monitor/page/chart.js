@@ -12,7 +12,7 @@ import { clock } from "./format.js";
 const uPlot = Reflect.get(globalThis, "uPlot");
 
 const HEIGHT = 136;
-const FONT = "11px system-ui, sans-serif";
+const FONT = "11px Inter, system-ui, sans-serif";
 /** The tooltip names the events within this many pixels. */
 const NEAR_PX = 8;
 
@@ -66,7 +66,7 @@ export class Chart {
   /** @param {number} width @param {string[]} colors @returns {UPlot.Options} */
   #options(width, colors) {
     const { format, least } = this.unit;
-    const axis = { stroke: colorOf("soft"), font: FONT, ticks: { show: false }, gap: 4 };
+    const axis = { stroke: colorOf("soft"), font: FONT, ticks: { show: false }, gap: 7 };
     const series = colors.map((stroke, i) => {
       const isTotal = this.#shown.lines[i]?.color === undefined;
       const points = { show: false, size: 4, width: 0, fill: stroke, filter: lonePoints };
@@ -83,7 +83,7 @@ export class Chart {
       axes: [
         {
           ...axis,
-          size: 22,
+          size: 24,
           space: 56,
           grid: { show: false },
           incrs: [1, 2, 5, 10, 15, 30].map((minutes) => 60_000 * minutes),
@@ -91,7 +91,7 @@ export class Chart {
         },
         {
           ...axis,
-          size: 54,
+          size: 56,
           space: 24,
           grid: { stroke: colorOf("grid"), width: 1 },
           values: (_, values) => values.map((value) => value === 0 ? "0" : format(value)),
@@ -117,6 +117,7 @@ export class Chart {
       const x = Math.round(Math.min(left + width, plot.valToPos(atMs, "x", true))) + pixel % 2 / 2;
       if (x < left) continue;
       ctx.strokeStyle = ctx.fillStyle = kind === "failover" ? alarm : plain;
+      ctx.globalAlpha = kind === "failover" ? 1 : 0.55;
       ctx.stroke(new Path2D(`M${x} ${top}v${height}`));
       ctx.fill(new Path2D(`M${x} ${top}l${-4 * pixel} ${-6 * pixel}h${8 * pixel}z`));
     }

@@ -111,7 +111,7 @@ function joined(old, recent) {
 function draw() {
   if (history === undefined) return;
   const { first, last, stepMs } = history;
-  const nodes = history.nodes.toSorted((a, b) => a.color - b.color);
+  const nodes = history.nodes.toSorted((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   const starts = nodes.map(({ columns }) => columns.reads.findIndex((value) => value !== null)).filter((at) =>
     at >= 0
   );

@@ -64,10 +64,11 @@ function showVerdict({ verdict: { state, problems } }) {
 /** @param {Overview} overview */
 function showTotals({ nodes, slots, totals }) {
   const keys = integer(nodes.reduce((sum, node) => sum + (node.keys ?? 0), 0));
+  const rate = (/** @type {number} */ value) => compact(value < 10 ? value : Math.round(value));
   const figures = [
     ["keys", slots.every(({ isServed }) => isServed) ? keys : `≥ ${keys}`],
-    ["reads/s", compact(totals.reads)],
-    ["writes/s", compact(totals.writes)],
+    ["reads/s", rate(totals.reads)],
+    ["writes/s", rate(totals.writes)],
     ["p99 latency", totals.p99Ms === 0 ? "–" : latency(totals.p99Ms)],
   ];
   update(
