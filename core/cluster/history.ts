@@ -2,7 +2,7 @@
 
 import type { RingKeeper } from "./rings.ts";
 import type { Clock, Services } from "../platform/ports.ts";
-import { keyOf, membersOf, type Ring, type RingMember } from "../ring/ring.ts";
+import { keyOf, type Ring, type RingMember } from "../ring/ring.ts";
 import { history } from "../rpc/server_messages.ts";
 import type { HistoryReply, HistoryRequest, Layout } from "../../proto/gen/kv/v1/history.ts";
 import type { Traffic } from "../../proto/gen/kv/v1/kv.ts";
@@ -32,19 +32,25 @@ export function layoutOf(ring: Ring, before: Ring | undefined, atMs: number): Da
   return { ringVersion: ring.version, atMs, writer: ring.writer, members, owners, lost };
 }
 
-/** A failover drops the old owner from the slot's in-sync set in the same write. A hand-over leaves that to a later one. */
+/**
+ * A failover drops the old owner from the slot's in-sync set in the same write. A hand-over needs a second write for that,
+ * which shows in `isrSeq` even if versions were skipped. A stand-in with the old owner's label is a sign too.
+ */
 function lostOwners(before: Ring, after: Ring): string[] {
-  const dropped = new Set<string>();
-  for (const [slot, { owner }] of before.slots.entries()) {
-    if (owner !== undefined && !after.slots[slot]?.isr.some(({ id }) => id === owner.id)) {
-      dropped.add(owner.id);
-    }
+  const labels = new Set(after.nodes.filter(({ standIn }) => standIn).map(({ label }) => label));
+  const replaced = new Set(
+    before.nodes.filter(({ label, ref }) =>
+      labels.has(label) && after.standbys.some((each) => each.ref.id === ref.id)
+    )
+      .map(({ ref }) => ref.id),
+  );
+  const lost = new Set<string>();
+  for (const [slot, { owner, epoch, isrSeq }] of before.slots.entries()) {
+    const now = after.slots[slot];
+    if (owner === undefined || now === undefined || now.isr.some(({ id }) => id === owner.id)) continue;
+    if (now.isrSeq - isrSeq === now.epoch - epoch || replaced.has(owner.id)) lost.add(owner.id);
   }
-  if (dropped.size === 0 || after.version === before.version + 1) return [...dropped];
-  // Some versions were skipped. A node that was leaving, or that still owns slots, has probably handed these over.
-  return membersOf(before).filter(({ ref: { id }, leaving }) =>
-    dropped.has(id) && !leaving && after.slots.every(({ owner }) => owner?.id !== id)
-  ).map(({ ref }) => ref.id);
+  return [...lost];
 }
 
 /** Equal for layouts that differ only in their owners. */

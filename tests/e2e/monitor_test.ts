@@ -1,6 +1,10 @@
-/** The HTTP port: metrics, health checks, and the page as a browser shows it. */
+/** The HTTP port: metrics, health checks, and who gets keys. console_test.ts has the page in a browser. */
 
+import { once } from "node:events";
+import http from "node:http";
+import { text } from "node:stream/consumers";
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { History } from "../../commands/monitor/console/api.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
@@ -14,23 +18,16 @@ async function output(program: string, args: string[], input = ""): Promise<stri
     await writer.write(new TextEncoder().encode(input));
     await writer.close();
     const { success, stdout, stderr } = await child.output();
-    const text = new TextDecoder().decode(stdout);
-    assert(success, `${program} ${args.join(" ")}\n${text}${new TextDecoder().decode(stderr)}`);
-    return text;
+    const printed = new TextDecoder().decode(stdout);
+    assert(success, `${program} ${args.join(" ")}\n${printed}${new TextDecoder().decode(stderr)}`);
+    return printed;
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
 }
 
-const hasChromium = await output("chromium", ["--version"]) !== undefined;
 const hasPromtool = await output("promtool", ["--version"]) !== undefined;
-
-/** The page as it is after two seconds of its own time. */
-async function rendered(url: string): Promise<string> {
-  const flags = ["--headless", "--no-sandbox", "--disable-gpu", "--virtual-time-budget=2000", "--dump-dom"];
-  return (await output("chromium", [...flags, url]))!;
-}
 
 async function withCluster(
   flags: string[],
@@ -64,7 +61,7 @@ async function fetched(
   return [response.status, await response.text()];
 }
 
-Deno.test("HTTP: health, metrics, and the status page", async (t) => {
+Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
   await withCluster([], async (url, addr) => {
     assertEquals(await fetched(`${url}livez`), [200, "ok\n"]);
     assertEquals(await fetched(`${url}readyz`), [200, "ready\n"]);
@@ -88,46 +85,53 @@ Deno.test("HTTP: health, metrics, and the status page", async (t) => {
         assertEquals(Deno.readTextFileSync(files[1]!).match(/\[\d+\w\]/g), null);
       },
     });
-    await t.step({
-      name: "the page of a healthy cluster, and of a broken one",
-      ignore: !hasChromium,
-      fn: async () => {
-        await eventually("the cluster is healthy", async () => {
-          const { verdict } = JSON.parse((await fetched(`${url}cluster.json`))[1]);
-          return verdict.state === "healthy" || undefined;
-        });
-        assertMatch(
-          await rendered(url),
-          /<h1 role="status">Healthy<\/h1>[^]*137<\/text>[^]*slots, all served/,
-        );
-        await checkBroken(url);
-      },
+    await t.step("the status, and the console's past", async () => {
+      const json = async (path: string) => JSON.parse((await fetched(url + path))[1]);
+      await eventually(
+        "the cluster is healthy",
+        async () => (await json("cluster.json")).verdict.state === "healthy",
+      );
+      const { servers, ring } = await json("cluster.json");
+      assertEquals([servers.length, ring.users, servers.at(-1).reply.traffic.reads.length], [6, [], 60]);
+      const { connect } = await json("console/overview.json");
+      assertMatch(connect[0].text, /^redis-cli -h 127\.0\.0\.1 -p \d+$/);
+      await eventually("the put is in the history", async () => {
+        const { nodes }: History = await json("console/history.json");
+        return nodes.some(({ columns }) => columns.writes.some(Boolean) && columns.p50Ms.some(Boolean));
+      });
+    });
+    await t.step("keys are only for the server's own host and page", async () => {
+      // The console gives a slow cluster only a few seconds.
+      await eventually("the port answers as it should", () => checkOwnHost(url).then(() => true));
     });
   });
 });
 
-/** The same cluster, as it would look without one of its data nodes, and with a transfer in progress. */
-async function checkBroken(url: string): Promise<void> {
-  const [, page] = await fetched(url);
-  const cluster = JSON.parse((await fetched(`${url}cluster.json`))[1]);
-  const [lost, other] = cluster.servers.filter(({ label }: { label?: number }) => label !== undefined);
-  lost.reply = undefined;
-  const transfer = { slots: 3, bytesSent: 1e6, bytesLeft: 3e6, bytesPerSecond: 1e5 };
-  other.reply.followers[0].transfer = transfer;
-  cluster.verdict = {
-    state: "unavailable",
-    problems: [{ what: "slots <0..34>", todo: "start it with kv data" }],
+async function checkOwnHost(url: string): Promise<void> {
+  // Unlike fetch, this sends any Host header and path.
+  const status = async (path: string, headers: Record<string, string> = {}, method = "GET") => {
+    const request = http.request(url, { path, headers, method, agent: false }).end();
+    const [response] = await once(request, "response") as [http.IncomingMessage];
+    assertMatch(String(response.headers["content-security-policy"]), /^default-src 'none'/);
+    assertEquals(
+      (await text(response)).includes(btoa("a")),
+      response.statusCode === 200 && path.includes("key"),
+    );
+    return response.statusCode;
   };
-  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
-    const isPage = new URL(request.url).pathname === "/";
-    return new Response(isPage ? page : JSON.stringify(cluster), {
-      headers: { "content-type": isPage ? "text/html" : "application/json" },
-    });
-  });
-  const shown = await rendered(`http://127.0.0.1:${server.addr.port}/`);
-  assertMatch(shown, /Some keys are unavailable<\/h1>/);
-  assertMatch(shown, /slots &lt;0..34&gt;[^]*<code>kv data<\/code>/);
-  assertMatch(shown, /of 137 slots unavailable[^]*unreachable[^]*transferring 3 slots to \S+, 30 s left/);
+  for (const path of ["/console/keys.json", "/console/key.json?key=a"]) {
+    assertEquals([await status(path), await status(path, { host: "localhost:1" })], [200, 200]);
+    assertEquals(await status(path, { host: "rebound.test" }), 403);
+    assertEquals(await status(`//localhost${path}`, { host: "rebound.test" }), 403);
+    assertEquals(await status(path, { origin: "http://other.test" }), 403);
+    assertEquals(await status(path, {}, "POST"), 405);
+  }
+  assertEquals(await status("/readyz", { host: "balancer.test" }), 200);
+  const longest = "%ff".repeat(4096);
+  assertEquals((await fetched(`${url}console/keys.json?prefix=${longest}&from=${longest}`))[0], 200);
+  for (const query of ["key=a&db=16", "key=a&db=-1", "key=", `key=${longest}a`]) {
+    assertEquals(await status(`/console/key.json?${query}`), 400, query);
+  }
 }
 
 Deno.test("HTTP: with TLS everything but the health checks needs a token", async () => {
@@ -151,6 +155,11 @@ Deno.test("HTTP: with TLS everything but the health checks needs a token", async
     );
     assertEquals(await status("", `Basic ${btoa(`anybody:${token}`)}`), 200);
     assertEquals(await status("cluster.json", "Bearer guess"), 401);
+    assertEquals(await status("console/keys.json"), 401);
+    await eventually(
+      "a user without rights gets no keys",
+      async () => await status("console/keys.json", `Bearer ${token}`) === 403,
+    );
     // A user with only a certificate has no token, and an empty token must not match that.
     assertEquals((await runKv(["user", "add", "alice", "--addr", addr, "--tls", tls])).code, 0);
     assertEquals(await status("cluster.json", `Basic ${btoa("alice:")}`), 401);

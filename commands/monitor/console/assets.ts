@@ -17,6 +17,7 @@ import keyList from "../page/key_list.js" with { type: "text" };
 import location from "../page/location.js" with { type: "text" };
 import main from "../page/main.js" with { type: "text" };
 import overview from "../page/overview.js" with { type: "text" };
+import periods from "../page/periods.js" with { type: "text" };
 import poll from "../page/poll.js" with { type: "text" };
 import ring from "../page/ring.js" with { type: "text" };
 import servers from "../page/servers.js" with { type: "text" };
@@ -34,6 +35,7 @@ const SCRIPTS = {
   location,
   main,
   overview,
+  periods,
   poll,
   ring,
   servers,

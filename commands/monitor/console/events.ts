@@ -58,7 +58,9 @@ class Story {
       if (former !== undefined) this.#change(former, member);
       formers.delete(idOf(member));
     }
-    for (const gone of formers.values()) this.#tell("leave", `${this.nameOf(gone)} left the cluster`);
+    for (const gone of formers.values()) {
+      this.#tell("leave", `${this.nameOf(gone)} ${gone.leaving ? "left" : "was removed from"} the cluster`);
+    }
   }
 
   #tell(kind: ClusterEvent["kind"], text: string, ...about: LayoutMember[]): void {
@@ -95,7 +97,7 @@ class Story {
     const [id, name] = [idOf(member), this.nameOf(member)];
     if (!former.leaving && member.leaving) this.#tell("leave", `${name} began to drain`, member);
     if (former.standby !== member.standby && this.#atMs - (this.#toldMs.get(id) ?? -Infinity) > EPISODE_MS) {
-      this.#tell("move", `${name} became a ${member.standby ? "standby" : "data node"}`);
+      this.#tell("move", `${name} now runs as a ${member.standby ? "standby" : "data node"}`);
     }
     if (former.inSync && !member.inSync && !member.leaving && !this.#fallen.has(id)) {
       this.#tell("down", `${name} has no in-sync replica left`);

@@ -16,7 +16,7 @@ import { databases } from "../../../core/rpc/messages.ts";
 const PAGE_ENTRIES = 100;
 /** Unless the page asks for them whole, values are cut here. */
 const VALUE_BYTES = 64 * 1024;
-const MEMBER_BYTES = 1024;
+const MEMBER_BYTES = 300;
 const SIZES_TIMEOUT_MS = 500;
 
 const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");

@@ -116,7 +116,9 @@ export class Past {
   history(from: number, nowMs: number): History {
     const last = stepAt(nowMs), oldest = last - STEPS, first = Math.min(last, Math.max(from, oldest));
     const nodes = [...this.#nodes].flatMap(([id, { address, color, series }]) =>
-      color === undefined ? [] : [{ id, name: this.nameOf(id, address), color, columns: series.columns(first, last) }]
+      color === undefined
+        ? []
+        : [{ id, name: this.nameOf(id, address), color, columns: series.columns(first, last) }]
     );
     return { stepMs: STEP_MS, first, last, oldest, nodes };
   }
@@ -140,7 +142,8 @@ export class Past {
       }
     }
     for (const { ref: { id }, address } of members) {
-      const node = this.#nodes.get(id) ?? { address, name: undefined, color: undefined, series: new Series() };
+      const node = this.#nodes.get(id) ??
+        { address, name: undefined, color: undefined, series: new Series() };
       this.#nodes.set(id, Object.assign(node, { address, name: names.get(id) ?? node.name }));
     }
   }

@@ -5,6 +5,7 @@
 import { Chart } from "./chart.js";
 import { choices, find, html, nodeLabel, onButton, update } from "./dom.js";
 import { compact, latency, size } from "./format.js";
+import { PERIODS_MS } from "./periods.js";
 import { get, Poll } from "./poll.js";
 
 /** @typedef {{ title: string, unit: Unit, variants: Record<string, Measure[]>, hasTotal?: boolean }} Spec */
@@ -73,7 +74,7 @@ onButton(find("#range"), ({ value }) => {
   draw();
 });
 
-export const chartsPoll = new Poll(5000, async (signal) => {
+export const chartsPoll = new Poll(PERIODS_MS.history, async (signal) => {
   /** @type {History} */
   const recent = await get(`history.json?from=${Math.max(0, (history?.last ?? 0) - OPEN_STEPS)}`, signal);
   history = joined(history, recent);

@@ -5,6 +5,7 @@ import { inline } from "./bytes.js";
 import { find, html, nodeLabel, onButton, update } from "./dom.js";
 import { clock, count, duration, size } from "./format.js";
 import { here, linkTo, queryOf, Trail } from "./location.js";
+import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
 import { membersView, pager, stringView } from "./value.js";
 
@@ -29,7 +30,7 @@ const trail = new Trail();
 /** Built once for each version and format: a value may be large. @type {{ of: unknown[], node: Node } | undefined} */
 let built;
 
-export const keyPoll = new Poll(1000, async (signal) => {
+export const keyPoll = new Poll(PERIODS_MS.key, async (signal) => {
   const { query, detail: before, isWhole, isComplete } = shown;
   const known = isComplete ? before?.found?.version ?? 0 : 0;
   /** @type {KeyDetail} */

@@ -5,6 +5,7 @@ import { fromTyped, inline, toTyped } from "./bytes.js";
 import { find, html, update } from "./dom.js";
 import { compact, count, duration, size } from "./format.js";
 import { here, linkTo, queryOf, Trail } from "./location.js";
+import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
 import { pager } from "./value.js";
 
@@ -22,7 +23,7 @@ function query() {
   return queryOf({ db, prefix, from });
 }
 
-export const listPoll = new Poll(3000, async (signal) => {
+export const listPoll = new Poll(PERIODS_MS.list, async (signal) => {
   showList(await get(`keys.json?${query()}`, signal));
 }, (error) => {
   if (!(error instanceof Refusal)) return;

@@ -8,11 +8,12 @@ import { keyMoved, keyPoll, showPlacement } from "./key.js";
 import { listMoved, listPoll } from "./key_list.js";
 import { here, isAtKeys } from "./location.js";
 import { showOverview } from "./overview.js";
+import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
 
 let answeredMs = Date.now();
 
-const overviewPoll = new Poll(2000, async (signal) => {
+const overviewPoll = new Poll(PERIODS_MS.overview, async (signal) => {
   /** @type {Overview} */
   const overview = await get("overview.json", signal);
   answeredMs = Date.now();
@@ -40,7 +41,7 @@ function route() {
     listMoved();
     keyMoved();
   }
-  overviewPoll.periodMs = atKeys ? 5000 : 2000;
+  overviewPoll.periodMs = atKeys ? PERIODS_MS.overviewBesideKeys : PERIODS_MS.overview;
   overviewPoll.restart(isVisible);
   chartsPoll.restart(isVisible && !atKeys);
   listPoll.restart(isVisible && atKeys);

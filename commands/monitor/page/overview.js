@@ -19,8 +19,10 @@ const VERDICTS = {
   },
   unavailable: { tone: "bad", name: "Unavailable", meaning: "Some keys cannot be read or written." },
 };
+/** The worst problems come first. The others are folded away. */
+const PROBLEMS_SHOWN = 2;
 /** A command in the advice of a verdict, with its flags and placeholders. */
-const COMMAND = /(\bkv (?:admin [a-z-]+|up|data|standby|master|status)(?: --[a-z-]+| [A-Z]+\b)*)/;
+const COMMAND = /(\bkv (?:admin [a-z-]+|up|data|standby|master|status)(?: --[a-z-]+| [A-Z]+\b| \d[\d.,]*)*)/;
 
 /** @param {Overview} overview */
 export function showOverview(overview) {
@@ -52,13 +54,16 @@ function showVerdict({ verdict: { state, problems } }) {
   find("#summary").dataset.tone = tone;
   update(find("#verdict h1"), name);
   update(find("#verdict p"), meaning);
-  update(
-    find("#problems"),
-    ...problems.map(({ what, todo }) => {
-      const advice = todo.split(COMMAND).map((part, i) => i % 2 === 0 ? part : html("code", {}, part));
-      return html("li", {}, html("p", {}, what), html("p.soft", {}, "To do: ", ...advice));
-    }),
-  );
+  const items = problems.map(({ what, todo }) => {
+    const advice = todo.split(COMMAND).map((part, i) => i % 2 === 0 ? part : html("code", {}, part));
+    return html("li", {}, html("p", {}, what), html("p.soft", {}, "To do: ", ...advice));
+  });
+  const more = items.splice(PROBLEMS_SHOWN);
+  find("#problems").hidden = items.length === 0;
+  find("#problems details").hidden = more.length === 0;
+  update(find("#problems > ul"), ...items);
+  update(find("#problems summary"), count(more.length, "more problem"));
+  update(find("#problems details ul"), ...more);
 }
 
 /** @param {Overview} overview */

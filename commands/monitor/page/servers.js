@@ -78,7 +78,9 @@ function rowsOf(row) {
 
 /** @param {Transfer} transfer */
 function transferRow({ slots, bytesSent, bytesLeft, bytesPerSecond }) {
-  const left = bytesPerSecond > 0 ? `, ${duration(1000 * bytesLeft / bytesPerSecond)} left` : "";
+  const left = bytesPerSecond > 0 && bytesLeft >= bytesPerSecond
+    ? `, ${duration(1000 * bytesLeft / bytesPerSecond)} left`
+    : "";
   const words = `receiving ${count(slots, "slot")}: ${size(bytesSent)} of ${
     size(bytesSent + bytesLeft)
   }${left}`;

@@ -18,7 +18,9 @@ const FLAGS = [
   "--remote-debugging-port=0",
 ];
 
-export const hasChromium = await Promise.try(() => new Deno.Command("chromium", { args: ["--version"] }).output())
+export const hasChromium = await Promise.try(() =>
+  new Deno.Command("chromium", { args: ["--version"] }).output()
+)
   .then(({ success }) => success, () => false);
 
 interface Message {
@@ -47,7 +49,8 @@ export class Browser implements AsyncDisposable {
     const sandbox = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
     const args = [...FLAGS, ...sandbox, ...flags, `--user-data-dir=${profile}`, "about:blank"];
     // Its helpers inherit standard error, so the end of that means that none still writes to the profile.
-    const child = new Deno.Command("chromium", { args, stdout: "null", stderr: "piped", detached: true }).spawn();
+    const child = new Deno.Command("chromium", { args, stdout: "null", stderr: "piped", detached: true })
+      .spawn();
     const ended = child.output();
     cleanup.defer(async () => {
       await Promise.try(() => Deno.kill(-child.pid, "SIGKILL")).catch(() => {});
@@ -81,12 +84,20 @@ export class Browser implements AsyncDisposable {
   }
 
   async resize(width: number, height: number): Promise<void> {
-    await this.call("Emulation.setDeviceMetricsOverride", { width, height, deviceScaleFactor: 1, mobile: false });
+    await this.call("Emulation.setDeviceMetricsOverride", {
+      width,
+      height,
+      deviceScaleFactor: 1,
+      mobile: false,
+    });
   }
 
   async evaluate<T>(expression: string): Promise<T> {
     const options = { expression, returnByValue: true, awaitPromise: true };
-    const reply = await this.call<{ result: { value: T }; exceptionDetails?: object }>("Runtime.evaluate", options);
+    const reply = await this.call<{ result: { value: T }; exceptionDetails?: object }>(
+      "Runtime.evaluate",
+      options,
+    );
     if (reply.exceptionDetails !== undefined) throw new Error(JSON.stringify(reply.exceptionDetails));
     return reply.result.value;
   }
@@ -94,7 +105,9 @@ export class Browser implements AsyncDisposable {
   /** Waits until the visible text of the element matches, with each run of white space as one blank. */
   sees(selector: string, pattern: RegExp): Promise<string> {
     return eventually(`${selector} shows ${pattern}`, async () => {
-      const shown = await this.evaluate<string>(`document.querySelector(${JSON.stringify(selector)}).innerText`);
+      const shown = await this.evaluate<string>(
+        `document.querySelector(${JSON.stringify(selector)}).innerText`,
+      );
       const text = shown.replaceAll(/\s+/g, " ").trim();
       if (!pattern.test(text)) throw new Error(`it shows: ${text}`);
       return text;

@@ -1,0 +1,10 @@
+/** The pause between two requests of each poll, in milliseconds. They decide what an open page costs the servers. */
+
+export const PERIODS_MS = {
+  overview: 2000,
+  /** Beside the keys, only the verdict and the owners are shown. */
+  overviewBesideKeys: 5000,
+  history: 5000,
+  list: 3000,
+  key: 1000,
+};
