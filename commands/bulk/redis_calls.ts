@@ -44,7 +44,10 @@ const CODES: Readonly<Record<string, ErrorCode>> = {
 export class RedisCalls {
   #router: Backend | undefined;
 
-  constructor(private readonly client: Client) {}
+  /** @param router one that the caller has already, with the rights of the client */
+  constructor(private readonly client: Client, router?: Backend) {
+    this.#router = router;
+  }
 
   /** Commands that do not wait for each other. */
   callIn(db: number): Call {

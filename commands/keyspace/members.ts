@@ -3,11 +3,9 @@
  * console and the commands show of a key.
  */
 
-import { type Decoded, decodeReply } from "./resp.ts";
-import { CommandError } from "../../core/keyspace/redis/reply.ts";
+import { type RedisCalls, ReplyError, type Value } from "../bulk/redis_calls.ts";
 import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import type { Backend } from "../../core/redis/backend.ts";
 
 /** A member of a set has only `value`. */
 export interface Member {
@@ -49,13 +47,13 @@ interface Reading {
   readonly lengthCommand: string;
   readonly cursors: RegExp;
   call(key: string, cursor: string, count: number): string[];
-  page(reply: Decoded, cursor: string, total: number, count: number): Omit<MemberPage, "total">;
+  page(reply: Value, cursor: string, total: number, count: number): Omit<MemberPage, "total">;
 }
 
-const itemsOf = (reply: Decoded | undefined): readonly Decoded[] => Array.isArray(reply) ? reply : [];
-const bytesOf = (reply: Decoded | undefined) => bytesFromBinary(String(reply));
+const itemsOf = (reply: Value | undefined): readonly Value[] => Array.isArray(reply) ? reply : [];
+const bytesOf = (reply: Value | undefined) => bytesFromBinary(String(reply));
 
-function groupsOf(size: number, reply: Decoded | undefined): (readonly Decoded[])[] {
+function groupsOf(size: number, reply: Value | undefined): (readonly Value[])[] {
   const items = itemsOf(reply);
   return Array.from({ length: items.length / size }, (_, i) => items.slice(size * i, size * (i + 1)));
 }
@@ -63,7 +61,7 @@ function groupsOf(size: number, reply: Decoded | undefined): (readonly Decoded[]
 function scanned(
   letter: string,
   lengthCommand: string,
-  members: (reply: Decoded | undefined) => Member[],
+  members: (reply: Value | undefined) => Member[],
 ): Reading {
   return {
     lengthCommand,
@@ -80,7 +78,7 @@ function ranked(
   letter: string,
   lengthCommand: string,
   options: string[],
-  members: (reply: Decoded) => Member[],
+  members: (reply: Value) => Member[],
 ): Reading {
   return {
     lengthCommand,
@@ -137,7 +135,7 @@ const READINGS = new Map<string, Reading>([
 ]);
 
 /** Resolves with undefined if the key has another type by now. Rejects with a `KvError`. */
-export async function readMembers(backend: Backend, query: MemberQuery): Promise<MemberPage | undefined> {
+export async function readMembers(redis: RedisCalls, query: MemberQuery): Promise<MemberPage | undefined> {
   const { db, type, cursor = "0", count = 100 } = query;
   const reading = READINGS.get(type);
   if (reading === undefined) throw new KvError("invalid", `a key of type ${type} has no members`);
@@ -145,33 +143,14 @@ export async function readMembers(backend: Backend, query: MemberQuery): Promise
   const key = readBinary(query.key);
   try {
     const calls = [[reading.lengthCommand, key], ...count === 0 ? [] : [reading.call(key, cursor, count)]];
-    const [length, reply] = await run(backend, db, calls);
+    const [length, reply] = await redis.multi(db, calls) ?? [];
     const total = Number(length);
     if (reply === undefined) return { total, members: [], next: total > 0 ? cursor : undefined };
     return { total, ...reading.page(reply, cursor, total, count) };
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    const [code, ...words] = error.message.split(" ");
-    if (code === "WRONGTYPE") return undefined;
-    // The reply may have been too large.
-    if (code === "ERR" && count > 1) {
-      return await readMembers(backend, { ...query, count: Math.ceil(count / 8) });
-    }
-    const message = new TextDecoder().decode(bytesFromBinary(words.join(" ")));
-    throw new KvError(code === "NOPERM" ? "forbidden" : code === "ERR" ? "refused" : "unavailable", message);
-  }
-}
-
-/** Runs the calls as one MULTI. Rejects with the `CommandError` of the first that fails. */
-async function run(backend: Backend, db: number, calls: string[][]): Promise<Decoded[]> {
-  const lane = backend.open({ message: () => {}, gap: () => {} });
-  try {
-    const result = await new Promise<{ replies: Uint8Array[] } | CommandError>((resolve) =>
-      lane.run({ calls, multi: true, db, protocol: 2 }, resolve)
-    );
-    if (result instanceof CommandError) throw result;
-    return result.replies.map(decodeReply);
-  } finally {
-    lane.close();
+    if (!(error instanceof ReplyError)) throw error;
+    if (error.kind === "WRONGTYPE") return undefined;
+    if (error.code !== "too-large" || count <= 1) throw error;
+    return await readMembers(redis, { ...query, count: Math.ceil(count / 8) });
   }
 }

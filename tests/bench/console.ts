@@ -2,6 +2,8 @@
  * What an open console costs the servers: pairs of runs with and without a page, under load and idle.
  *
  * It sends the page's requests at the page's periods. A browser on the same machine would take the servers' cores.
+ *
+ * Flags: --pairs N (8), --seconds N of each run (6), --keys N (100000).
  */
 
 import { parseArgs } from "@std/cli";
@@ -12,8 +14,12 @@ import { connect } from "../../core/client/connect.ts";
 import { freePort } from "../e2e/harness/ports.ts";
 import { pause } from "../e2e/harness/process.ts";
 
-const flags = parseArgs(Deno.args, { default: { pairs: 8, seconds: 6, keys: 100_000 } });
-const [pairs, seconds, keys] = [Number(flags.pairs), Number(flags.seconds), Number(flags.keys)];
+const flags = parseArgs(Deno.args);
+const [pairs, seconds, keys] = [
+  Number(flags.pairs ?? 8),
+  Number(flags.seconds ?? 6),
+  Number(flags.keys ?? 100_000),
+];
 const IN_FLIGHT = 64;
 const VALUE = "v".repeat(100);
 

@@ -55,6 +55,13 @@ export function stages(): Stage[] {
     stage("lint", "default", "deno lint", [command("all files", DENO, "lint", "--quiet")]),
     stage("types", "default", "deno check, without the tests", [
       command("source", ...check, "main.ts", "commands", "core", "proto", "scripts"),
+      command(
+        "page",
+        ...check,
+        "--config",
+        "commands/monitor/page/deno.json",
+        "commands/monitor/page/main.js",
+      ),
     ]),
     stage("unit", "default", "tests/unit", unit),
     stage("simulation", "default", `${SEEDS} seeds, most of them short`, seeds(hash, 50)),

@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import type { Clip, KeyDetail, KeyList, KeyRow, Members } from "./api.ts";
 import type { Query } from "./query.ts";
+import { RedisCalls } from "../../bulk/redis_calls.ts";
 import { type MemberPage, readMembers } from "../../keyspace/members.ts";
 import type { BrowsePage, KeyInfo } from "../../../core/client/api.ts";
 import { DATABASES } from "../../../core/keyspace/rows.ts";
@@ -65,7 +66,8 @@ async function sizesOf({ client, transport }: Account): Promise<number[]> {
   return Array.from({ length: DATABASES }, (_, db) => replies.reduce((sum, { keys }) => sum + keys[db]!, 0));
 }
 
-export async function keyDetail({ client, backend }: Account, query: Query): Promise<KeyDetail> {
+export async function keyDetail(account: Account, query: Query): Promise<KeyDetail> {
+  const { client } = account;
   const [db, key] = [query.number("db", DATABASES - 1), query.bytes("key")];
   if (key.length === 0) throw new KvError("invalid", "the parameter key is missing");
   const [known, isWhole] = [query.number("known", Number.MAX_SAFE_INTEGER), query.number("whole", 1) === 1];
@@ -80,7 +82,7 @@ export async function keyDetail({ client, backend }: Account, query: Query): Pro
     return { slot, found: rowOf(found), content: { value: clip(value, isWhole ? Infinity : VALUE_BYTES) } };
   }
   // The members may be newer than the version. The next poll then reads them once more.
-  const page = await readMembers(backend, {
+  const page = await readMembers(new RedisCalls(client, account.backend), {
     db,
     key,
     type,
