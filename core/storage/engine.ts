@@ -1,6 +1,6 @@
 /** The storage engine: the only part of this directory that the rest of a data node calls. */
 
-import { RowType } from "../keyspace/rows.ts";
+import { RowType, Space } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -296,12 +296,15 @@ export class Engine {
     const state = this.#slot(slot);
     assert(state.busy === undefined, "a replica is not committed to while it is being replaced");
     const taken = state.take(lsn);
+    const hadGarbage = state.rowsIn(Space.Garbage) > 0;
     try {
       for (const record of taken) this.recovered.entries.apply(state, record);
     } catch (error) {
       this.#groups.fail(error);
     }
     this.#groups.committed(state);
+    // Deleting pages frees much and logs little, so the next checkpoint may be far off.
+    if (hadGarbage && state.rowsIn(Space.Garbage) === 0) queueMicrotask(() => this.#compaction.consider());
     return taken;
   }
 

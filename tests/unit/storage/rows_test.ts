@@ -19,6 +19,7 @@ import {
   remove,
   rowsOf,
   seeded,
+  settled,
   TestClock,
   textOf,
   written,
@@ -208,4 +209,13 @@ Deno.test("rows: a large slot is sent, replaced and dropped in steps, and the re
   assertEquals(await pausesHalfway(() => follower.drop(1)), true);
   await follower.close();
   assertEquals((await openOn(disk, LARGE)).slot(1).rows, 0);
+});
+
+Deno.test("rows: the disk shrinks when the last garbage row has gone, without a further write", async () => {
+  const engine = await openOn(newDisk());
+  await commit(engine, effect("16#page", "v".repeat(3000)), effect("17#garbage", "v"));
+  await commit(engine, effect("16#page"), effect("17#garbage"));
+  await settled();
+  await engine.compacted();
+  assertEquals(engine.recovered.files.files().reduce((sum, { size }) => sum + size, 0), 0);
 });
