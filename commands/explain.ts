@@ -9,6 +9,7 @@ import {
   printResult,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
+import { readKeys } from "./keyspace/stored.ts";
 import { nameOf } from "./status/cluster_view.ts";
 import { jsonField } from "../core/platform/text.ts";
 import { filePath, fnv1a32, slotOf } from "../core/ring/keys.ts";
@@ -36,10 +37,10 @@ With --output json: {"key", "hash", "slot", "owner", "label", "epoch", "copies",
     const client = await context.connect();
     const ring = await client.ring();
     // The ring may still change while the key is read: everything printed belongs to this one.
-    const [read] = await Promise.allSettled([client.get(key)]);
+    const [read] = await Promise.allSettled([readKeys(client, 0, [key])]);
     const wasRead = read.status === "fulfilled";
     if (!wasRead && exitCodeOf(read.reason) === ExitCode.usage) throw read.reason;
-    const explanation = explain(ring, key, wasRead ? read.value?.version : undefined);
+    const explanation = explain(ring, key, wasRead ? read.value[0]?.version : undefined);
     printResult(context, explanation, explanationText(key, explanation, wasRead));
     if (!wasRead) throw read.reason;
     return ExitCode.done;

@@ -3,13 +3,14 @@
 import { partToJson } from "./bulk/collections/json.ts";
 import { inTurn, readLive } from "./bulk/collections/live.ts";
 import { isCollectionType } from "./bulk/collections/parts.ts";
-import { databaseOf, type Entry } from "./bulk/entry.ts";
+import type { Entry } from "./bulk/entry.ts";
 import { keyFields } from "./bulk/json.ts";
 import { cappedTtlMs, keyName } from "./bulk/limits.ts";
 import { RedisCalls } from "./bulk/redis_calls.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag } from "./framework/command.ts";
 import { bytesOf, jsonLine } from "./framework/io.ts";
+import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./lists.ts";
 import type { Client, KeyInfo, Listed } from "../core/client/api.ts";
 import { DATABASES } from "../core/keyspace/rows.ts";

@@ -1,7 +1,7 @@
 /** `kv import`: puts the keys of a JSON lines file, of Redis or of etcd. The sources are in `import/`. */
 
 import { destinationOf } from "./bulk/collections/write.ts";
-import { databaseOf, type Entry, NO_VALUE, Sieve, sizesOf } from "./bulk/entry.ts";
+import { type Entry, NO_VALUE, Sieve, sizesOf } from "./bulk/entry.ts";
 import { clusterLimits, keyName, type Limits, limitViolation, Rejections } from "./bulk/limits.ts";
 import { BulkPut } from "./bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
@@ -19,6 +19,7 @@ import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
 import type { Source, SourceKey } from "./import/source.ts";
 import { DATABASES } from "../core/keyspace/rows.ts";
+import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 

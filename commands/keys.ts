@@ -1,4 +1,4 @@
-/** The commands on single keys: `kv get`, `kv put`, `kv add` and `kv del`. */
+/** The commands that write single keys: `kv put`, `kv add` and `kv del`. */
 
 import {
   clientFlags,
@@ -11,10 +11,11 @@ import {
   printResult,
   UsageError,
 } from "./framework/command.ts";
-import { bytesOf, jsonLine, oneLine, quoted, readValue } from "./framework/io.ts";
+import { bytesOf, quoted, readValue } from "./framework/io.ts";
+import { NOT_FOUND } from "./get.ts";
 import { warnOfWildcard } from "./lists.ts";
 import { confirmed } from "./admin/steps.ts";
-import type { TtlOptions, Versioned, WriteOptions, WriteResult } from "../core/client/api.ts";
+import type { TtlOptions, WriteOptions, WriteResult } from "../core/client/api.ts";
 import { PartialFailure } from "../core/client/bulk.ts";
 import { KvError, messageOf } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
@@ -26,71 +27,6 @@ const ifVersionFlag = flag(
   "write only if the value still has this version; kv get KEY --output json shows the version",
   { min: 1 },
 );
-
-const LINE_END = 10;
-const NOT_FOUND = "not found";
-
-export const getCommand: Command = {
-  summary: "print the value of a key",
-  usage: "get KEY... [flags]",
-  description:
-    `Prints the value and a newline. For a missing key it prints "not found" on standard error, and the
-exit code is 1. With several keys it prints a line for each: the key, a tab, and the value.
-With --output json it prints {"key", "found", "value", "version", "ttlMs"}. A value that is not
-UTF-8 is in "valueBase64", and "ttlMs" is present if the key has a TTL.`,
-  examples: [
-    "kv get a",
-    "kv get picture --raw > picture.png",
-    "kv get a b c",
-    "kv get a --output json --addr :9666,127.0.0.1:9667",
-  ],
-  arity: [1, 10_000],
-  isShortLived: true,
-  flags: [...clientFlags, outputFlag, flag("raw", "print the value of one key without a newline")],
-  async run(context) {
-    const { args } = context;
-    const found = await (await context.connect()).getMany(args.map(bytesOf));
-    for (const [i, key] of args.entries()) showFound(context, key, found[i]);
-    return found.includes(undefined) ? ExitCode.notFound : ExitCode.done;
-  },
-};
-
-function showFound({ io, args, flags }: Context, key: string, found: Versioned | undefined): void {
-  if (flags.required("output") === "json") {
-    io.out(jsonLine(foundDocument(key, found)));
-  } else if (found === undefined) {
-    const message = args.length === 1 ? NOT_FOUND : `${oneLine(bytesOf(key))}: ${NOT_FOUND}`;
-    // In the shell every key gets one line of output, so that a script can pair keys and results.
-    if (io.isLineByLine) io.out(`${message}\n`);
-    else io.err(message);
-  } else if (args.length > 1) {
-    io.out(`${oneLine(bytesOf(key))}\t${oneLine(found.value)}\n`);
-  } else if (io.isLineByLine) {
-    const line = oneLine(found.value);
-    io.out(`${line === NOT_FOUND ? quoted(found.value) : line}\n`);
-  } else {
-    // One write, so that exit code 0 means that the whole value was printed.
-    io.out(flags.boolean("raw") ? found.value : withLineEnd(found.value));
-  }
-}
-
-/** The result of a get, for --output json. */
-export function foundDocument(key: string, found: Versioned | undefined): unknown {
-  const { value, version, ttlMs } = found ?? {};
-  return {
-    ...keyField(key),
-    found: found !== undefined,
-    ...value && jsonField("value", value),
-    version,
-    ttlMs,
-  };
-}
-
-function withLineEnd(value: Uint8Array): Uint8Array {
-  const line = new Uint8Array(value.length + 1).fill(LINE_END);
-  line.set(value);
-  return line;
-}
 
 function keyField(key: string): Record<string, string> {
   return jsonField("key", bytesOf(key));

@@ -1,9 +1,22 @@
 /** `kv list`, `kv count` and `kv watch`: the commands on all keys with a prefix. */
 
-import { clientFlags, type Command, ExitCode, flag, outputFlag, printResult } from "./framework/command.ts";
-import { bytesOf, type Io, jsonLine, oneLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
-import type { Change, ListOptions } from "../core/client/api.ts";
+import {
+  clientFlags,
+  type Command,
+  type Context,
+  ExitCode,
+  flag,
+  outputFlag,
+  printResult,
+  UsageError,
+} from "./framework/command.ts";
+import { bytesOf, type Io, jsonLine, oneWord, quoted, stopSignal } from "./framework/io.ts";
+import { contentField, leadingField } from "./keyspace/fields.ts";
+import { databaseFlag, databaseOf, listKeys } from "./keyspace/stored.ts";
+import type { Change, Listed } from "../core/client/api.ts";
+import { DATABASES } from "../core/keyspace/rows.ts";
 import { jsonField } from "../core/platform/text.ts";
+import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 
 export const listCommand: Command = {
   summary: "print the keys that begin with a prefix",
@@ -11,8 +24,11 @@ export const listCommand: Command = {
   description:
     `Prints each key, a tab, and its value, in byte order of the keys. Without a prefix it prints all
 keys. The list is not a snapshot, but a key that exists throughout is printed exactly once. With
---output json it prints {"key", "value", "version"} for each key.`,
-  examples: ["kv list user:", "kv list user: --keys-only --limit 10 --after user:41"],
+--output json it prints {"key", "value", "version"} for each key.
+
+A collection has its type in place of a value, such as (hash), and in JSON "type"; kv get prints its
+members. With --db all each line begins with the database and a tab, and JSON has "db".`,
+  examples: ["kv list user:", "kv list --db all", "kv list user: --keys-only --limit 10 --after user:41"],
   arity: [0, 1],
   isShortLived: true,
   flags: [
@@ -21,29 +37,45 @@ keys. The list is not a snapshot, but a key that exists throughout is printed ex
     flag("keys-only", "omit the values"),
     flag("limit N", "print at most N keys", { min: 1 }),
     flag("after KEY", "start after this key"),
+    flag("db N", `the Redis database, from 0 to ${DATABASES - 1}, or all (default 0)`),
   ],
-  async run({ io, args, flags, connect }) {
-    const [after, limit] = [flags.text("after"), flags.integer("limit")];
-    const keysOnly = flags.boolean("keys-only");
-    const options: ListOptions = {
-      keysOnly,
-      ...after === undefined ? {} : { after: bytesOf(after) },
-      ...limit === undefined ? {} : { limit },
-    };
-    const json = flags.required("output") === "json";
-    const client = await connect();
-    const [prefix = ""] = args;
-    let isEmpty = true;
-    for await (const { key, value, version } of client.list(bytesOf(prefix), options)) {
-      isEmpty = false;
-      const shown = keysOnly ? {} : jsonField("value", value);
-      if (json) io.out(jsonLine({ ...jsonField("key", key), ...shown, version }));
-      else io.out(keysOnly ? `${oneLine(key)}\n` : `${oneLine(key)}\t${oneLine(value)}\n`);
+  async run(context) {
+    const { io, args: [prefix = ""], flags } = context;
+    const [after, limit = Infinity] = [flags.text("after"), flags.integer("limit")];
+    const isAll = flags.text("db") === "all";
+    if (isAll && after !== undefined) {
+      throw new UsageError("--after needs one database: give its number with --db");
     }
-    if (isEmpty && prefix !== "" && after === undefined) io.err(noKeyMessage(prefix));
+    const first = isAll ? 0 : databaseOf(flags) ?? 0;
+    const client = await context.connect();
+    const last = isAll && (await client.ring()).level >= TRANSACTIONS_LEVEL ? DATABASES - 1 : first;
+    let printed = 0;
+    for (let db = first; db <= last && printed < limit; db++) {
+      const options = {
+        keysOnly: flags.boolean("keys-only"),
+        ...after !== undefined && { after: bytesOf(after) },
+        ...limit < Infinity && { limit: limit - printed },
+      };
+      for await (const entry of listKeys(client, db, bytesOf(prefix), options)) {
+        io.out(entryLine(context, entry, isAll ? db : undefined));
+        printed++;
+      }
+    }
+    if (printed === 0 && prefix !== "" && after === undefined) io.err(noKeyMessage(prefix));
     return ExitCode.done;
   },
 };
+
+function entryLine({ io, flags }: Context, entry: Listed, db: number | undefined): string {
+  const { key, value, version, collection: type } = entry;
+  const keysOnly = flags.boolean("keys-only");
+  if (flags.required("output") === "json") {
+    const shown = keysOnly || type !== undefined ? {} : jsonField("value", value);
+    return jsonLine({ db, ...jsonField("key", key), type, ...shown, version });
+  }
+  const fields = [db, leadingField(io, key), keysOnly ? undefined : contentField(io, entry)];
+  return fields.filter((field) => field !== undefined).join("\t") + "\n";
+}
 
 /** The message for a prefix that matches no key. */
 export function noKeyMessage(prefix: string): string {
@@ -59,14 +91,16 @@ export function warnOfWildcard(io: Io, prefix = ""): void {
 export const countCommand: Command = {
   summary: "count the keys that begin with a prefix",
   usage: "count [PREFIX] [flags]",
-  description: "Prints the number of keys with the prefix. Without a prefix it counts all keys.",
+  description: "Prints the number of keys with the prefix, of any type. Without a prefix it counts all keys.",
   examples: ["kv count user:"],
   arity: [0, 1],
   isShortLived: true,
-  flags: [...clientFlags, outputFlag],
+  flags: [...clientFlags, outputFlag, databaseFlag],
   async run(context) {
+    const [db = 0, prefix] = [databaseOf(context.flags), bytesOf(context.args[0] ?? "")];
     const client = await context.connect();
-    const keys = await client.count(bytesOf(context.args[0] ?? ""));
+    let keys = db === 0 ? await client.count(prefix) : 0;
+    for await (const _ of db === 0 ? [] : listKeys(client, db, prefix, { keysOnly: true })) keys++;
     if (keys === 0) warnOfWildcard(context.io, context.args[0]);
     printResult(context, { keys }, `${keys}\n`);
     return ExitCode.done;
@@ -79,18 +113,21 @@ export const watchCommand: Command = {
   description:
     `Prints the keys with the prefix, and then each change, until Ctrl-C. The changes of one key come in
 order, also across failovers: "put KEY VALUE", "del KEY" and "expired KEY". Keys and values with
-spaces are quoted. "gap" means that changes may be missing; the current state of each key follows.`,
+spaces are quoted. "gap" means that changes may be missing; the current state of each key follows.
+A collection is printed as "changed KEY (hash)", without its members; in JSON with "collection".`,
   examples: ["kv watch settings:", "kv watch jobs: --limit 1 --output json"],
   arity: [0, 1],
-  flags: [...clientFlags, outputFlag, flag("limit N", "stop after N lines", { min: 1 })],
+  flags: [...clientFlags, outputFlag, databaseFlag, flag("limit N", "stop after N lines", { min: 1 })],
   async run({ io, args, flags, connect }) {
-    const client = await connect();
-    const changes = client.watch({ prefix: bytesOf(args[0] ?? "") });
-    void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => changes.return?.());
+    const [db = 0, stop] = [databaseOf(flags), new AbortController()];
+    const changes = (await connect()).databases.watch(db, { prefix: bytesOf(args[0] ?? "") }, {
+      signal: stop.signal,
+    });
+    void stopSignal(io, ["SIGINT", "SIGTERM"], "").then(() => stop.abort());
     const json = flags.required("output") === "json";
     let left = flags.integer("limit") ?? Infinity;
     let isEmpty = true;
-    for await (const change of changes) {
+    for await (const change of untilAborted(changes, stop.signal)) {
       if (change.type === "ready" && isEmpty) warnOfWildcard(io, args[0]);
       isEmpty = false;
       if (change.type === "ready") continue;
@@ -101,9 +138,22 @@ spaces are quoted. "gap" means that changes may be missing; the current state of
   },
 };
 
+/** Ends without the error that the abort causes. */
+async function* untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): AsyncGenerator<T> {
+  try {
+    yield* items;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
 function changeText(change: Exclude<Change, { readonly type: "ready" }>): string {
   if (change.type === "gap") return "gap\n";
   const key = oneWord(change.key);
+  // Not "put": a program that copies puts would store the type as a value.
+  if (change.type === "put" && change.collection !== undefined) {
+    return `changed ${key} (${change.collection})\n`;
+  }
   if (change.type === "put") return `put ${key} ${oneWord(change.value)}\n`;
   return `${change.expired ? "expired" : "del"} ${key}\n`;
 }
@@ -111,6 +161,10 @@ function changeText(change: Exclude<Change, { readonly type: "ready" }>): string
 function changeJson(change: Exclude<Change, { readonly type: "ready" }>): unknown {
   if (change.type === "gap") return change;
   const { key, ...rest } = change;
-  const value = "value" in rest ? jsonField("value", rest.value) : {};
+  const value = rest.type !== "put"
+    ? {}
+    : rest.collection === undefined
+    ? jsonField("value", rest.value)
+    : { type: "changed" };
   return { ...rest, ...jsonField("key", key), value: undefined, ...value };
 }

@@ -35,7 +35,7 @@ import { didYouMean, excerpt } from "../core/platform/text.ts";
 export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["up", async () => (await import("./up.ts")).upCommand],
   ["shell", async () => (await import("./shell.ts")).shellCommand],
-  ["get", async () => (await import("./keys.ts")).getCommand],
+  ["get", async () => (await import("./get.ts")).getCommand],
   ["put", async () => (await import("./keys.ts")).putCommand],
   ["del", async () => (await import("./keys.ts")).delCommand],
   ["add", async () => (await import("./keys.ts")).addCommand],

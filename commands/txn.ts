@@ -9,7 +9,7 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, jsonLine, oneLine, readValue } from "./framework/io.ts";
-import { foundDocument } from "./keys.ts";
+import { foundDocument } from "./get.ts";
 import type { Transaction, Versioned } from "../core/client/api.ts";
 import { readBinary } from "../core/platform/bytes.ts";
 import { messageOf } from "../core/platform/errors.ts";

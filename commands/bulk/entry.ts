@@ -2,8 +2,6 @@
 
 import { largestElement, longestName, type Part } from "./collections/parts.ts";
 import type { Sizes } from "./limits.ts";
-import { type FlagValues, UsageError } from "../framework/command.ts";
-import { DATABASES } from "../../core/keyspace/rows.ts";
 
 export interface Entry {
   /** The Redis database. Default: 0. */
@@ -26,14 +24,6 @@ export function sizesOf({ key, value, part }: Entry): Sizes {
     isCollection: true,
     nameBytes: longestName(part),
   };
-}
-
-/** The value of `--db`. */
-export function databaseOf(flags: FlagValues): number | undefined {
-  const text = flags.text("db");
-  if (text === undefined) return undefined;
-  if (/^\d+$/.test(text) && Number(text) < DATABASES) return Number(text);
-  throw new UsageError(`--db is not a database: give a number from 0 to ${DATABASES - 1}`);
 }
 
 /** Leaves out whole keys: when one part of a collection is dropped, so are the later ones. */

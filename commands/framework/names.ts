@@ -17,7 +17,20 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
 
 /** Words for a similar operation, by kv's command. kv only suggests it. */
 const SIMILAR: Readonly<Record<string, readonly string[]>> = {
-  get: ["cat", "read", "exists", "mget", "ttl"],
+  get: [
+    "cat",
+    "read",
+    "exists",
+    "mget",
+    "ttl",
+    "type",
+    "hgetall",
+    "hget",
+    "lrange",
+    "smembers",
+    "zrange",
+    "xrange",
+  ],
   put: ["write", "store", "setnx", "setex", "expire"],
   del: ["remove", "unset"],
   add: ["decr", "decrby"],

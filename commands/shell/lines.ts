@@ -3,12 +3,16 @@
 import { type Command, type Commands, ExitCode, type Session, UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { findName, unknownCommand } from "../framework/names.ts";
+import { parseDatabase } from "../keyspace/stored.ts";
 import { splitWords, type Word } from "./words.ts";
 
 /** These commands run servers, or need standard input or output for themselves. */
 const OUTSIDE_ONLY = ["up", "shell", "master", "data", "standby", "redis", "export", "import", "completion"];
+/** These work on keys, but only on those of database 0. */
+const DATABASE_0_ONLY = ["put", "del", "add", "txn", "dump", "explain"];
 /** The shell's own commands, with their usage and summary. */
 const BUILT_IN = {
+  select: ["select N", "read Redis database N from now on"],
   help: ["help [COMMAND]", "print this list, or the help of a command"],
   exit: ["exit", "leave; Ctrl-D does the same"],
 } as const;
@@ -21,7 +25,8 @@ export type LineResult = number | "exit" | "blank";
 export class Shell {
   readonly names: readonly string[];
 
-  constructor(readonly session: Session, readonly commands: Commands) {
+  /** @param db the selected database: the default of --db */
+  constructor(readonly session: Session, readonly commands: Commands, public db: number = 0) {
     this.names = [...commands.names.filter((name) => !OUTSIDE_ONLY.includes(name)), ...Object.keys(BUILT_IN)];
   }
 
@@ -33,13 +38,26 @@ export class Shell {
     if (first === undefined) return "blank";
     const name = this.#nameOf(first.text);
     if (name === "exit") return "exit";
+    if (name === "select") {
+      if (rest.length !== 1) throw new UsageError("give the number of a database: select 1");
+      this.db = parseDatabase(rest[0]!.text, "that");
+      io.out(`database ${this.db}\n`);
+      return ExitCode.done;
+    }
     if (name === "help") {
       const topic = rest[0]?.text ?? "help";
       const isOverview = findName(topic, Object.keys(BUILT_IN)) !== undefined;
       io.out(await (isOverview ? this.#overview() : this.commands.help(topic)));
       return ExitCode.done;
     }
-    const typed = commandLine(rest, await this.commands.load(name));
+    const command = await this.commands.load(name);
+    const typed = commandLine(rest, command);
+    if (this.db !== 0 && DATABASE_0_ONLY.includes(name)) {
+      throw new UsageError(
+        `${name} works only on database 0, and ${this.db} is selected: type select 0, or use a Redis client`,
+      );
+    }
+    if (this.db !== 0 && command.flags.some((flag) => flag.name === "db")) typed.unshift(`--db=${this.db}`);
     return await this.commands.run(name, typed, { ...io, isLineByLine: true }, this.session);
   }
 

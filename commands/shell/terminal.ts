@@ -3,7 +3,8 @@
 import process from "node:process";
 import { createInterface, type Interface } from "node:readline";
 import { ExitCode } from "../framework/command.ts";
-import { type Io, oneWord, quietly } from "../framework/io.ts";
+import { bytesOf, type Io, oneWord, quietly } from "../framework/io.ts";
+import { listKeys } from "../keyspace/stored.ts";
 import type { Shell } from "./lines.ts";
 import { settingFlags } from "../../core/platform/config.ts";
 import { messageOf } from "../../core/platform/errors.ts";
@@ -14,6 +15,11 @@ export const OPENING = `This is a distributed key value system.
 Supported operations include get, put, del, dump(only for debugging).
 `;
 export const PROMPT = "kv@ds$ ";
+
+/** As in redis-cli, it names the database unless that is 0. */
+function promptOf({ db }: Shell): string {
+  return db === 0 ? PROMPT : PROMPT.replace("$", () => `[${db}]$`);
+}
 
 /** Runs until `exit` or Ctrl-D; resolves with the exit code. */
 export async function runTerminal(shell: Shell, io: Io): Promise<number> {
@@ -26,7 +32,7 @@ export async function runTerminal(shell: Shell, io: Io): Promise<number> {
     lines,
     () => interrupt === undefined ? dropLine(readline) : interrupt(),
   );
-  const search = new Search(readline, lines);
+  const search = new Search(readline, lines, shell);
   const interrupted = () => new Promise<void>((resolve) => interrupt = resolve);
   let closed = false;
   const stdin = () => answer(readline);
@@ -39,7 +45,7 @@ export async function runTerminal(shell: Shell, io: Io): Promise<number> {
   readline.prompt();
   for await (const typed of readline) {
     const line = search.meant(typed);
-    if (line !== typed) io.out(`${PROMPT}${line}\n`);
+    if (line !== typed) io.out(`${promptOf(shell)}${line}\n`);
     if (line.trim() !== "") lines.push(line);
     history.append(line);
     try {
@@ -48,6 +54,7 @@ export async function runTerminal(shell: Shell, io: Io): Promise<number> {
       io.err(messageOf(error));
     }
     interrupt = undefined;
+    readline.setPrompt(promptOf(shell));
     // Lines that were typed before Ctrl-D still run.
     if (!closed) readline.prompt();
   }
@@ -70,7 +77,7 @@ function openReadline(shell: Shell, lines: readonly string[], onInterrupt: () =>
     input: process.stdin,
     output: process.stdout,
     terminal: true,
-    prompt: PROMPT,
+    prompt: promptOf(shell),
     history: lines.toReversed(),
     historySize: LINES_MAX,
     completer: (line: string, done: (error: null, result: [string[], string]) => void) => {
@@ -94,7 +101,7 @@ const KEYS_WAIT_MS = 1000;
 
 /** The completions of the line's last word, and that word. */
 async function complete(
-  { names, commands, session: { client } }: Shell,
+  { names, commands, db, session: { client } }: Shell,
   line: string,
 ): Promise<[string[], string]> {
   const last = /\S*$/.exec(line)![0];
@@ -110,7 +117,7 @@ async function complete(
   if (!/KEY|PREFIX/.test(usage) || rest.length > 1 && name === "put") return [[], last];
   const keys: string[] = [];
   const options = { keysOnly: true, limit: KEYS_SHOWN_MAX, timeoutMs: KEYS_WAIT_MS };
-  for await (const { key } of client.list(last, options)) keys.push(oneWord(key));
+  for await (const { key } of listKeys(client, db, bytesOf(last), options)) keys.push(oneWord(key));
   return [keys.filter((key) => !key.startsWith('"')), last];
 }
 
@@ -124,7 +131,11 @@ class Search {
   #skipped = 0;
   #found: string | undefined;
 
-  constructor(private readonly readline: Interface, private readonly lines: readonly string[]) {
+  constructor(
+    private readonly readline: Interface,
+    private readonly lines: readonly string[],
+    private readonly shell: Shell,
+  ) {
     process.stdin.on(
       "keypress",
       (_text: string, key: { readonly ctrl: boolean; readonly name?: string }) => this.#pressed(key),
@@ -156,7 +167,7 @@ class Search {
 
   #end(): void {
     this.#isOn = false;
-    this.readline.setPrompt(PROMPT);
+    this.readline.setPrompt(promptOf(this.shell));
   }
 
   #show(): void {

@@ -210,7 +210,7 @@ export interface Databases {
     key: Key,
     options?: CallOptions & { readonly value?: boolean },
   ): Promise<KeyInfo | undefined>;
-  /** As `Client.watch`. Every write of a collection is a put. */
+  /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }
 
@@ -317,7 +317,7 @@ export interface Client {
   list(prefix: Key, options?: ListOptions): AsyncIterable<Listed>;
   /** The number of keys under a prefix, including the tickets of lock waiters. */
   count(prefix: Key, options?: CallOptions): Promise<number>;
-  /** Deletes key by key, and resolves with the number deleted. Halfway, it rejects with a `PartialFailure`. */
+  /** Deletes key by key, of any type, and resolves with the number deleted. Halfway, it rejects with a `PartialFailure`. */
   deleteAll(prefix: Key, options?: CallOptions): Promise<number>;
 
   /**

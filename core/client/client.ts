@@ -164,7 +164,7 @@ class KvClient implements Client {
 
   deleteAll(prefix: Key, options?: CallOptions): Promise<number> {
     const deleteThem = ({ clock, signal, timeoutMs }: ListContext) => {
-      const entries = this.list(prefix, { signal, timeoutMs, keysOnly: true });
+      const entries = this.list(prefix, { signal, timeoutMs, keysOnly: true, collections: true });
       const deleteKey = (key: Uint8Array, signal: AbortSignal) =>
         this.#run<WriteResult>(OperationKind.DELETE, key, NO_VALUE, { signal, timeoutMs });
       return deleteAll(entries, deleteKey, clock, signal);
@@ -190,7 +190,7 @@ class KvClient implements Client {
     options?: CallOptions,
   ): AsyncGenerator<Change> {
     // An older node would ignore the database, and report the keys of database 0.
-    await this.#scoped(options, ringWithDatabases);
+    if (db > 0) await this.#scoped(options, ringWithDatabases);
     yield* this.#watch(what, options, { db });
   }
 

@@ -1,6 +1,6 @@
 /** `kv up`: a cluster by one command, and again on the same directory. */
 
-import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
@@ -21,7 +21,7 @@ Deno.test("kv up: says that it is ready after everything else", async () => {
   await up.line(/^kv is ready/);
   const ready = up.out.split("\n").filter((line) => /^(ready data|ready master|kv is ready)/.test(line));
   assertEquals(ready.map((line) => line.split(" ")[1]), ["master", "data", "data", "data", "is"], up.out);
-  assertNotMatch(up.out, /Z info /, "no routine log lines");
+  assertEquals(up.out.match(/Z info .*/), null, "no routine log lines");
 });
 
 Deno.test("kv up: put, stop, up again on the same directory, get", async () => {
@@ -145,7 +145,7 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
   );
   up.signal("SIGTERM");
   assertEquals(await up.ended(), 0, up.err);
-  assertNotMatch(up.err, /Z info |standard input has ended/);
+  assertEquals(up.err.match(/Z info |standard input has ended/), null);
   assertEquals((await runKv(["get", "a", "--addr", addr, "--timeout-ms", "600"])).code, 3);
 });
 

@@ -3,7 +3,8 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { PartialFailure } from "../../../core/client/bulk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { bytes, FakeClient, kv } from "./fake.ts";
+import { program } from "../../../commands/program.ts";
+import { bytes, FakeClient, kv, recordingIo } from "./fake.ts";
 
 async function withKeys(...keys: string[]): Promise<FakeClient> {
   const client = new FakeClient();
@@ -131,4 +132,29 @@ Deno.test("bench speed: prints throughput and latency, and leaves no keys", asyn
     (await kv(client, ["bench", "speed", "--seconds", "1", "--output", "json"])).stdout,
   );
   assertEquals(writes.p50Us <= writes.p99Us, true);
+});
+
+Deno.test("list and get: on a terminal, keys with spaces are quoted; in a pipe a tab ends them", async () => {
+  const client = new FakeClient();
+  await client.putMany([["a", "b c "], ["a b", "c"]]);
+  for (const words of [["list"], ["get", "a", "a b"]]) {
+    const io = { ...recordingIo(), columns: 80 };
+    await program(words, io, () => Promise.resolve(client));
+    assertEquals(io.stdout(), 'a\t"b c "\n"a b"\tc\n');
+    assertEquals((await kv(client, words)).stdout, "a\tb c \na b\tc\n");
+  }
+});
+
+Deno.test("a database that does not exist is refused before anything is read", async () => {
+  const lines = [
+    "get a --db 16",
+    "list --db=-1",
+    "watch --db all",
+    "count --db x",
+    "list --db all --after a",
+  ];
+  for (const line of [...lines, "shell --db 1.5"]) {
+    const { code, stdout, stderr } = await kv(new FakeClient(), line.split(" "));
+    assertEquals([code, stdout, stderr.includes("database")], [2, "", true], line);
+  }
 });

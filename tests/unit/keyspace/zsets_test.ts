@@ -1,6 +1,6 @@
 /** Sorted sets against a sorted array, and what they cost. Their replies are compared with Redis in differential_test.ts. */
 
-import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { Blocked, keysOf } from "../../../core/keyspace/redis/command.ts";
 import { formatDouble } from "../../../core/keyspace/redis/numbers.ts";
@@ -122,7 +122,7 @@ Deno.test("a blocking pop names its keys and its timeout, and commands declare a
   const keyspace = new MemoryKeyspace();
   for (const command of ["bzpopmin a b 1.5", "bzmpop 1.5 2 a b max count 3"]) {
     const blocked = keyspace.dispatch(command.split(" "));
-    assertInstanceOf(blocked, Blocked);
+    assert(blocked instanceof Blocked);
     assertEquals([blocked.keys, blocked.timeoutMs], [["a", "b"], 1500]);
   }
   const commands = ["bzpopmax a b 0", "zmpop 2 a b min", "bzmpop 0 2 a b min", "zunionstore a 1 b weights 2"];
@@ -138,5 +138,5 @@ Deno.test("a write keeps the TTL, a store drops it, and a member over the limit 
   assertEquals(keyspace.call("ttl z"), 100);
   assertThrows(() => keyspace.call("zadd", "z", 1, "d", 2, "x".repeat((1 << 20) + 1)), Refusal, "limit");
   assertEquals(keyspace.call("zunionstore z 1 z"), 2);
-  assert(keyspace.call("ttl z") === -1);
+  assertEquals(keyspace.call("ttl z"), -1);
 });

@@ -1,0 +1,74 @@
+/** Keys of all types and databases, for `kv get`, `list` and `watch`. Database 0 is read with calls that every release has. */
+
+import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
+import type { Client, Listed, ListOptions } from "../../core/client/api.ts";
+import { DATABASES } from "../../core/keyspace/rows.ts";
+import { KvError } from "../../core/platform/errors.ts";
+
+export const databaseFlag: Flag = flag("db N", `the Redis database, from 0 to ${DATABASES - 1} (default 0)`);
+
+/** The database that --db names. */
+export function databaseOf(flags: FlagValues): number | undefined {
+  const text = flags.text("db");
+  return text === undefined ? undefined : parseDatabase(text, "--db");
+}
+
+/** @param subject what the user typed it as, for the error */
+export function parseDatabase(text: string, subject: string): number {
+  if (/^\d+$/.test(text) && Number(text) < DATABASES) return Number(text);
+  throw new UsageError(`${subject} is not a database: give a number from 0 to ${DATABASES - 1}`);
+}
+
+const DESCRIBED_AT_ONCE = 64;
+
+/** For each key its value, or the type of its collection; undefined if it does not exist. */
+export async function readKeys(
+  client: Client,
+  db: number,
+  keys: Uint8Array[],
+): Promise<(Listed | undefined)[]> {
+  if (db === 0) {
+    try {
+      return (await client.getMany(keys)).map((found, i) => found && { ...found, key: keys[i]! });
+    } catch (error) {
+      // A get of a collection is refused. So are other things, and then the error stands.
+      if (!(error instanceof KvError && error.code === "refused")) throw error;
+      const found = await describeKeys(client, db, keys).catch(() => []);
+      if (found.some((each) => each?.collection !== undefined)) return found;
+      throw error;
+    }
+  }
+  return await describeKeys(client, db, keys);
+}
+
+async function describeKeys(client: Client, db: number, keys: Uint8Array[]): Promise<(Listed | undefined)[]> {
+  const found: (Listed | undefined)[] = [];
+  while (found.length < keys.length) {
+    const some = keys.slice(found.length, found.length + DESCRIBED_AT_ONCE);
+    const infos = await Promise.all(some.map((key) => client.databases.describe(db, key, { value: true })));
+    found.push(...infos.map((info) => info && listedOf(info)));
+  }
+  return found;
+}
+
+/** As `Client.list`, with collections. Outside database 0 it leaves out the keys that the user may not read. */
+export async function* listKeys(
+  client: Client,
+  db: number,
+  prefix: Uint8Array,
+  options: Pick<ListOptions, "keysOnly" | "limit" | "timeoutMs"> & { readonly after?: Uint8Array },
+): AsyncGenerator<Listed> {
+  if (db === 0) return yield* client.list(prefix, { ...options, collections: true });
+  const { after, keysOnly, limit: _, ...call } = options;
+  let from: Uint8Array | undefined = after === undefined ? new Uint8Array(0) : Uint8Array.of(...after, 0);
+  for (let left = options.limit ?? Number.MAX_SAFE_INTEGER; from !== undefined && left > 0;) {
+    const page = await client.databases.browse(db, prefix, { ...call, from, limit: left, values: !keysOnly });
+    for (const entry of page.entries) if ("key" in entry) yield listedOf(entry);
+    left -= page.entries.length;
+    from = page.next;
+  }
+}
+
+function listedOf({ type, ...rest }: Listed & { readonly type: string }): Listed {
+  return type === "string" ? rest : { ...rest, collection: type };
+}
