@@ -15,6 +15,7 @@ const HEIGHT = 136;
 const FONT = "11px Inter, system-ui, sans-serif";
 /** The tooltip names the events within this many pixels. */
 const NEAR_PX = 8;
+const GAP_PX = 14;
 
 /** A canvas knows no style sheet, so an element resolves the colour. @param {string} className */
 function colorOf(className) {
@@ -145,9 +146,10 @@ export class Chart {
       ...rows,
       ...near.map(({ kind, text }) => html(`p.note.${kind}`, {}, text)),
     );
-    const width = this.#tooltip.offsetWidth;
-    const x = left > plot.over.clientWidth / 2 ? left - width - 12 : left + 12;
-    this.#tooltip.style.left = `${Math.max(-50, Math.min(x, plot.over.clientWidth + 14 - width))}px`;
+    // To the right of the pointer, or else to its left, and always inside the window.
+    const width = this.#tooltip.offsetWidth, origin = plot.over.getBoundingClientRect().left;
+    const fits = origin + left + GAP_PX + width < document.documentElement.clientWidth - GAP_PX;
+    this.#tooltip.style.left = `${fits ? left + GAP_PX : Math.max(GAP_PX - origin, left - GAP_PX - width)}px`;
   }
 }
 

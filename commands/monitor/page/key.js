@@ -9,6 +9,8 @@ import { PERIODS_MS } from "./periods.js";
 import { get, Poll, Refusal } from "./poll.js";
 import { membersView, pager, stringView } from "./value.js";
 
+const PAUSE_PER_COST = 10;
+const PAUSE_MS_MAX = 15_000;
 const MEMBERS = new Map([["hash", ["field"]], ["list", ["element"]], ["stream", ["entry", "entries"]]]);
 
 /**
@@ -33,9 +35,13 @@ let built;
 export const keyPoll = new Poll(PERIODS_MS.key, async (signal) => {
   const { query, detail: before, isWhole, isComplete } = shown;
   const known = isComplete ? before?.found?.version ?? 0 : 0;
+  const startMs = performance.now();
   /** @type {KeyDetail} */
   const detail = await get(`key.json?${query}&known=${known}&whole=${isWhole ? 1 : 0}`, signal);
   if (before !== undefined && before.found?.version !== detail.found?.version) shown.changedMs = Date.now();
+  // A large value that keeps changing is read less often.
+  const costMs = known > 0 && detail.content !== undefined ? performance.now() - startMs : 0;
+  keyPoll.periodMs = Math.max(PERIODS_MS.key, Math.min(PAUSE_MS_MAX, PAUSE_PER_COST * costMs));
   const content = detail.found && (detail.content ?? before?.content);
   shown = { ...shown, detail: { ...detail, content }, refusal: undefined, isComplete: true };
   show();

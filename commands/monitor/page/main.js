@@ -24,7 +24,7 @@ const overviewPoll = new Poll(PERIODS_MS.overview, async (signal) => {
   showPlacement(overview);
 }, (error) => {
   const why = error instanceof Refusal ? `says: ${error.message}.` : "does not answer.";
-  find("#gone").textContent = `The server of this page ${why} What you see is ${
+  find("#gone").textContent = `The server of this page ${why} The data shown is ${
     duration(Date.now() - answeredMs)
   } old.`;
   find("#gone").hidden = false;
