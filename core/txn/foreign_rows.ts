@@ -1,6 +1,8 @@
 /** A holder's view of one grantor's rows: its own writes, then this node's replica or a cache of fetched rows. */
 
-import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
+import { type Effect, type RowName, rowName, Space } from "../keyspace/rows.ts";
+import { decodeUint, NUMBER_BYTES } from "../keyspace/tree/page.ts";
+import { ID_BYTES, pageName } from "../keyspace/tree/pages.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { bytesOf, fromForeignRow, isFileFree, type SlotParts } from "./slot.ts";
@@ -12,6 +14,10 @@ const REFETCH_MS = 100;
 const RETRY_MS = 2;
 /** With a missing page come so many that are likely to be read next. */
 const UPCOMING_MAX = 256;
+/** So many lookups fetch only their own page: enough for one path through a large tree. */
+const PLAIN_LOOKUPS = 4;
+/** With this much in the cache, no more pages are fetched on a guess. */
+const GUESSING_BYTES_MAX = 16 << 20;
 
 /** Valid only for keys whose names are in use: nobody else changes those. */
 export class ForeignRows {
@@ -24,6 +30,8 @@ export class ForeignRows {
   readonly #cache = new Map<RowName, AppendedRow>();
   /** When each was last asked for. */
   readonly #fetching = new Map<RowName, number>();
+  /** The pages that were fetched for a lookup, not for a scan, since the cache was empty. */
+  #lookups = 0;
 
   constructor(private readonly parts: SlotParts, private readonly grantor: number) {}
 
@@ -84,7 +92,18 @@ export class ForeignRows {
   clearCache(): void {
     this.#cache.clear();
     this.#fetching.clear();
-    this.cachedBytes = 0;
+    this.cachedBytes = this.#lookups = 0;
+  }
+
+  /**
+   * Pages with numbers near this one's, twice as many with each lookup that misses. Every miss costs a command one more run,
+   * so one that looks up thousands of members must not fetch their pages one by one.
+   */
+  #neighbours(page: string): string[] {
+    const count = Math.min(2 ** (++this.#lookups - PLAIN_LOOKUPS), UPCOMING_MAX);
+    if (count <= 1 || this.cachedBytes > GUESSING_BYTES_MAX) return [];
+    const [id, number] = [page.slice(0, ID_BYTES), decodeUint(page, ID_BYTES, NUMBER_BYTES)];
+    return Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
   }
 
   #keep(effect: Effect, changedLsn: number): void {
@@ -112,8 +131,11 @@ export class ForeignRows {
     const nowMs = clock.monotonicMs();
     if (nowMs - (this.#fetching.get(name) ?? -Infinity) < REFETCH_MS) return;
     this.#fetching.set(name, nowMs);
-    const others = Iterator.from(upcoming?.() ?? []).take(UPCOMING_MAX).map((page) => name[0] + page);
-    const rows = [name, ...others.filter((other) => !this.#cache.has(other))].map(bytesFromBinary);
+    const likely = name.charCodeAt(0) === Space.Pages ? upcoming?.() ?? this.#neighbours(name.slice(1)) : [];
+    const others = Iterator.from(likely).take(UPCOMING_MAX).map((page) => name[0] + page);
+    const rows = [name, ...others.filter((other) => other !== name && !this.#cache.has(other))].map(
+      bytesFromBinary,
+    );
     send(owner.slot, this.grantor, { $case: "fetch", fetch: { key: bytesFromBinary(of), rows } });
   }
 }

@@ -119,7 +119,15 @@ export class Holding {
    * @param beganMs when the run began. A long run must not lose a reading by its own duration.
    */
   clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
-    if (this.#reply === undefined || beganMs - this.#reply.atMs > CLOCK_AGE_MS_MAX) return void this.hurry();
+    if (this.#reply === undefined || beganMs - this.#reply.atMs > this.parts.pace.stretch(CLOCK_AGE_MS_MAX)) {
+      return void this.hurry();
+    }
+    return this.clockBounds(nowMs);
+  }
+
+  /** Likewise, however old the last reading is. The bounds are then far apart. */
+  clockBounds(nowMs: number): ClockReading | undefined {
+    if (this.#reply === undefined) return undefined;
     const { message, atMs } = this.#reply;
     return {
       earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - atMs)),

@@ -18,12 +18,15 @@ import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
-import type { Name } from "./names.ts";
+import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 
 /** What one command may fetch from another node. */
 const FETCHED_BYTES_MAX = 32 << 20;
+
+/** A key that lives this much longer outlasts a run, so the run's commands agree on whether it exists. */
+const FAR_OFF_MS = 5000;
 
 /** Something that a run needed and could not have in its turn. Returns whether it can be had now, and repeats the request if not. */
 export type Miss = () => boolean;
@@ -206,12 +209,21 @@ export class RunRows implements Rows {
       : (claim.holds ? this.#stored(claim, space, key) : undefined) ?? ABSENT;
     const { row } = found;
     if (row === undefined || row.expiresAtMs === 0) return found;
-    if (row.expiresAtMs - this.#offsetMs(claim.slot) > this.clock(space, key).earliestMs) return found;
+    const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
+    if (this.#isFarOff(claim, expiresAtMs) || expiresAtMs > this.clock(space, key).earliestMs) return found;
     // Nobody may see the key gone before that is logged: the clock of the next owner may be behind.
     this.#set(claim.slot, { space, key, row: undefined, expired: true });
     const garbage = garbageOf(row);
     if (garbage !== undefined) this.#setInner(claim.slot, Space.Garbage, garbage.name, garbage.value);
     return { row: undefined, changedLsn: Infinity, pendingLsn: 0 };
+  }
+
+  /** A group is held for long, so the reading of its grantor's clock is often old. That will do for a lock with 30 s left. */
+  #isFarOff({ name, slot }: Claim, expiresAtMs: number): boolean {
+    const bounds = isGroup(name)
+      ? this.access.holder.find(slot)?.clockBounds(this.parts.clock.monotonicMs())
+      : undefined;
+    return bounds !== undefined && expiresAtMs > bounds.latestMs + FAR_OFF_MS;
   }
 
   /** A row below the overlay; undefined if it is a miss. */
