@@ -2,7 +2,7 @@
 
 import type { Args } from "../keyspace/redis/command.ts";
 import type { CommandError, Protocol } from "../keyspace/redis/reply.ts";
-import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+import type { Completion, KeyPosition, NamedClient } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
 export interface Unit {
@@ -43,6 +43,8 @@ export interface Lane {
   subscribe(topic: Topic, names: readonly string[], done: Done<undefined>): void;
   /** Takes effect at once. */
   unsubscribe(topic: Topic, names: readonly string[]): void;
+  /** Lists the connection at other front ends, until the lane closes or the name is empty. */
+  announce(client: NamedClient): void;
   /** Its blocking command has found nothing, and has not completed. */
   readonly isBlocked: boolean;
   /** CLIENT UNBLOCK: completes the blocked command with this error, or else as timed out. False if there is none. */
@@ -62,5 +64,7 @@ export interface Backend {
   open(listener: LaneListener): Lane;
   /** The number of connections of all front ends for each subscribed name. Rejects with a `CommandError`. */
   census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>>;
+  /** The named connections of all front ends but this one, as far as the user may see them. Rejects likewise. */
+  namedClients(frontEnd: string): Promise<readonly NamedClient[]>;
   close(): void;
 }

@@ -105,10 +105,15 @@ export class Watches {
   hasFailed = false;
 }
 
+class FrontEndId {
+  text: string | undefined = undefined;
+}
+
 /** One client, from its connection's start to its end. */
 export class ClientSession implements CommandContext {
   db = 0;
   protocol: Protocol = 2;
+  /** Changed by {@link rename}. */
   name = "";
   replies: "on" | "off" | "skip-next" = "on";
   transaction: Transaction | undefined = undefined;
@@ -177,6 +182,21 @@ export class ClientSession implements CommandContext {
     if (account === this.#account) return;
     this.closeLane();
     this.#account = account;
+    if (this.name !== "") this.rename(this.name);
+  }
+
+  /** Other front ends list the connections that have a name. */
+  rename(name: string): void {
+    const { id, link: { remote: addr, local: laddr } } = this;
+    const wasNamed = this.name !== "";
+    this.name = name;
+    if (this.#isClosed || !this.isAuthenticated || !wasNamed && name === "") return;
+    this.lane.announce({ frontEnd: this.frontEndId, id, name, addr, laddr, user: "" });
+  }
+
+  /** Tells this front end from all others. */
+  get frontEndId(): string {
+    return this.shared(FrontEndId).text ??= this.world.random.uuid();
   }
 
   /** Ends all subscriptions and waits. */

@@ -13,6 +13,7 @@ import { WriteIdValidator } from "../write_ids.ts";
 import { Channels } from "./channels.ts";
 import { KeyWaits } from "./key_waits.ts";
 import { MessageHistory } from "./message_history.ts";
+import { NamedClients } from "./named_clients.ts";
 import { RedisStream } from "./stream.ts";
 
 interface ServiceParts {
@@ -45,6 +46,7 @@ export class RedisService {
       channels: this.#channels,
       waits: this.#waits,
       history: this.#history,
+      clients: new NamedClients(),
     };
     services.stream(redis.run, (replies, caller) => new RedisStream(parts, replies, caller));
   }

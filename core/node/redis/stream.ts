@@ -17,6 +17,7 @@ import { atomicOf, checkDatabase } from "./atomic.ts";
 import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
+import type { NamedClients } from "./named_clients.ts";
 import { Outbox } from "./outbox.ts";
 import {
   BatchKind,
@@ -63,6 +64,7 @@ export interface StreamParts {
   readonly metrics: Pick<OperationMetrics, "addRedis">;
   readonly channels: Channels;
   readonly waits: Pick<KeyWaits, "add">;
+  readonly clients: NamedClients;
   readonly history: Pick<MessageHistory, "places" | "after">;
 }
 
@@ -118,6 +120,7 @@ export class RedisStream implements Incoming<RedisRequests> {
     this.#outbox.close();
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
+    this.parts.clients.remove(this);
   }
 
   #advance(): void {
@@ -167,6 +170,13 @@ export class RedisStream implements Incoming<RedisRequests> {
         return this.#subscribe(id, body.subscribe);
       case "resume":
         return this.#resume(id, body.resume);
+      case "namedClient":
+        this.parts.clients.set(this, this.caller, body.namedClient);
+        return this.#outbox.add(id, { $case: "clients", clients: { clients: [] } });
+      case "listClients": {
+        const { clients, bytes } = this.parts.clients.list(this.caller, body.listClients);
+        return this.#outbox.add(id, { $case: "clients", clients: { clients } }, bytes);
+      }
       case "census":
         return this.#census(id, body.census);
       default:

@@ -1,7 +1,8 @@
-/** CLIENT. It concerns the connections of this front end. Only an admin sees those of other users. */
+/** CLIENT. It concerns the connections of this front end; LIST adds the named ones of the others. Only an admin sees those of other users. */
 
 import { checkedName } from "./connection.ts";
 import { map, requireAdmin, verbatim, withSubcommands } from "./subcommands.ts";
+import { DEFAULT_USER } from "../accounts.ts";
 import { quotable } from "../errors.ts";
 import { NO_BYTES } from "../output.ts";
 import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
@@ -9,6 +10,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseInteger } from "../../keyspace/redis/numbers.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import type { NamedClient } from "../../../proto/gen/kv/v1/redis.ts";
 
 type Filter = (other: ClientSession) => boolean;
 
@@ -43,7 +45,14 @@ function ofType(word: string): Filter {
   return (other) => type === (other.isSubscribed ? "pubsub" : "normal");
 }
 
-function list(session: ClientSession, args: Args): Reply {
+/** ID 0 says that CLIENT KILL and UNBLOCK cannot reach it. What changes with each command is not known here. */
+function remoteLineOf({ addr, laddr, name, user }: NamedClient): string {
+  return `id=0 addr=${addr} laddr=${laddr} fd=-1 name=${name} age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 ` +
+    `qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=NULL ` +
+    `user=${user || DEFAULT_USER} redir=-1 resp=2\n`;
+}
+
+async function list(session: ClientSession, args: Args): Promise<Reply> {
   const option = args[2]?.toLowerCase();
   let filter: Filter = () => true;
   if (option === "type" && args.length === 4) {
@@ -54,7 +63,9 @@ function list(session: ClientSession, args: Args): Reply {
   } else if (option !== undefined) {
     throw syntaxError();
   }
-  return verbatim(visibleTo(session).filter(filter).map(lineOf).join(""));
+  const own = visibleTo(session).filter(filter).map(lineOf);
+  const others = option === undefined ? await session.account.backend.namedClients(session.frontEndId) : [];
+  return verbatim([...own, ...others.map(remoteLineOf)].join(""));
 }
 
 function killFilter(option: string, value: string): Filter {
@@ -119,7 +130,7 @@ function unpause(session: ClientSession): Reply {
 }
 
 function setName(session: ClientSession, args: Args): Reply {
-  session.name = checkedName(args[2]!);
+  session.rename(checkedName(args[2]!));
   return OK;
 }
 

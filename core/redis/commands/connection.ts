@@ -60,7 +60,7 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
         "option can be used to authenticate the client and select the RESP protocol version at the same time",
     );
   }
-  session.name = name;
+  session.rename(name);
   session.protocol = protocol;
   const facts = { server: "redis", version: REDIS_VERSION, proto: protocol, id: session.id };
   return map(...Object.entries({ ...facts, mode: "standalone", role: "master", modules: [] }).flat());
@@ -82,10 +82,11 @@ function quit(session: ClientSession): Reply {
 }
 
 function reset(session: ClientSession): Reply {
+  session.rename("");
   session.closeLane();
   session.switchTo(session.server.accounts.anonymous);
   session.transaction = session.watches = undefined;
-  [session.db, session.protocol, session.name, session.replies] = [0, 2, "", "on"];
+  [session.db, session.protocol, session.replies] = [0, 2, "on"];
   return { type: "status", text: "RESET" };
 }
 

@@ -12,11 +12,18 @@ import { Dispatcher, type Line } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
+import type { Request, Response } from "./link.ts";
 import { Links } from "./links.ts";
 import type { Order } from "./order.ts";
+import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
 import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
-import { Completion, type KeyPosition, KeyPositions } from "../../../proto/gen/kv/v1/redis.ts";
+import {
+  Completion,
+  type KeyPosition,
+  KeyPositions,
+  type NamedClient,
+} from "../../../proto/gen/kv/v1/redis.ts";
 
 export interface RouterOptions extends ClientOptions {
   /** Default: `keys`. */
@@ -36,6 +43,7 @@ class Router implements Backend {
   readonly dispatcher: Dispatcher;
   readonly blocking: Blocking;
   readonly subscriptions: Subscriptions;
+  readonly roster: Roster;
   readonly clock: Clock;
 
   constructor(options: RouterOptions) {
@@ -46,31 +54,42 @@ class Router implements Backend {
     this.dispatcher = new Dispatcher(this.links, this.routes, order, options);
     this.blocking = new Blocking(this.dispatcher, this.links, this.routes, options);
     this.subscriptions = new Subscriptions(this.links, keyspaceEvents, clock);
+    this.roster = new Roster(this.links);
   }
 
   open(listener: LaneListener): Lane {
     return new RouterLane(this, listener);
   }
 
-  /** Every owner has all subscriptions, so any of them can answer. */
-  census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>> {
-    const { promise, resolve, reject } = Promise.withResolvers<Map<string, number>>();
-    const { links } = this;
+  async census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>> {
     const pattern = filter.pattern === undefined ? undefined : bytesFromBinary(filter.pattern);
     const census = { topic: WIRE_TOPICS[topic], pattern, names: (filter.names ?? []).map(bytesFromBinary) };
     const bytes = census.names.reduce((sum, { length }) => sum + length + 6, pattern?.length ?? 0);
+    const response = await this.#askAnyOwner({ $case: "census", census }, bytes);
+    const found = response.$case === "census" ? response.census.subscriptions : [];
+    return new Map(found.map(({ name, count }) => [readBinary(name), count]));
+  }
+
+  async namedClients(frontEnd: string): Promise<readonly NamedClient[]> {
+    const response = await this.#askAnyOwner({ $case: "listClients", listClients: frontEnd }, 64);
+    return response.$case === "clients" ? response.clients.clients : [];
+  }
+
+  /** Every owner knows all subscriptions and named connections. */
+  #askAnyOwner(request: Request, bytes: number): Promise<Response> {
+    const { promise, resolve, reject } = Promise.withResolvers<Response>();
+    const { links } = this;
     let isOver = false;
     const ask = (): void => {
       if (isOver) return;
       const error = links.refusal(0);
       if (error !== undefined) return reject(refusal(error));
       const link = [...links.owners].find(({ isReady }) => isReady) ?? links.ready(links.slotOf(""), ask);
-      link?.request({ $case: "census", census }, bytes, undefined, (response) => {
+      link?.request(request, bytes, undefined, (response) => {
         if (response instanceof KvError) {
           return response.code === "unreachable" ? ask() : reject(refusal(response));
         }
-        const found = response.$case === "census" ? response.census.subscriptions : [];
-        resolve(new Map(found.map(({ name, count }) => [readBinary(name), count])));
+        resolve(response);
       });
     };
     const cancel = this.clock.after(
@@ -94,6 +113,7 @@ class RouterLane implements Lane {
   readonly #subscriber: Subscriber;
   /** Its last blocking command. */
   #blocker: Blocker | undefined;
+  #announced: NamedClient | undefined;
   #isClosed = false;
 
   constructor(private readonly router: Router, listener: LaneListener) {
@@ -147,6 +167,10 @@ class RouterLane implements Lane {
     this.router.subscriptions.unsubscribe(this.#subscriber, topic, names);
   }
 
+  announce(client: NamedClient): void {
+    this.router.roster.set(this.#announced = client);
+  }
+
   unblock(error?: CommandError): boolean {
     if (!this.isBlocked) return false;
     this.router.blocking.end(this.#blocker!, error);
@@ -158,6 +182,7 @@ class RouterLane implements Lane {
     this.#isClosed = true;
     for (const job of this.#line.jobs) if (!job.writes && job !== this.#blocker?.attempt) job.withdraw();
     if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
+    if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });
     this.router.subscriptions.leave(this.#subscriber);
     this.#line.wake();
   }

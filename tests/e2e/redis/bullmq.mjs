@@ -1,6 +1,7 @@
-/** Uses BullMQ with its default options: `bullmq.mjs PORT`. Runs of jobs are counted here, outside the store. */
+/** Uses BullMQ with its default options: `bullmq.mjs PORT OTHER_FRONT_END`. Runs of jobs are counted here, outside the store. */
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FlowProducer, Queue, QueueEvents, Worker } from "bullmq";
 import { port, range, runInRounds } from "./rounds.mjs";
@@ -66,6 +67,8 @@ await runInRounds({
         const counts = Object.entries(await queue.getJobCounts()).filter(([, count]) => count > 0);
         assert.deepEqual(counts, [["completed", names.length]]);
         assert.equal((await queue.getWorkers()).length, 1);
+        const elsewhere = new Queue("mail", { connection: { ...connection, port: Number(process.argv[3]) } });
+        await until(async () => (await elsewhere.getWorkers()).length === 1);
         assert.equal((await queue.clean(0, 0, "completed")).length, names.length);
         assert.equal(await queue.getJob("1"), undefined);
       },

@@ -26,9 +26,17 @@ export async function redisCli(args: readonly string[], stdin = ""): Promise<str
 }
 
 /** Runs a program of this directory with the libraries of its lock file. */
-export function startLibraries(file: string, port: string): KvProcess {
+export function startLibraries(file: string, ...ports: string[]): KvProcess {
   const here = import.meta.dirname!;
   const permissions = ["--allow-net=127.0.0.1", "--allow-env", "--allow-read", "--allow-sys"];
-  const args = ["run", "--quiet", "--config", `${here}/deno.json`, ...permissions, `${here}/${file}`, port];
+  const args = [
+    "run",
+    "--quiet",
+    "--config",
+    `${here}/deno.json`,
+    ...permissions,
+    `${here}/${file}`,
+    ...ports,
+  ];
   return new KvProcess(args, { program: Deno.execPath() });
 }

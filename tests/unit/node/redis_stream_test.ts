@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
+import { NamedClients } from "../../../core/node/redis/named_clients.ts";
 import { RedisStream, type StreamParts } from "../../../core/node/redis/stream.ts";
 import { WriteIdValidator } from "../../../core/node/write_ids.ts";
 import { bytesFromBinary as bytes, readBinary } from "../../../core/platform/bytes.ts";
@@ -64,6 +65,7 @@ function open(caller: Caller = MEMBER) {
     validator: new WriteIdValidator(clock),
     metrics: { addRedis: () => {} },
     channels,
+    clients: new NamedClients(),
     history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
     waits: { add: () => (state.waits++, () => void state.waits--) },
   };

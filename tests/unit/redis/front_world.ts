@@ -93,6 +93,7 @@ export class TestLane implements Lane {
   };
 
   unsubscribe: Lane["unsubscribe"] = (_, names) => names.forEach((name) => this.subscribed.delete(name));
+  announce = () => {};
   unblock = () => false;
   close = () => void (this.isClosed = true);
 }
@@ -152,6 +153,11 @@ export class FrontWorld {
     const open = (listener: LaneListener) =>
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
     const client = { ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }) };
-    return { name, isAdmin, backend: { open }, client } as unknown as Account;
+    return {
+      name,
+      isAdmin,
+      backend: { open, namedClients: () => Promise.resolve([]) },
+      client,
+    } as unknown as Account;
   }
 }

@@ -40,6 +40,8 @@ export interface RedisRequest {
     | { $case: "subscribe"; subscribe: Subscriptions }
     | { $case: "census"; census: Census }
     | { $case: "resume"; resume: MessagePlace }
+    | { $case: "namedClient"; namedClient: NamedClient }
+    | { $case: "listClients"; listClients: string }
     | undefined;
 }
 
@@ -65,6 +67,7 @@ export interface RedisEvent {
     | { $case: "published"; published: Published }
     | { $case: "gap"; gap: boolean }
     | { $case: "resumed"; resumed: Resumed }
+    | { $case: "clients"; clients: NamedClients }
     | undefined;
 }
 
@@ -126,6 +129,23 @@ export interface MessagePlace {
   lsn: number;
   /** Among the record's messages. */
   index: number;
+}
+
+/** A connection for CLIENT LIST. */
+export interface NamedClient {
+  /** A random ID of its front end. */
+  frontEnd: string;
+  id: number;
+  /** Empty: it is no longer listed. */
+  name: string;
+  addr: string;
+  laddr: string;
+  /** Set by the node. */
+  user: string;
+}
+
+export interface NamedClients {
+  clients: NamedClient[];
 }
 
 export interface Resumed {
@@ -262,6 +282,12 @@ export const RedisRequest = {
       case "resume":
         MessagePlace.encode(message.body.resume, writer.uint32(58).fork()).ldelim();
         break;
+      case "namedClient":
+        NamedClient.encode(message.body.namedClient, writer.uint32(66).fork()).ldelim();
+        break;
+      case "listClients":
+        writer.uint32(74).string(message.body.listClients);
+        break;
     }
     return writer;
   },
@@ -321,6 +347,20 @@ export const RedisRequest = {
           }
 
           message.body = { $case: "resume", resume: MessagePlace.decode(reader, reader.uint32(), message.body?.$case === "resume" ? message.body.resume : undefined) };
+          continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.body = { $case: "namedClient", namedClient: NamedClient.decode(reader, reader.uint32(), message.body?.$case === "namedClient" ? message.body.namedClient : undefined) };
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+
+          message.body = { $case: "listClients", listClients: reader.string() };
           continue;
       }
       reader.skip(tag);
@@ -432,6 +472,9 @@ export const RedisEvent = {
       case "resumed":
         Resumed.encode(message.body.resumed, writer.uint32(82).fork()).ldelim();
         break;
+      case "clients":
+        NamedClients.encode(message.body.clients, writer.uint32(90).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -512,6 +555,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "resumed", resumed: Resumed.decode(reader, reader.uint32(), message.body?.$case === "resumed" ? message.body.resumed : undefined) };
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+
+          message.body = { $case: "clients", clients: NamedClients.decode(reader, reader.uint32(), message.body?.$case === "clients" ? message.body.clients : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -916,6 +966,125 @@ export const MessagePlace = {
           }
 
           message.index = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseNamedClient(): NamedClient {
+  return { frontEnd: "", id: 0, name: "", addr: "", laddr: "", user: "" };
+}
+
+export const NamedClient = {
+  encode(message: NamedClient, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.frontEnd !== "") {
+      writer.uint32(10).string(message.frontEnd);
+    }
+    if (message.id !== 0) {
+      writer.uint32(16).uint64(message.id);
+    }
+    if (message.name !== "") {
+      writer.uint32(26).string(message.name);
+    }
+    if (message.addr !== "") {
+      writer.uint32(34).string(message.addr);
+    }
+    if (message.laddr !== "") {
+      writer.uint32(42).string(message.laddr);
+    }
+    if (message.user !== "") {
+      writer.uint32(50).string(message.user);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: NamedClient): NamedClient {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseNamedClient();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.frontEnd = reader.string();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.name = reader.string();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.addr = reader.string();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+
+          message.laddr = reader.string();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+
+          message.user = reader.string();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseNamedClients(): NamedClients {
+  return { clients: [] };
+}
+
+export const NamedClients = {
+  encode(message: NamedClients, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    for (const v of message.clients) {
+      NamedClient.encode(v!, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: NamedClients): NamedClients {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseNamedClients();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          reader.countElement();
+          message.clients.push(NamedClient.decode(reader, reader.uint32()));
           continue;
       }
       reader.skip(tag);
