@@ -6,7 +6,6 @@ import { DATABASES, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Call, Caller, Services } from "../platform/ports.ts";
-import type { Ownership } from "../replication/ownership.ts";
 import type { SlotClocks } from "../replication/slot_clocks.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -22,8 +21,8 @@ const STEP_KEYS = 64;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that these calls need. */
-type ScannedSlots = Pick<Ownership, "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm">>;
+type ScannedSlots = {
+  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm">;
   readonly clocks: Pick<SlotClocks, "now">;
 };
 
@@ -67,7 +66,7 @@ export class Databases {
       for (const { key, type, expiresAtMs } of rows) {
         page.visit(key, TYPE_NAMES[type], expiresAtMs > 0 && expiresAtMs <= nowMs);
       }
-      this.#ownerOf(slot).checkLease();
+      this.slots.ownerAt(slot).checkLease();
       page.position = next;
       if (next === 0) page.slotsDone++;
       if (page.isFull(clock.monotonicMs())) break;
@@ -86,7 +85,7 @@ export class Databases {
       Array.from({ length: DATABASES }, (_, db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
     const keys = total((slot, db) => engine.rowCount(slot, db));
     const expiring = total((slot, db) => engine.slot(slot).expiring[db]!);
-    for (const slot of ready) this.#ownerOf(slot).checkLease();
+    for (const slot of ready) this.slots.ownerAt(slot).checkLease();
     return { keys, expiring, slotsDone: ready.length };
   }
 
@@ -108,16 +107,12 @@ export class Databases {
   ): Promise<readonly number[]> {
     const results = await Promise.allSettled(slots.map(async (slot) => {
       await settle(slot);
-      await new Promise<void>((resolve, failed) => this.#ownerOf(slot).confirm({ failed }, resolve));
-      this.#ownerOf(slot).checkLease();
+      await new Promise<void>((resolve, failed) => this.slots.ownerAt(slot).confirm({ failed }, resolve));
+      this.slots.ownerAt(slot).checkLease();
     }));
     if (results[0]?.status === "rejected") throw results[0].reason;
     const failed = results.findIndex(({ status }) => status === "rejected");
     return failed < 0 ? slots : slots.slice(0, failed);
-  }
-
-  #ownerOf(slot: number) {
-    return this.slots.owners.get(slot) ?? this.slots.refuse(slot);
   }
 }
 

@@ -20,8 +20,8 @@ const TURN_MS = 8;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that a dump needs. */
-type DumpedSlots = Pick<Ownership, "owned" | "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm">>;
+type DumpedSlots = Pick<Ownership, "owned"> & {
+  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm">;
 };
 
 /** Serves `Dump` for the slots that this node owns. */
@@ -86,7 +86,7 @@ export class DumpStream implements Incoming<DumpRequest> {
 
   /** As for a get, the leases are checked after the state was taken. */
   async #freeze(slot: number): Promise<Iterable<FrozenEntry>> {
-    const owner = () => this.slots.owners.get(slot) ?? this.slots.refuse(slot);
+    const owner = () => this.slots.ownerAt(slot);
     await this.settle(slot, { space: 0 }, () => !this.#isClosed);
     await new Promise<void>((resolve, failed) => owner().confirm({ failed }, resolve));
     if (this.#isClosed) return [];

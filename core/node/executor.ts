@@ -61,7 +61,7 @@ export class Executor {
 
   constructor(
     private readonly engine: Engine,
-    private readonly ownership: Pick<Ownership, "ownerOf" | "owners" | "refuse">,
+    private readonly ownership: Pick<Ownership, "ownerOf" | "ownerAt">,
     private readonly transactions: Pick<Transactions, "of" | "run">,
     private readonly uncommitted: Uncommitted,
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn">,
@@ -127,7 +127,7 @@ export class Executor {
     const lock = this.engine.lockOf(hash);
     lock.write(() => {
       try {
-        const owner = this.ownership.owners.get(slot) ?? this.ownership.refuse(slot);
+        const owner = this.ownership.ownerAt(slot);
         if (this.transactions.of(owner)?.mayExpire(rowName(space, key)) === false) waiter.done();
         else owner.expire(space, key, hash, waiter);
       } catch (error) {

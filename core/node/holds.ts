@@ -32,7 +32,7 @@ export class Holds {
   #restUntilMs = -Infinity;
 
   constructor(
-    private readonly ownership: Pick<Ownership, "owners" | "refuse">,
+    private readonly ownership: Pick<Ownership, "ownerAt">,
     private readonly transactions: Transactions,
     private readonly clock: Clock,
     private readonly msn: number,
@@ -57,7 +57,7 @@ export class Holds {
     if (this.#hold !== undefined || clock.monotonicMs() < this.#restUntilMs) {
       throw new KvError("unavailable", "a backup has just held this node's writes");
     }
-    const owners = slots.map((slot) => ownership.owners.get(slot) ?? ownership.refuse(slot));
+    const owners = slots.map((slot) => ownership.ownerAt(slot));
     for (const owner of owners) owner.checkLease();
     for (const owner of owners) owner.holdForBackup(true);
     const cancelTimeout = clock.after(holdMs, () => this.#end());

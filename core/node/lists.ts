@@ -45,8 +45,8 @@ const EMPTY = new Uint8Array(0);
 const DIRECTORY = { type: "", version: 0, ttlMs: 0, bytes: 0, value: EMPTY };
 
 /** The part of `Ownership` that lists need. */
-type ListedSlots = Pick<Ownership, "owned" | "refuse"> & {
-  readonly owners: ReadonlyMap<number, Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs">>;
+type ListedSlots = Pick<Ownership, "owned"> & {
+  ownerAt(slot: number): Pick<SlotOwner, "checkLease" | "confirm" | "wireTtlMs">;
 };
 
 /**
@@ -150,7 +150,7 @@ export class Lists {
   /** No slots means all that this node owns. */
   #owned(slots: readonly number[]): AskedSlots {
     const asked = new AskedSlots(slots.length > 0 ? slots : [...this.slots.owned]);
-    for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot));
+    for (const slot of asked.slots) asked.attempt(slot, () => this.slots.ownerAt(slot));
     return asked;
   }
 
@@ -187,7 +187,7 @@ export class Lists {
     const confirm = (slot: number) =>
       new Promise<void>((resolve) => {
         const failed = (error: unknown) => resolve(asked.refuse(slot, error));
-        asked.attempt(slot, () => this.#ownerOf(slot).confirm({ failed }, resolve));
+        asked.attempt(slot, () => this.slots.ownerAt(slot).confirm({ failed }, resolve));
         if (asked.refused.has(slot)) resolve();
       });
     await Promise.all(asked.slots.map(confirm));
@@ -195,12 +195,8 @@ export class Lists {
 
   /** Returns all refused slots. As for a get, the leases are checked after the read. */
   #checkLeases(asked: AskedSlots): ReadonlyMap<number, ErrorDetail> {
-    for (const slot of asked.slots) asked.attempt(slot, () => this.#ownerOf(slot).checkLease());
+    for (const slot of asked.slots) asked.attempt(slot, () => this.slots.ownerAt(slot).checkLease());
     return asked.refused;
-  }
-
-  #ownerOf(slot: number) {
-    return this.slots.owners.get(slot) ?? this.slots.refuse(slot);
   }
 
   #page(request: ListRequest, asked: AskedSlots, from: string, until: string): Page {
@@ -277,7 +273,7 @@ export class Lists {
       keys: 0,
       type: TYPE_NAMES[type],
       version,
-      ttlMs: this.#ownerOf(slot).wireTtlMs(expiresAtMs),
+      ttlMs: this.slots.ownerAt(slot).wireTtlMs(expiresAtMs),
       bytes: isString ? engine.valueBytes(slot, db, key) : 0,
       value: isString && withValue
         ? known(engine.readUncached(slot, key, db), "a browsed value").value
@@ -292,7 +288,11 @@ export class Lists {
     if (!isString && !types) return undefined;
     const row = isString && !keysOnly ? engine.read(slot, key) : engine.rowInfo(slot, 0, key);
     const found = known(row, "the row of a listed key");
-    return listedEntry(key, { value: EMPTY, ...found }, this.#ownerOf(slot).wireTtlMs(found.expiresAtMs));
+    return listedEntry(
+      key,
+      { value: EMPTY, ...found },
+      this.slots.ownerAt(slot).wireTtlMs(found.expiresAtMs),
+    );
   }
 }
 

@@ -54,7 +54,7 @@ export class Watches {
 
   constructor(
     readonly engine: Engine,
-    readonly ownership: Pick<Ownership, "owners" | "refuse" | "onEnd">,
+    readonly ownership: Pick<Ownership, "ownerAt" | "onEnd">,
     readonly clock: Clock,
     readonly msn: number,
     readonly settle: Settle,
@@ -272,7 +272,7 @@ class WatchStream implements Incoming<WatchRequest> {
     const { slot, asking } = watch;
     const { engine, ownership } = this.watches;
     try {
-      const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
+      const owner = ownership.ownerAt(slot);
       if (!this.#isSettled(watch)) return undefined;
       if (this.#anyOrder && !this.#types) checkOnlyStrings(engine, slot);
       if (!this.#anyOrder && !engine.isOrdered(slot, this.#spaces[0])) {

@@ -101,10 +101,14 @@ export class Ownership implements GrantedLeases {
     return [...this.#ring?.slots.keys() ?? []].filter((slot) => this.#isOurs(slot));
   }
 
-  /** The owner of the hash's slot; throws `wrong-owner`, `unavailable` or `damaged`. */
+  /** Throws `wrong-owner`, `unavailable` or `damaged`. */
+  ownerAt(slot: number): SlotOwner {
+    return this.#owners.get(slot) ?? this.#refuse(slot);
+  }
+
+  /** The owner of the hash's slot. */
   ownerOf(hash: number): SlotOwner {
-    const slot = slotOf(hash, this.parts.msn);
-    return this.#owners.get(slot) ?? this.refuse(slot);
+    return this.ownerAt(slotOf(hash, this.parts.msn));
   }
 
   /** Commits what is in sync. The replies are sent first, so clients go on while the records are applied. */
@@ -115,7 +119,7 @@ export class Ownership implements GrantedLeases {
   }
 
   /** Throws the reason why this process does not serve the slot. */
-  refuse(slot: number): never {
+  #refuse(slot: number): never {
     if (!this.#isOurs(slot)) {
       const fields = { slot, ringVersion: this.#ring?.version ?? 0 };
       throw new KvError("wrong-owner", `slot ${slot} is not owned by this node`, fields);

@@ -87,7 +87,7 @@ export class Transactions {
   run(batch: Batch, waiter: BatchWaiter): void {
     const { ownership } = this.parts;
     try {
-      const owner = ownership.owners.get(batch.slot) ?? ownership.refuse(batch.slot);
+      const owner = ownership.ownerAt(batch.slot);
       if (ownership.ring!.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
       const slot = this.of(owner);
       if (slot !== undefined) return slot.run(batch, waiter);
@@ -105,7 +105,7 @@ export class Transactions {
   settle(slot: number, range: KeyRange, isWanted: () => boolean = () => true): Promise<void> | undefined {
     const { ownership } = this.parts;
     try {
-      const owner = ownership.owners.get(slot) ?? ownership.refuse(slot);
+      const owner = ownership.ownerAt(slot);
       // Once it serves, it could have delegations that this call has not waited for.
       if (owner.state !== "serving") throw owner.readRefusal();
       return this.of(owner)?.settle(range, isWanted);

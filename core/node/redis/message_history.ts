@@ -27,7 +27,7 @@ export class MessageHistory {
 
   constructor(
     private readonly engine: Pick<Engine, "onReplyRow" | "readRow">,
-    private readonly ownership: Pick<Ownership, "owners" | "refuse">,
+    private readonly ownership: Pick<Ownership, "owners" | "ownerAt">,
   ) {
     engine.onReplyRow((slot, key, lsn, value) => {
       if (key === MESSAGES_KEY) this.#rows.set(`${slot} ${lsn}`, copyOf(value));
@@ -43,7 +43,7 @@ export class MessageHistory {
 
   /** @throws KvError if this node does not serve the slot */
   after({ slot, lsn: knownLsn, index: knownIndex }: MessagePlace): Missed {
-    const owner = this.ownership.owners.get(slot) ?? this.ownership.refuse(slot);
+    const owner = this.ownership.ownerAt(slot);
     if (owner.state !== "serving") throw owner.readRefusal();
     const { epoch } = owner;
     // The slot has lost data.

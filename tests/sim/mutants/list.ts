@@ -607,8 +607,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a list does not check the lease",
     file: "core/node/lists.ts",
-    find: "this.#ownerOf(slot).checkLease()",
-    replace: "this.#ownerOf(slot)",
+    find: "this.slots.ownerAt(slot).checkLease()",
+    replace: "this.slots.ownerAt(slot)",
     why: "a deposed owner lists overwritten values",
     // A list confirms its slots just before it reads, so a seed would need the lease to lapse within one page.
     test: "tests/unit/node/lists_test.ts",

@@ -35,7 +35,12 @@ async function nodeWith(keys: readonly string[]) {
     confirm: (_: unknown, answer: () => void) => answer(),
     wireTtlMs: () => 0,
   }]));
-  const lists = new Lists(engine, { owned: SLOTS, owners, refuse }, MSN, () => undefined);
+  const lists = new Lists(
+    engine,
+    { owned: SLOTS, ownerAt: (slot) => owners.get(slot) ?? refuse() },
+    MSN,
+    () => undefined,
+  );
   /** All pages, with the number of keys behind each directory. */
   const browse = async (prefix: string, caller: Caller = MEMBER, limit = 0, db = DB) => {
     const names: string[] = [];

@@ -33,10 +33,11 @@ async function node() {
     if (!lease.holds) throw new KvError("unavailable", "the lease has lapsed");
   };
   const owner = { checkLease, confirm: (_: unknown, answer: () => void) => answer() };
-  const refuse = () => {
-    throw new KvError("wrong-owner", "another node owns it");
+  const ownerAt = (slot: number) => {
+    if (!slots.owned.includes(slot)) throw new KvError("wrong-owner", "another node owns it");
+    return owner;
   };
-  const slots = { owned: [1, 2], owners: new Map([[1, owner], [2, owner]]), refuse };
+  const slots = { owned: [1, 2], ownerAt };
   const dump = async (request: Partial<DumpRequest> = {}, caller = MEMBER, reads = true) => {
     const seen = { pages: [] as DumpPage[], end: "" };
     const stream = new DumpStream(

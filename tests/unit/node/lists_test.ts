@@ -35,7 +35,12 @@ async function listing(valueBytes = 10, names = NAMES) {
     throw new KvError("wrong-owner", "another node owns it");
   };
   const owners = new Map(SLOTS.map((slot) => [slot, owner(slot)]));
-  const lists = new Lists(engine, { owned: SLOTS, owners, refuse }, 137, () => undefined);
+  const lists = new Lists(
+    engine,
+    { owned: SLOTS, ownerAt: (slot) => owners.get(slot) ?? refuse() },
+    137,
+    () => undefined,
+  );
   const list = (fields: Partial<ListRequest>, caller = MEMBER, timeLeftMs = () => Infinity) =>
     lists.list(messageWith(ListRequest, fields), caller, { timeLeftMs });
   const count = (fields: Partial<ListRequest>, caller = MEMBER, timeLeftMs = () => Infinity) =>
