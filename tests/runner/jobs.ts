@@ -73,7 +73,12 @@ export function stages(): Stage[] {
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
     stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),
     stage("all-transfers", "long", "the other transfer tables", tables.slice(2)),
-    stage("queues", "long", "Sidekiq, Celery and RQ while data nodes are killed", queues),
+    stage(
+      "queues",
+      "long",
+      "Sidekiq, Celery and RQ while data nodes are killed; a large BullMQ queue",
+      queues,
+    ),
     stage(
       "upgrade",
       "long",

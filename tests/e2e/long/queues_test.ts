@@ -1,9 +1,9 @@
-/** Debian's Sidekiq, Celery and RQ, unchanged and with their default options, while data nodes are killed. */
+/** Debian's Sidekiq, Celery and RQ, unchanged and with their default options, while data nodes are killed; and a large BullMQ queue. */
 
 import { assert, assertEquals } from "@std/assert";
 import { KvProcess } from "../harness/process.ts";
 import { assertSucceeds, killInTurn, startStage } from "../redis/failovers.ts";
-import { PYTHON, succeeds } from "../redis/programs.ts";
+import { PYTHON, startLibraries, succeeds } from "../redis/programs.ts";
 
 const PROGRAMS = `${import.meta.dirname}/../redis`;
 
@@ -58,3 +58,11 @@ for (const [name, { isInstalled, producer, workers }] of Object.entries(LIBRARIE
     }
   });
 }
+
+Deno.test("BullMQ lists, cleans, promotes and obliterates thousands of jobs", async () => {
+  await using stack = new AsyncDisposableStack();
+  const program = stack.use(startLibraries("bullmq_large.mjs", (await startStage(stack)).port));
+  // Each step gets the whole timeout.
+  for (let steps = 1; steps <= 6; steps++) await program.lines(/^did /, steps);
+  await assertSucceeds("large", program);
+});
