@@ -100,8 +100,7 @@ export class BatchJob implements Waiting {
     if (isLong(batch)) return this.#runSlice(nowMs);
     const run = this.#newRun().execute();
     // The other commands of the batch need not wait for a long one.
-    const isBehindLong = run.missedClaims.some(({ key, slot }) => this.parts.longRuns.use(key, slot));
-    return this.#ran(run, isLast || isBehindLong && !isTransaction, nowMs);
+    return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
   }
 
   #newRun(): Run {

@@ -66,6 +66,8 @@ export class Run implements RunHooks {
   readonly reserves: boolean;
   readonly beganMs: number | undefined;
   isFinished = false;
+  /** A command is not done, and shares a key with a long one. */
+  isBehindLong = false;
   readonly #steps = this.#executeAll();
   #replyBytes = 0;
   #publishedBytes = 0;
@@ -150,7 +152,8 @@ export class Run implements RunHooks {
     const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
     if (this.caller.refusalOfAll(from, until) !== undefined) return key;
     const home = slotOfName(group, msn);
-    if (home !== owner.slot && !stay) throw new Redirect(home);
+    // A long command may touch more keys than can be asked for one by one.
+    if (home !== owner.slot && (!stay || this.beganMs !== undefined)) throw new Redirect(home);
     if (home !== owner.slot) return key;
     this.access.holder.heat(group, clock.monotonicMs());
     return group;
@@ -236,7 +239,10 @@ export class Run implements RunHooks {
     if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
     // A long run has pinned its keys already.
     for (const claim of this.beganMs === undefined ? claims : names.values()) this.missedClaims.push(claim);
-    return {};
+    const isBehindLong = this.beganMs === undefined &&
+      claims.some(({ key, slot }) => this.parts.longRuns.use(key, slot));
+    this.isBehindLong ||= isBehindLong;
+    return isBehindLong ? { isBehindLong } : {};
   }
 
   /** The limit that the run exceeds with this further reply, if any. */

@@ -21,7 +21,7 @@ const BATCH_BYTES = 1 << 20;
 const WINDOW = 512;
 /** A job that was not done waits at most this long. Its pins at the owner last longer. */
 const NOT_DONE_BACKOFF_MS_MAX = 20;
-/** A long job, and those behind it, get so many timeouts. */
+/** A long job, and those behind it in its connection or on its keys, get so many timeouts. */
 const LONG_TIMEOUTS = 6;
 /** So many long write jobs are in flight for one slot. */
 const LONG_WRITERS_MAX = 4;
@@ -270,8 +270,14 @@ export class Dispatcher {
     }
   }
 
-  #notDone(job: Job, { age, slot, needsScript, isLong }: NotDone, isHeldBack: boolean, nowMs: number): void {
+  #notDone(
+    job: Job,
+    { age, slot, needsScript, isLong, isBehindLong }: NotDone,
+    isHeldBack: boolean,
+    nowMs: number,
+  ): void {
     job.age = age;
+    job.isBehindLong ||= isBehindLong === true;
     if (slot !== undefined) this.routes.redirect(job, slot);
     else if (isLong) this.routes.lengthen(job);
     else if (needsScript) {
@@ -325,7 +331,8 @@ export class Dispatcher {
     const overdueMs = this.ports.clock.monotonicMs() - this.links.timeoutMs;
     for (const line of this.#active) {
       const longOverdueMs = overdueMs - (LONG_TIMEOUTS - 1) * this.links.timeoutMs;
-      const isBusy = (job: Job) => job.isLong && job.state !== "over" && job.queuedMs > longOverdueMs;
+      const isBusy = (job: Job) =>
+        (job.isLong || job.isBehindLong) && job.state !== "over" && job.queuedMs > longOverdueMs;
       if (line.progressMs > overdueMs || line.jobs.some(isBusy)) continue;
       for (const job of line.jobs) {
         if (job.queuedMs > overdueMs) break;

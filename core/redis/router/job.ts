@@ -65,6 +65,8 @@ export class Job {
   goesAlone = false;
   /** It runs in slices, and in a batch that no other job waits for. */
   isLong = false;
+  /** It has had to wait for a long job. */
+  isBehindLong = false;
   /** If the attempt in flight does nothing, there is no further one. */
   isLastAttempt = false;
   /** See `RedisUnit.awaited`. */

@@ -69,7 +69,8 @@ story("other keys and reads go on, and a younger write of its key waits", async 
   const batched = a.send(set(a1, 8, 2002), WRITE);
   await bench.settle();
   assertEquals([other.text, same.text, long.text, a.admitsGet(a1)], ["", undefined, undefined, true]);
-  assertEquals(batched.reply?.results[0]?.result?.$case, "notDone");
+  const result = batched.reply?.results[0]?.result;
+  assert(result?.$case === "notDone" && result.notDone.isBehindLong);
   await bench.pass(1000);
   assertEquals([long.text, a.stored(a1)], ["0", "7"]);
 });

@@ -150,7 +150,11 @@ export interface NotDone {
   /** Send the texts of its scripts. */
   needsScript: boolean;
   /** It takes too long to share a batch. Send it alone, with `is_long`. */
-  isLong?: boolean | undefined;
+  isLong?:
+    | boolean
+    | undefined;
+  /** A long command has one of its keys, so it may have to wait as long. */
+  isBehindLong?: boolean | undefined;
 }
 
 /** The messages that one record has published. */
@@ -1070,7 +1074,7 @@ export const CommandResult = {
 };
 
 function createBaseNotDone(): NotDone {
-  return { age: 0, slot: undefined, needsScript: false, isLong: undefined };
+  return { age: 0, slot: undefined, needsScript: false, isLong: undefined, isBehindLong: undefined };
 }
 
 export const NotDone = {
@@ -1086,6 +1090,9 @@ export const NotDone = {
     }
     if (message.isLong !== undefined) {
       writer.uint32(32).bool(message.isLong);
+    }
+    if (message.isBehindLong !== undefined) {
+      writer.uint32(40).bool(message.isBehindLong);
     }
     return writer;
   },
@@ -1124,6 +1131,13 @@ export const NotDone = {
           }
 
           message.isLong = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isBehindLong = reader.bool();
           continue;
       }
       reader.skip(tag);

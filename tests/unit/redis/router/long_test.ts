@@ -50,3 +50,17 @@ Deno.test("long scripts: one that touches 20,000 undeclared keys of its group ru
     return {n, redis.call('incr', KEYS[1])}`;
   assertEquals(await run(evaluate(connect(), script, "q:a:runs")), "1 1");
 });
+
+Deno.test("long scripts: one may outlast the timeout", async () => {
+  await resetScripting();
+  const { run, connect, newRouter, hooks, stage } = await world();
+  const connection = connect(newRouter({ timeoutMs: 200 }));
+  await run(connection.send("set n 1"));
+  const { network, clients } = stage.cluster;
+  hooks.sent = ({ units }) =>
+    void (units[0]?.isLong && network.slow(stage.ownerOf("n").name, clients[0]!.name, 450));
+  assertEquals(
+    await run(evaluate(connection, "for i = 1, 1e7 do end return redis.call('incr', KEYS[1])", "n")),
+    "2",
+  );
+});
