@@ -81,7 +81,7 @@ function* hgetall(session: Session, args: Args): Steps<Reply> {
   return { type: "map", items };
 }
 
-function hrandfield(session: Session, args: Args): Reply {
+function hrandfield(session: Session, args: Args): Steps<Reply> {
   const values = { option: "withvalues", of: ({ value }: Member) => value };
   return randomMembers(session, args, () => open(session, args).unlessEmpty(), values);
 }

@@ -1,5 +1,6 @@
 /** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. Every member is equally likely, because a draw is a rank. */
 
+import { collected, type Steps } from "../../steps.ts";
 import type { Args, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { INT64_MAX, parseInt64, parseIntegerIn } from "../numbers.ts";
@@ -34,7 +35,7 @@ export function distinctRanks(session: Session, size: number, count: number): nu
 
 /** A negative count allows repeats, so only the budget bounds it. That is spent before anything is allocated. */
 function drawRanks(session: Session, size: number, count: number): number[] {
-  session.spend(Math.max(-count, Math.min(count, size)));
+  session.spend(count < 0 ? -count : Math.min(count, size) >> 3);
   if (count >= size) return Array.from({ length: size }, (_, rank) => rank);
   if (count >= 0) return distinctRanks(session, size, count);
   return Array.from({ length: -count }, () => Math.floor(session.random() * size));
@@ -55,12 +56,12 @@ function parseArguments(args: Args, option: string | undefined): { count: number
  *
  * @param open reads the key; undefined if it does not exist
  */
-export function randomMembers<M extends { readonly name: string }>(
+export function* randomMembers<M extends { readonly name: string }>(
   session: Session,
   args: Args,
   open: () => Ranked<M> | undefined,
   values?: Values<M>,
-): Reply {
+): Steps<Reply> {
   if (args.length === 2) {
     const collection = open();
     return collection?.at(Math.floor(session.random() * collection.size)).name ?? null;
@@ -69,12 +70,14 @@ export function randomMembers<M extends { readonly name: string }>(
   const collection = open();
   if (collection === undefined) return [];
   const drawn = new Map<number, M>();
-  const members = drawRanks(session, collection.size, count).map((rank) => {
-    if (!drawn.has(rank)) drawn.set(rank, collection.at(rank));
-    const member = drawn.get(rank)!;
-    spendOnRepeat(session, member.name);
-    return member;
-  });
+  const members = yield* collected(
+    drawRanks(session, collection.size, count).values().map((rank) => {
+      if (!drawn.has(rank)) drawn.set(rank, collection.at(rank));
+      const member = drawn.get(rank)!;
+      spendOnRepeat(session, member.name);
+      return member;
+    }),
+  );
   if (!withValues) return members.map(({ name }) => name);
   const pairs = members.map((member) => [member.name, spendOnRepeat(session, values!.of(member))]);
   return session.protocol === 3 ? pairs : pairs.flat();

@@ -163,7 +163,7 @@ function combining(name: string, combine: (sets: readonly MemberMap[]) => Steps<
   ];
 }
 
-function srandmember(session: Session, args: Args): Reply {
+function srandmember(session: Session, args: Args): Steps<Reply> {
   return randomMembers(session, args, () => open(session, args[1]!).unlessEmpty());
 }
 

@@ -1,5 +1,6 @@
 /** The commands that add, remove and look up single members of a sorted set. */
 
+import type { Steps } from "../../steps.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { randomMembers } from "../members/random.ts";
@@ -110,7 +111,7 @@ function zscan(session: Session, args: Args): Reply {
   ]);
 }
 
-function zrandmember(session: Session, args: Args): Reply {
+function zrandmember(session: Session, args: Args): Steps<Reply> {
   return randomMembers(session, args, () => existing(session, args[1]!), {
     option: "withscores",
     of: ({ score }) => doubleReply(score),
