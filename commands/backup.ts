@@ -30,10 +30,11 @@ export const backupCommand: Command = {
   summary: "save all keys and users in a file, while the cluster is in use",
   usage: "backup FILE [flags]",
   description:
-    `Saves the keys of all types and Redis databases with their TTLs, the function libraries, and all users
-with their rights and token hashes. Only an admin can save the users. Clients may read and write meanwhile.
+    `Saves the keys of all types and Redis databases with their TTLs, the function libraries, and all
+users with their rights and token hashes. Only an admin can save the users. Clients may read and
+write meanwhile. A damaged collection is named and left out; the exit code is then 4.
 The backup is of one moment, so transactions and queues are whole in it. To find that moment, the
-nodes hold all writes once, usually for some milliseconds and never for more than a second.
+nodes hold all writes, usually once for some milliseconds, and never for over a second at a time.
 FILE is replaced only when the backup is complete. kv restore reads it; so does zcat FILE | head.`,
   examples: ["kv backup monday.kv", "kv backup monday.kv --verify"],
   arity: [1, 1],

@@ -34,9 +34,9 @@ FILE, or standard input, has the lines of kv export. At a wrong line kv names it
 lines before it have been put, and no later one.
 
 URL is redis://, rediss://, etcd:// or etcds:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
-kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads that
-database only, into database 0 or that of --db. It changes nothing in the source. A first pass lists the
-keys that this cluster cannot store. If there are any, nothing is put, unless you add --skip.
+kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads
+that database only, into database 0 or that of --db. It changes nothing in the source. A first pass
+lists the keys that this cluster cannot store. If there are any, nothing is put without --skip.
 
 An import that fails after its first write for any other reason prints a count and exits with 5.`,
   examples: [

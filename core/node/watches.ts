@@ -165,8 +165,8 @@ class WatchStream implements Incoming<WatchRequest> {
     const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
     const before = this.#slots.get(slot);
     if (before !== undefined) this.#remove(before);
-    // A watch that resumes has waited before.
-    const settled = lsn === 0 ? "no" : "yes";
+    // A watch that resumes has waited before. A backup's cut waits for the write-backs, and takes no key from a hot queue.
+    const settled = lsn === 0 && !this.#pages ? "no" : "yes";
     const watch: SlotWatch = {
       stream: this,
       slot,

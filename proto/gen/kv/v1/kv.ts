@@ -355,7 +355,10 @@ export interface WatchRequest {
   rows?:
     | boolean
     | undefined;
-  /** With `rows` and the range of all keys: send collections as they are stored, with their pages as rows of space 16. */
+  /**
+   * With `rows` and the range of all keys: send collections as they are stored, with their pages as rows of space 16.
+   * The listing then does not wait for keys that other slots hold: use Databases.Hold.
+   */
   pages?:
     | boolean
     | undefined;
