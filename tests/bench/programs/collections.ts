@@ -94,7 +94,8 @@ export async function measureCollections(large: number, seconds: number): Promis
   const results = new Map(Object.keys(USES).map((name) => [name, [] as { us: number; bytes: number }[]]));
   const sizes = [SMALL, large];
   let serial = 0;
-  for (const size of sizes) {
+  // The first pass only lets V8 compile the code. Otherwise the small collections would pay for that.
+  for (const size of [SMALL, ...sizes]) {
     await fill(connection, size);
     const any = () => Math.floor(Math.random() * size);
     for (const [name, use] of Object.entries(USES)) {
@@ -106,7 +107,7 @@ export async function measureCollections(large: number, seconds: number): Promis
   const head = ["CPU time (us)", "log bytes"].flatMap((what) =>
     sizes.map((size) => `${what}, ${size.toLocaleString("en-US")}`)
   );
-  const rows = [...results].map(([name, each]) => [
+  const rows = [...results].map(([name, [, ...each]]) => [
     name,
     ...each.map(({ us }) => rounded(us)),
     ...each.map(({ bytes }) => rounded(Math.round(bytes))),
