@@ -119,7 +119,7 @@ function conditions(lines: readonly Line[], bullMq: string, noNetwork: string | 
       : [`${line.store.title}, ${line.failure.title}: ${increments} increments and ${jobs} jobs`];
   });
   return [
-    `Each row sums ${first.rounds.length} failovers, with ${
+    `Failovers per row: ${first.rounds.length}, with ${
       total(first, "increments", "acknowledged")
     } acknowledged ` +
     `increments (${INCREMENTS_PER_SECOND}/s) and ${

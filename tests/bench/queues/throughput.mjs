@@ -10,6 +10,8 @@ import { Queue, Worker } from "bullmq";
 const { connection, seconds, concurrency } = JSON.parse(process.argv[2]);
 /** Producers wait at this backlog. Otherwise they would outrun the worker, and its share would be measured. */
 const BACKLOG_MAX = 8 * concurrency;
+/** V8 has compiled the code of all processes by then. A slow machine stops warming up after six times `seconds`. */
+const WARM_JOBS = 5000;
 const data = { text: "x".repeat(100) };
 
 const queue = new Queue("bench", { connection });
@@ -33,8 +35,8 @@ async function produce() {
 
 await worker.waitUntilReady();
 for (let i = 0; i < concurrency; i++) produce();
-await sleep(seconds * 500);
-while (completed === 0) await sleep(10);
+const warmByMs = performance.now() + 6 * seconds * 1000;
+while (completed === 0 || completed < WARM_JOBS && performance.now() < warmByMs) await sleep(10);
 const [before, startMs] = [completed, performance.now()];
 console.log("warm");
 await sleep(seconds * 1000);
