@@ -14,9 +14,9 @@ export class Allowance {
   constructor(private readonly consumerName: string) {}
 
   /** Returns whether there is room for an entry with these stored fields. The first one always fits. */
-  take(fields = ""): boolean {
+  take(fields = "", moreBytes = 0): boolean {
     const isFirst = this.#used === 0;
-    this.#used += fields.length + 2 * this.consumerName.length + OVERHEAD_BYTES;
+    this.#used += fields.length + moreBytes + 2 * this.consumerName.length + OVERHEAD_BYTES;
     return isFirst || this.#used <= BYTES_MAX;
   }
 }

@@ -2,7 +2,7 @@
 
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
-import type { Entry } from "../../tree/page.ts";
+import { type Entry, PAGE_BYTES } from "../../tree/page.ts";
 import { readAll } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
@@ -195,10 +195,13 @@ function* deliverAgain(
   { count, consumerName, allowance }: Delivery,
 ): Steps<Reply[]> {
   const { stream } = group;
+  const consumer = group.meet(consumerName);
+  // Pending entries of other consumers may lie between these, so that each changes a page of its own.
+  const others = group.pendingCount() - group.pendingCount(consumer);
   const due = [];
-  for (const pending of group.pendingRange(group.meet(consumerName), idAfter(after))) {
+  for (const pending of group.pendingRange(consumer, idAfter(after))) {
     const value = stream.entries.get(pending.id);
-    if (!allowance.take(value) && due.length > 0) break;
+    if (!allowance.take(value, due.length < others ? PAGE_BYTES : 0) && due.length > 0) break;
     if (due.push({ pending, value }) === count) break;
     yield;
   }
