@@ -1,6 +1,6 @@
 /** Streams, where the comparison with Redis cannot look: clocks, approximate trimming, blocking, pages and limits. */
 
-import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { Blocked } from "../../../core/keyspace/redis/command.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -19,7 +19,7 @@ function idsRead(reply: Plain): string[] {
 
 function blocked(redis: MemoryKeyspace, command: string): Blocked {
   const result = redis.dispatch(command.split(" "));
-  assertInstanceOf(result, Blocked);
+  assert(result instanceof Blocked);
   return result;
 }
 
@@ -128,7 +128,7 @@ Deno.test("streams: a blocked XREAD resolves $ once", () => {
   const redis = filled(2);
   const { keys, timeoutMs, retry } = blocked(redis, "xread block 70 streams s other s $ $ 9");
   assertEquals([keys, timeoutMs], [["s", "other"], 70]);
-  assertInstanceOf(redis.dispatch(retry!), Blocked);
+  assert(redis.dispatch(retry!) instanceof Blocked);
   redis.call("xadd s 3 f v");
   assertEquals(redis.call(...retry!), [["s", [["3-0", ["f", "v"]]]]]);
   assertEquals(
@@ -185,6 +185,19 @@ Deno.test("streams: a long backlog is delivered in parts, and short commands sta
     assert(!String(reply).startsWith("-") && redis.spent < 600, `${command}: ${reply}, ${redis.spent} units`);
   }
   assertEquals(redis.audit(), []);
+});
+
+Deno.test("streams: a history that is scattered over many pages is delivered in parts that fit into a record", () => {
+  const redis = filled(6000);
+  redis.call("xgroup create s g 0");
+  // The long name leaves one of the other consumer's entries in each page.
+  for (let n = 0; n < 6000; n++) {
+    redis.call(`xreadgroup group g ${n % 2 ? "a" : "b".repeat(900)} count 1 streams s >`);
+  }
+  const before = new Set(redis.pages.values());
+  assert(idsRead(redis.call("xreadgroup group g a streams s 0")).length > 1000);
+  const written = [...redis.pages.values()].filter((page) => !before.has(page));
+  assert(written.reduce((bytes, { length }) => bytes + length, 0) < 2 << 20);
 });
 
 Deno.test("streams: long entries are delivered and claimed a few at a time", () => {
