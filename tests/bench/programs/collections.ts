@@ -12,19 +12,19 @@ const FILLED_AT_ONCE = 500;
 const PIPELINE = 64;
 /** Log bytes are measured with one command at a time, because the commands of a batch share the pages that they log. */
 const SINGLE_COMMANDS = 200;
+const ADD_ENTRIES = "for i = 2, #ARGV do redis.call('xadd', KEYS[1], ARGV[1] + i - 1, 'f', ARGV[i]) end";
 const VALUE = "v".repeat(16);
 
 type Command = readonly string[];
 const memberOf = (n: number) => `member-${String(n).padStart(9, "0")}`;
 
 /** How to add members to each collection. Keys are named by their types. */
-const FILLS: Readonly<Record<string, (members: readonly string[], before: number) => Command[]>> = {
-  hash: (members) => [["hset", "hash", ...members.flatMap((member) => [member, VALUE])]],
-  set: (members) => [["sadd", "set", ...members]],
-  zset: (members, before) => [["zadd", "zset", ...members.flatMap((member, i) => [`${before + i}`, member])]],
-  list: (members) => [["rpush", "list", ...members]],
-  stream: (members, before) =>
-    members.map((member, i) => ["xadd", "stream", `${before + i + 1}`, "f", member]),
+const FILLS: Readonly<Record<string, (members: readonly string[], before: number) => Command>> = {
+  hash: (members) => ["hset", "hash", ...members.flatMap((member) => [member, VALUE])],
+  set: (members) => ["sadd", "set", ...members],
+  zset: (members, before) => ["zadd", "zset", ...members.flatMap((member, i) => [`${before + i}`, member])],
+  list: (members) => ["rpush", "list", ...members],
+  stream: (members, before) => ["eval", ADD_ENTRIES, "1", "stream", `${before}`, ...members],
 };
 
 /** The commands of one use of a random member, which keep the size. `at` is a random position, and `serial` never repeats. */
@@ -57,7 +57,7 @@ async function fill(connection: Connection, size: number): Promise<void> {
   await send(connection, [["del", ...Object.keys(FILLS)]]);
   let before = 0;
   for (const members of runs.filter(({ length }) => length > 0)) {
-    for (const commandsFor of Object.values(FILLS)) await send(connection, commandsFor(members, before));
+    await send(connection, Object.values(FILLS).map((commandFor) => commandFor(members, before)));
     before += members.length;
   }
 }
