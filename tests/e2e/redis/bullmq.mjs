@@ -66,9 +66,11 @@ await runInRounds({
         assertSameItems(runs, [...names, ...names.filter((name) => name.startsWith("flaky"))]);
         const counts = Object.entries(await queue.getJobCounts()).filter(([, count]) => count > 0);
         assert.deepEqual(counts, [["completed", names.length]]);
-        assert.equal((await queue.getWorkers()).length, 1);
         const elsewhere = new Queue("mail", { connection: { ...connection, port: Number(process.argv[3]) } });
-        await until(async () => (await elsewhere.getWorkers()).length === 1);
+        // A worker renews its connection when a blocking command is late.
+        for (const each of [queue, elsewhere]) {
+          await until(async () => (await each.getWorkers()).length === 1);
+        }
         assert.equal((await queue.clean(0, 0, "completed")).length, names.length);
         assert.equal(await queue.getJob("1"), undefined);
       },
@@ -115,13 +117,13 @@ await runInRounds({
       ]);
     return {
       async round(n) {
-        await Promise.all(range(2).map((i) => flows.add(order(`${n}.${i}`))));
-        await until(() => queues[0].results.length >= 2 * n);
+        await flows.add(order(String(n)));
+        await until(() => queues[0].results.length >= n);
       },
       check(rounds) {
         assertSameItems(queues.flatMap(({ runs }) => runs), names);
-        assert.deepEqual(queues[0].results, range(2 * rounds).map(() => 117));
+        assert.deepEqual(queues[0].results, range(rounds).map(() => 117));
       },
     };
   },
-}, 50);
+}, 100);
