@@ -2046,7 +2046,8 @@ function createBaseSalvageReport() {
     keysKept: 0,
     keysLost: 0,
     lost: [],
-    unusable: ""
+    unusable: "",
+    details: void 0
   };
 }
 var SalvageReport = {
@@ -2071,6 +2072,9 @@ var SalvageReport = {
     }
     if (message.unusable !== "") {
       writer.uint32(58).string(message.unusable);
+    }
+    if (message.details !== void 0) {
+      SalvageDetails.encode(message.details, writer.uint32(66).fork()).ldelim();
     }
     return writer;
   },
@@ -2124,6 +2128,99 @@ var SalvageReport = {
           }
           message.unusable = reader.string();
           continue;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+          message.details = SalvageDetails.decode(reader, reader.uint32(), message.details);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSalvageDetails() {
+  return {
+    lostDbs: [],
+    keysDamaged: 0,
+    damaged: [],
+    damagedDbs: []
+  };
+}
+var SalvageDetails = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.lostDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.keysDamaged !== 0) {
+      writer.uint32(16).uint64(message.keysDamaged);
+    }
+    for (const v of message.damaged) {
+      writer.uint32(26).bytes(v);
+    }
+    writer.uint32(34).fork();
+    for (const v of message.damagedDbs) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSalvageDetails();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.lostDbs.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.lostDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.keysDamaged = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.damaged.push(reader.bytes());
+          continue;
+        case 4:
+          if (tag === 32) {
+            reader.countElement();
+            message.damagedDbs.push(reader.uint32());
+            continue;
+          }
+          if (tag === 34) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.damagedDbs.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
       }
       reader.skip(tag);
     }
@@ -2473,475 +2570,6 @@ var AdminDefinition = {
       requestType: RaiseVersionsRequest,
       requestStream: false,
       responseType: Ring,
-      responseStream: false,
-      options: {}
-    }
-  }
-};
-
-// proto/gen/kv/v1/databases.ts
-function createBaseScanRequest() {
-  return {
-    slots: [],
-    position: 0,
-    db: 0,
-    count: 0,
-    pattern: void 0,
-    type: void 0,
-    flush: false
-  };
-}
-var ScanRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
-    if (message.position !== 0) {
-      writer.uint32(16).uint32(message.position);
-    }
-    if (message.db !== 0) {
-      writer.uint32(24).uint32(message.db);
-    }
-    if (message.count !== 0) {
-      writer.uint32(32).uint32(message.count);
-    }
-    if (message.pattern !== void 0) {
-      writer.uint32(42).bytes(message.pattern);
-    }
-    if (message.type !== void 0) {
-      writer.uint32(50).string(message.type);
-    }
-    if (message.flush !== false) {
-      writer.uint32(56).bool(message.flush);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseScanRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag === 8) {
-            reader.countElement();
-            message.slots.push(reader.uint32());
-            continue;
-          }
-          if (tag === 10) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.slots.push(reader.uint32());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.position = reader.uint32();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.db = reader.uint32();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.count = reader.uint32();
-          continue;
-        case 5:
-          if (tag !== 42) {
-            break;
-          }
-          message.pattern = reader.bytes();
-          continue;
-        case 6:
-          if (tag !== 50) {
-            break;
-          }
-          message.type = reader.string();
-          continue;
-        case 7:
-          if (tag !== 56) {
-            break;
-          }
-          message.flush = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseScanReply() {
-  return {
-    keys: [],
-    visited: 0,
-    slotsDone: 0,
-    position: 0
-  };
-}
-var ScanReply = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.keys) {
-      writer.uint32(10).bytes(v);
-    }
-    if (message.visited !== 0) {
-      writer.uint32(16).uint32(message.visited);
-    }
-    if (message.slotsDone !== 0) {
-      writer.uint32(24).uint32(message.slotsDone);
-    }
-    if (message.position !== 0) {
-      writer.uint32(32).uint32(message.position);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseScanReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.keys.push(reader.bytes());
-          continue;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.visited = reader.uint32();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.slotsDone = reader.uint32();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.position = reader.uint32();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSizesRequest() {
-  return {
-    slots: [],
-    estimate: false,
-    flush: false
-  };
-}
-var SizesRequest = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.slots) {
-      writer.uint32(v);
-    }
-    writer.ldelim();
-    if (message.estimate !== false) {
-      writer.uint32(16).bool(message.estimate);
-    }
-    if (message.flush !== false) {
-      writer.uint32(24).bool(message.flush);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSizesRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag === 8) {
-            reader.countElement();
-            message.slots.push(reader.uint32());
-            continue;
-          }
-          if (tag === 10) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.slots.push(reader.uint32());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-        case 2:
-          if (tag !== 16) {
-            break;
-          }
-          message.estimate = reader.bool();
-          continue;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.flush = reader.bool();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseSizesReply() {
-  return {
-    keys: [],
-    expiring: [],
-    slotsDone: 0
-  };
-}
-var SizesReply = {
-  encode(message, writer = Writer.create()) {
-    writer.uint32(10).fork();
-    for (const v of message.keys) {
-      writer.uint64(v);
-    }
-    writer.ldelim();
-    writer.uint32(18).fork();
-    for (const v of message.expiring) {
-      writer.uint64(v);
-    }
-    writer.ldelim();
-    if (message.slotsDone !== 0) {
-      writer.uint32(24).uint32(message.slotsDone);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseSizesReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag === 8) {
-            reader.countElement();
-            message.keys.push(reader.uint64());
-            continue;
-          }
-          if (tag === 10) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.keys.push(reader.uint64());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-        case 2:
-          if (tag === 16) {
-            reader.countElement();
-            message.expiring.push(reader.uint64());
-            continue;
-          }
-          if (tag === 18) {
-            const end22 = reader.uint32() + reader.pos;
-            while (reader.pos < end22) {
-              reader.countElement();
-              message.expiring.push(reader.uint64());
-            }
-            reader.expectEnd(end22);
-            continue;
-          }
-          break;
-        case 3:
-          if (tag !== 24) {
-            break;
-          }
-          message.slotsDone = reader.uint32();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFillRequest() {
-  return {
-    rows: []
-  };
-}
-var FillRequest = {
-  encode(message, writer = Writer.create()) {
-    for (const v of message.rows) {
-      FilledRow.encode(v, writer.uint32(10).fork()).ldelim();
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFillRequest();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 10) {
-            break;
-          }
-          reader.countElement();
-          message.rows.push(FilledRow.decode(reader, reader.uint32()));
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFilledRow() {
-  return {
-    space: 0,
-    key: EMPTY_BYTES,
-    value: EMPTY_BYTES,
-    ttlMs: 0
-  };
-}
-var FilledRow = {
-  encode(message, writer = Writer.create()) {
-    if (message.space !== 0) {
-      writer.uint32(8).uint32(message.space);
-    }
-    if (message.key.length !== 0) {
-      writer.uint32(18).bytes(message.key);
-    }
-    if (message.value.length !== 0) {
-      writer.uint32(26).bytes(message.value);
-    }
-    if (message.ttlMs !== 0) {
-      writer.uint32(32).uint64(message.ttlMs);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFilledRow();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.space = reader.uint32();
-          continue;
-        case 2:
-          if (tag !== 18) {
-            break;
-          }
-          message.key = reader.bytes();
-          continue;
-        case 3:
-          if (tag !== 26) {
-            break;
-          }
-          message.value = reader.bytes();
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-          message.ttlMs = reader.uint64();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-function createBaseFillReply() {
-  return {
-    written: 0
-  };
-}
-var FillReply = {
-  encode(message, writer = Writer.create()) {
-    if (message.written !== 0) {
-      writer.uint32(8).uint32(message.written);
-    }
-    return writer;
-  },
-  decode(input, length, into) {
-    const reader = input instanceof Reader ? input : Reader.create(input);
-    let end2 = length === void 0 ? reader.len : reader.pos + length;
-    const message = into ?? createBaseFillReply();
-    while (reader.pos < end2) {
-      const tag = reader.tag();
-      switch (tag >>> 3) {
-        case 1:
-          if (tag !== 8) {
-            break;
-          }
-          message.written = reader.uint32();
-          continue;
-      }
-      reader.skip(tag);
-    }
-    reader.expectEnd(end2);
-    return message;
-  }
-};
-var DatabasesDefinition = {
-  name: "Databases",
-  fullName: "kv.v1.Databases",
-  methods: {
-    /** One page of keys. It leaves out expired keys, and those that the caller may not read. */
-    scan: {
-      name: "Scan",
-      requestType: ScanRequest,
-      requestStream: false,
-      responseType: ScanReply,
-      responseStream: false,
-      options: {}
-    },
-    /** Counts keys, including expired ones that are not deleted yet. It needs the right to read all keys. */
-    sizes: {
-      name: "Sizes",
-      requestType: SizesRequest,
-      requestStream: false,
-      responseType: SizesReply,
-      responseStream: false,
-      options: {}
-    },
-    /** Atomically writes those of the rows that do not exist. Send it to the owner of the first row's slot. */
-    fill: {
-      name: "Fill",
-      requestType: FillRequest,
-      requestStream: false,
-      responseType: FillReply,
       responseStream: false,
       options: {}
     }
@@ -4542,7 +4170,9 @@ function createBaseWatchRequest() {
     taken: 0,
     anyOrder: false,
     types: void 0,
-    rows: void 0
+    rows: void 0,
+    pages: void 0,
+    db: void 0
   };
 }
 var WatchRequest = {
@@ -4567,6 +4197,12 @@ var WatchRequest = {
     }
     if (message.rows !== void 0) {
       writer.uint32(56).bool(message.rows);
+    }
+    if (message.pages !== void 0) {
+      writer.uint32(64).bool(message.pages);
+    }
+    if (message.db !== void 0) {
+      writer.uint32(72).uint32(message.db);
     }
     return writer;
   },
@@ -4619,6 +4255,18 @@ var WatchRequest = {
             break;
           }
           message.rows = reader.bool();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+          message.pages = reader.bool();
+          continue;
+        case 9:
+          if (tag !== 72) {
+            break;
+          }
+          message.db = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -5786,7 +5434,11 @@ function createBaseStatusReply() {
     traffic: void 0,
     keyBytesMax: void 0,
     valueBytesMax: void 0,
-    waiting: void 0
+    waiting: void 0,
+    name: void 0,
+    freeBytes: void 0,
+    storedBytes: void 0,
+    redis: void 0
   };
 }
 var StatusReply = {
@@ -5861,6 +5513,18 @@ var StatusReply = {
     }
     if (message.waiting !== void 0) {
       WaitingKeys.encode(message.waiting, writer.uint32(258).fork()).ldelim();
+    }
+    if (message.name !== void 0) {
+      writer.uint32(266).string(message.name);
+    }
+    if (message.freeBytes !== void 0) {
+      writer.uint32(273).double(message.freeBytes);
+    }
+    if (message.storedBytes !== void 0) {
+      writer.uint32(280).uint64(message.storedBytes);
+    }
+    if (message.redis !== void 0) {
+      writer.uint32(290).string(message.redis);
     }
     return writer;
   },
@@ -6023,6 +5687,30 @@ var StatusReply = {
           }
           message.waiting = WaitingKeys.decode(reader, reader.uint32(), message.waiting);
           continue;
+        case 33:
+          if (tag !== 266) {
+            break;
+          }
+          message.name = reader.string();
+          continue;
+        case 34:
+          if (tag !== 273) {
+            break;
+          }
+          message.freeBytes = reader.double();
+          continue;
+        case 35:
+          if (tag !== 280) {
+            break;
+          }
+          message.storedBytes = reader.uint64();
+          continue;
+        case 36:
+          if (tag !== 290) {
+            break;
+          }
+          message.redis = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -6184,7 +5872,10 @@ function createBaseTraffic() {
     stepMs: 0,
     reads: [],
     writes: [],
-    slowMs: []
+    slowMs: [],
+    medianMs: [],
+    errors: [],
+    endedAgoMs: void 0
   };
 }
 var Traffic = {
@@ -6207,6 +5898,19 @@ var Traffic = {
       writer.double(v);
     }
     writer.ldelim();
+    writer.uint32(42).fork();
+    for (const v of message.medianMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    writer.uint32(50).fork();
+    for (const v of message.errors) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.endedAgoMs !== void 0) {
+      writer.uint32(57).double(message.endedAgoMs);
+    }
     return writer;
   },
   decode(input, length, into) {
@@ -6270,6 +5974,44 @@ var Traffic = {
             continue;
           }
           break;
+        case 5:
+          if (tag === 41) {
+            reader.countElement();
+            message.medianMs.push(reader.double());
+            continue;
+          }
+          if (tag === 42) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.medianMs.push(reader.double());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 6:
+          if (tag === 48) {
+            reader.countElement();
+            message.errors.push(reader.uint32());
+            continue;
+          }
+          if (tag === 50) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.errors.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+          message.endedAgoMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -6431,6 +6173,1002 @@ var RoutingDefinition = {
       requestType: IdentifyRequest,
       requestStream: false,
       responseType: Identity,
+      responseStream: false,
+      options: {}
+    }
+  }
+};
+
+// proto/gen/kv/v1/databases.ts
+function createBaseScanRequest() {
+  return {
+    slots: [],
+    position: 0,
+    db: 0,
+    count: 0,
+    pattern: void 0,
+    type: void 0,
+    flush: false
+  };
+}
+var ScanRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.position !== 0) {
+      writer.uint32(16).uint32(message.position);
+    }
+    if (message.db !== 0) {
+      writer.uint32(24).uint32(message.db);
+    }
+    if (message.count !== 0) {
+      writer.uint32(32).uint32(message.count);
+    }
+    if (message.pattern !== void 0) {
+      writer.uint32(42).bytes(message.pattern);
+    }
+    if (message.type !== void 0) {
+      writer.uint32(50).string(message.type);
+    }
+    if (message.flush !== false) {
+      writer.uint32(56).bool(message.flush);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScanRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.position = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.db = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.count = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.pattern = reader.bytes();
+          continue;
+        case 6:
+          if (tag !== 50) {
+            break;
+          }
+          message.type = reader.string();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.flush = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseScanReply() {
+  return {
+    keys: [],
+    visited: 0,
+    slotsDone: 0,
+    position: 0
+  };
+}
+var ScanReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.keys) {
+      writer.uint32(10).bytes(v);
+    }
+    if (message.visited !== 0) {
+      writer.uint32(16).uint32(message.visited);
+    }
+    if (message.slotsDone !== 0) {
+      writer.uint32(24).uint32(message.slotsDone);
+    }
+    if (message.position !== 0) {
+      writer.uint32(32).uint32(message.position);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseScanReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.keys.push(reader.bytes());
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.visited = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slotsDone = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.position = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSizesRequest() {
+  return {
+    slots: [],
+    estimate: false,
+    flush: false
+  };
+}
+var SizesRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.estimate !== false) {
+      writer.uint32(16).bool(message.estimate);
+    }
+    if (message.flush !== false) {
+      writer.uint32(24).bool(message.flush);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSizesRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.estimate = reader.bool();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.flush = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseSizesReply() {
+  return {
+    keys: [],
+    expiring: [],
+    slotsDone: 0
+  };
+}
+var SizesReply = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.keys) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.expiring) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    if (message.slotsDone !== 0) {
+      writer.uint32(24).uint32(message.slotsDone);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseSizesReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.keys.push(reader.uint64());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.keys.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.expiring.push(reader.uint64());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.expiring.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.slotsDone = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseBrowseRequest() {
+  return {
+    slots: [],
+    db: 0,
+    prefix: EMPTY_BYTES,
+    from: EMPTY_BYTES,
+    separators: EMPTY_BYTES,
+    limit: 0,
+    values: false
+  };
+}
+var BrowseRequest = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.db !== 0) {
+      writer.uint32(16).uint32(message.db);
+    }
+    if (message.prefix.length !== 0) {
+      writer.uint32(26).bytes(message.prefix);
+    }
+    if (message.from.length !== 0) {
+      writer.uint32(34).bytes(message.from);
+    }
+    if (message.separators.length !== 0) {
+      writer.uint32(42).bytes(message.separators);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(48).uint32(message.limit);
+    }
+    if (message.values !== false) {
+      writer.uint32(56).bool(message.values);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowseRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.db = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.prefix = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+          message.from = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 42) {
+            break;
+          }
+          message.separators = reader.bytes();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.limit = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 56) {
+            break;
+          }
+          message.values = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseDescribeRequest() {
+  return {
+    db: 0,
+    key: EMPTY_BYTES,
+    value: false
+  };
+}
+var DescribeRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.db !== 0) {
+      writer.uint32(8).uint32(message.db);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.value !== false) {
+      writer.uint32(24).bool(message.value);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseDescribeRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.db = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.value = reader.bool();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseBrowseReply() {
+  return {
+    entries: [],
+    next: EMPTY_BYTES,
+    refused: []
+  };
+}
+var BrowseReply = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.entries) {
+      BrowsedEntry.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.next.length !== 0) {
+      writer.uint32(18).bytes(message.next);
+    }
+    for (const v of message.refused) {
+      ErrorDetail.encode(v, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowseReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.entries.push(BrowsedEntry.decode(reader, reader.uint32()));
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.next = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          reader.countElement();
+          message.refused.push(ErrorDetail.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseBrowsedEntry() {
+  return {
+    key: EMPTY_BYTES,
+    keys: 0,
+    type: "",
+    version: 0,
+    ttlMs: 0,
+    bytes: 0,
+    value: EMPTY_BYTES
+  };
+}
+var BrowsedEntry = {
+  encode(message, writer = Writer.create()) {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(16).uint64(message.keys);
+    }
+    if (message.type !== "") {
+      writer.uint32(26).string(message.type);
+    }
+    if (message.version !== 0) {
+      writer.uint32(32).uint64(message.version);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(40).uint64(message.ttlMs);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(48).uint32(message.bytes);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(58).bytes(message.value);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseBrowsedEntry();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+          message.keys = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.type = reader.string();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.version = reader.uint64();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+        case 6:
+          if (tag !== 48) {
+            break;
+          }
+          message.bytes = reader.uint32();
+          continue;
+        case 7:
+          if (tag !== 58) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFillRequest() {
+  return {
+    rows: []
+  };
+}
+var FillRequest = {
+  encode(message, writer = Writer.create()) {
+    for (const v of message.rows) {
+      FilledRow.encode(v, writer.uint32(10).fork()).ldelim();
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+          reader.countElement();
+          message.rows.push(FilledRow.decode(reader, reader.uint32()));
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFilledRow() {
+  return {
+    space: 0,
+    key: EMPTY_BYTES,
+    value: EMPTY_BYTES,
+    ttlMs: 0
+  };
+}
+var FilledRow = {
+  encode(message, writer = Writer.create()) {
+    if (message.space !== 0) {
+      writer.uint32(8).uint32(message.space);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(26).bytes(message.value);
+    }
+    if (message.ttlMs !== 0) {
+      writer.uint32(32).uint64(message.ttlMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFilledRow();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.space = reader.uint32();
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+          message.key = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+          message.value = reader.bytes();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.ttlMs = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseFillReply() {
+  return {
+    written: 0
+  };
+}
+var FillReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.written !== 0) {
+      writer.uint32(8).uint32(message.written);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFillReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.written = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseHoldRequest() {
+  return {
+    id: 0,
+    slots: [],
+    holdMs: 0
+  };
+}
+var HoldRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    writer.uint32(18).fork();
+    for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    if (message.holdMs !== 0) {
+      writer.uint32(24).uint32(message.holdMs);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseHoldRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint64();
+          continue;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.slots.push(reader.uint32());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+          message.holdMs = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseHoldReply() {
+  return {};
+}
+var HoldReply = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseHoldReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseReleaseRequest() {
+  return {
+    id: 0
+  };
+}
+var ReleaseRequest = {
+  encode(message, writer = Writer.create()) {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReleaseRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.id = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseReleaseReply() {
+  return {
+    epochs: [],
+    lsns: []
+  };
+}
+var ReleaseReply = {
+  encode(message, writer = Writer.create()) {
+    writer.uint32(10).fork();
+    for (const v of message.epochs) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.lsns) {
+      writer.uint64(v);
+    }
+    writer.ldelim();
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseReleaseReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag === 8) {
+            reader.countElement();
+            message.epochs.push(reader.uint64());
+            continue;
+          }
+          if (tag === 10) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.epochs.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.lsns.push(reader.uint64());
+            continue;
+          }
+          if (tag === 18) {
+            const end22 = reader.uint32() + reader.pos;
+            while (reader.pos < end22) {
+              reader.countElement();
+              message.lsns.push(reader.uint64());
+            }
+            reader.expectEnd(end22);
+            continue;
+          }
+          break;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+var DatabasesDefinition = {
+  name: "Databases",
+  fullName: "kv.v1.Databases",
+  methods: {
+    /** One page of keys. It leaves out expired keys, and those that the caller may not read. */
+    scan: {
+      name: "Scan",
+      requestType: ScanRequest,
+      requestStream: false,
+      responseType: ScanReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Counts keys, including expired ones that are not deleted yet. It needs the right to read all keys. */
+    sizes: {
+      name: "Sizes",
+      requestType: SizesRequest,
+      requestStream: false,
+      responseType: SizesReply,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * One page of the keys below a prefix, in byte order, like KV.List. It leaves out the keys that the caller may not
+     * read, and is FORBIDDEN if that is all of the prefix.
+     */
+    browse: {
+      name: "Browse",
+      requestType: BrowseRequest,
+      requestStream: false,
+      responseType: BrowseReply,
+      responseStream: false,
+      options: {}
+    },
+    /** One key of any type. The reply has no entry if it does not exist. Send it to the owner of the key's slot. */
+    describe: {
+      name: "Describe",
+      requestType: DescribeRequest,
+      requestStream: false,
+      responseType: BrowseReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Atomically writes those of the rows that do not exist. Send it to the owner of the first row's slot. */
+    fill: {
+      name: "Fill",
+      requestType: FillRequest,
+      requestStream: false,
+      responseType: FillReply,
+      responseStream: false,
+      options: {}
+    },
+    /**
+     * Holds the writes of slots, and replies when their logs have committed and their transactions have reached all other
+     * slots. It needs the right to read all keys. A node takes one hold at a time, for a quarter of the time at most.
+     */
+    hold: {
+      name: "Hold",
+      requestType: HoldRequest,
+      requestStream: false,
+      responseType: HoldReply,
+      responseStream: false,
+      options: {}
+    },
+    /** Ends a hold. Fails unless the node has served and held all its slots since it replied to Hold. */
+    release: {
+      name: "Release",
+      requestType: ReleaseRequest,
+      requestStream: false,
+      responseType: ReleaseReply,
       responseStream: false,
       options: {}
     }
@@ -6643,395 +7381,6 @@ function firstCell(key, mask) {
   const mixed = Math.imul(key, 2654435761);
   return (mixed ^ mixed >>> 15) << 1 & mask;
 }
-
-// core/platform/text.ts
-var EXCERPT_CHARACTERS = 80;
-var strict = new TextDecoder("utf-8", {
-  fatal: true,
-  ignoreBOM: true
-});
-function utf8(bytes) {
-  try {
-    return strict.decode(bytes);
-  } catch {
-    return void 0;
-  }
-}
-var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
-var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
-function printable(text, kept = "") {
-  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
-}
-function excerpt(text) {
-  const at = text.lastIndexOf("@");
-  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
-  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
-  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
-  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
-}
-
-// core/platform/system.ts
-var TIMER_MS_MAX = 2 ** 31 - 1;
-var systemClock = clockWith((delayMs, fire) => {
-  const timer = setTimeout(fire, Math.ceil(delayMs));
-  return () => clearTimeout(timer);
-});
-var shortLivedClock = clockWith((delayMs, fire) => {
-  const signal = AbortSignal.timeout(Math.ceil(delayMs));
-  signal.addEventListener("abort", fire);
-  return () => signal.removeEventListener("abort", fire);
-});
-function clockWith(setTimer) {
-  const after = (delayMs, fire) => {
-    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
-    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
-    return () => cancel();
-  };
-  const repeated = /* @__PURE__ */ new Set();
-  let timer;
-  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
-  const wakeAt = (expiresAtMs) => {
-    timer?.cancel();
-    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
-    timer = expiresAtMs === Infinity ? void 0 : {
-      expiresAtMs,
-      cancel: after(delayMs, () => tick(expiresAtMs))
-    };
-  };
-  const tick = (expiresAtMs) => {
-    const nowMs = Math.max(expiresAtMs, performance.now());
-    const due = [];
-    let firstMs = Infinity;
-    for (const each of repeated) {
-      if (each.expiresAtMs <= nowMs) {
-        due.push(each);
-        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
-      }
-      firstMs = Math.min(firstMs, each.expiresAtMs);
-    }
-    wakeAt(firstMs);
-    for (const each of due) if (repeated.has(each)) each.fire();
-  };
-  return {
-    monotonicMs: () => performance.now(),
-    wallMs: () => Date.now(),
-    after,
-    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
-    every(periodMs, fire) {
-      const added = {
-        periodMs,
-        fire,
-        expiresAtMs: nextDueMs(periodMs, performance.now())
-      };
-      repeated.add(added);
-      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
-      return () => {
-        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
-      };
-    }
-  };
-}
-var systemRandom = {
-  number: () => Math.random(),
-  below: (bound) => Math.floor(Math.random() * bound),
-  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
-  uuid: () => crypto.randomUUID()
-};
-function uuidV7(clock, random, leastMs = 0) {
-  const bytes = random.bytes(16);
-  let ms = Math.max(clock.wallMs(), leastMs);
-  for (let i = 5; i >= 0; i--) {
-    bytes[i] = ms % 256;
-    ms = Math.floor(ms / 256);
-  }
-  bytes[6] = 112 | bytes[6] & 15;
-  bytes[8] = 128 | bytes[8] & 63;
-  return bytes;
-}
-function environment(name) {
-  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-  return value?.trim() || void 0;
-}
-var ORDER = [
-  "debug",
-  "info",
-  "warn",
-  "error"
-];
-function stderrLog(least, name) {
-  return (level, message, fields = {}) => {
-    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
-    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
-    try {
-      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
-    } catch {
-    }
-  };
-}
-function formatValue(value) {
-  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
-  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
-}
-var FIRST_MS = 20;
-var MOST_MS = 250;
-function backoffMs(failures, random) {
-  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
-  return fullMs * (0.5 + 0.5 * random.number());
-}
-
-// core/client/connection.ts
-var BATCH_BYTES_MAX = 1024 * 1024;
-var BATCH_OPERATIONS_MAX = 128;
-var IN_FLIGHT_MAX = 1024;
-var LINGER_MS = 1;
-var SILENCE_MS = 500;
-var PING_TIMEOUT_MS = 1e3;
-var ATTEMPT_ID_MAX = 2 ** 30 - 1;
-var NO_CLIENT_ID = new Uint8Array(0);
-var Connection = class {
-  node;
-  ports;
-  listener;
-  #phase;
-  /** Increases whenever a stream is opened or left, so that late callbacks of an earlier one are recognized. */
-  #generation;
-  #queue;
-  #flushScheduled;
-  /** Defined => phase is opening or open. */
-  #stream;
-  /** The transport has asked to wait for `drained`. */
-  #blocked;
-  /** The attempts on this stream that have no reply yet, by ID. */
-  #inFlight;
-  #lastAttemptId;
-  #linger;
-  #heard;
-  #probe;
-  #backoff;
-  #failures;
-  #lastError;
-  constructor(node, ports, listener) {
-    this.node = node;
-    this.ports = ports;
-    this.listener = listener;
-    this.#phase = "idle";
-    this.#generation = 0;
-    this.#queue = [];
-    this.#flushScheduled = false;
-    this.#stream = void 0;
-    this.#blocked = false;
-    this.#inFlight = new NumberMap();
-    this.#lastAttemptId = 0;
-    this.#linger = void 0;
-    this.#heard = false;
-    this.#probe = void 0;
-    this.#backoff = void 0;
-    this.#failures = 0;
-    this.#lastError = void 0;
-    this.#flush = () => {
-      this.#flushScheduled = false;
-      if (this.#queue.length === 0) return;
-      if (this.#phase === "idle") this.#open();
-      if (this.#phase !== "open") return;
-      if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
-      this.#linger ??= this.ports.clock.after(LINGER_MS, () => {
-        this.#linger = void 0;
-        this.#send();
-      });
-    };
-  }
-  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
-  get lastError() {
-    return this.#lastError;
-  }
-  /** Opens the stream though nothing is to be sent yet. */
-  open() {
-    if (this.#phase === "idle") this.#open();
-  }
-  /** Sends the operation together with all others that are added in this turn of the event loop. */
-  add(operation) {
-    operation.queueAt(this);
-    this.#queue.push(operation);
-    if (this.#flushScheduled || !this.#maySend) return;
-    this.#flushScheduled = true;
-    queueMicrotask(this.#flush);
-  }
-  /** Leaves the operations alone: the caller has rerouted them, or ends them. */
-  close() {
-    this.#leaveStream();
-    this.#enter("closed");
-    this.#queue = [];
-  }
-  #flush;
-  #send() {
-    const queue = this.#queue;
-    this.#queue = [];
-    let next = 0;
-    while (next < queue.length && this.#stream !== void 0 && this.#maySend) {
-      next = this.#sendBatch(this.#stream, queue, next);
-    }
-    if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
-  }
-  get #maySend() {
-    return !this.#blocked && this.#inFlight.size < IN_FLIGHT_MAX;
-  }
-  /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
-  #sendBatch(stream, queue, from) {
-    const operations = [];
-    let ids;
-    let bytes = 0;
-    let next = from;
-    const nowMs = this.ports.clock.monotonicMs();
-    for (; next < queue.length; next++) {
-      const operation = queue[next];
-      if (operation.state !== "queued" || operation.carrier !== this) continue;
-      if (operation.deadlineMs <= nowMs) continue;
-      if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
-      if (operations.length === BATCH_OPERATIONS_MAX) break;
-      if (operation.ids !== void 0 && operation.ids !== (ids ??= operation.ids)) break;
-      bytes += operation.bytes;
-      const id = this.#takeAttemptId();
-      this.#inFlight.set(id, operation);
-      operations.push(operation.attempt(id, nowMs));
-    }
-    if (operations.length === 0) return next;
-    this.#startProbe();
-    const clientId = ids?.clientId ?? NO_CLIENT_ID;
-    const lowestUnfinished = ids?.lowestUnfinished ?? 0;
-    if (!stream.send({
-      operations,
-      clientId,
-      lowestUnfinished
-    })) this.#blocked = this.#stream === stream;
-    return next;
-  }
-  #takeAttemptId() {
-    do {
-      this.#lastAttemptId = this.#lastAttemptId === ATTEMPT_ID_MAX ? 1 : this.#lastAttemptId + 1;
-    } while (this.#inFlight.get(this.#lastAttemptId) !== void 0);
-    return this.#lastAttemptId;
-  }
-  #open() {
-    const generation = this.#enter("opening");
-    const whileOpen = (act) => {
-      if (generation === this.#generation) act();
-    };
-    const stream = this.ports.transport.stream(this.node.address, kv.operate, {
-      message: (batch) => whileOpen(() => this.#receive(batch)),
-      drained: () => whileOpen(() => this.#drained()),
-      // Nodes of older releases do not begin with their ID, so a ping checks it.
-      fellBack: () => this.#ping().then(() => whileOpen(() => this.#phase === "opening" && this.#opened(this.node.ref.id)), (error) => whileOpen(() => this.#phase === "opening" && this.#failed(error))),
-      closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection")))
-    });
-    if (generation !== this.#generation) return stream.cancel();
-    this.#stream = stream;
-  }
-  /** The node has sent its ID, so operations may be sent. */
-  #opened(nodeId) {
-    const fault = this.#checkId(nodeId);
-    if (fault !== void 0) return this.#failed(fault);
-    this.#phase = "open";
-    this.#lastError = void 0;
-    this.#flush();
-  }
-  /** Another node may have taken over the port. */
-  #checkId(nodeId) {
-    const { address, ref } = this.node;
-    if (nodeId === ref.id) return void 0;
-    return new UnreachableError(`${address} does not answer (another node has its address now)`);
-  }
-  /** Rejects unless the node that is meant answers. */
-  async #ping() {
-    const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
-    const fault = node && this.#checkId(node.id);
-    if (fault !== void 0) throw fault;
-  }
-  #receive({ replies, nodeId }) {
-    if (this.#phase === "opening") return this.#opened(nodeId);
-    this.#heard = true;
-    this.#failures = 0;
-    this.#lastError = void 0;
-    for (const reply of replies) {
-      const operation = this.#inFlight.take(reply.id);
-      if (operation === void 0) continue;
-      this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
-    }
-    this.#flush();
-  }
-  #drained() {
-    this.#blocked = false;
-    this.#flush();
-  }
-  #isLatest(operation, attemptId) {
-    return operation.state === "sent" && operation.carrier === this && operation.attemptId === attemptId;
-  }
-  /** The stream broke, or could not be opened. Backs off, then tries again if there is work. */
-  #failed(cause) {
-    const { address } = this.node;
-    const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
-      cause
-    });
-    this.#lastError = error;
-    const inFlight = this.#leaveStream();
-    this.#enter("backoff");
-    this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
-    this.#backoff = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
-      this.#enter("idle");
-      this.#flush();
-    });
-    const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
-    for (const operation of refused) this.listener.lost(operation, error);
-    for (const [id, operation] of inFlight.entries()) {
-      if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
-    }
-  }
-  /** Cancels the stream and timers of the current phase. Returns the attempts that will get no reply. */
-  #leaveStream() {
-    const inFlight = this.#inFlight;
-    const stream = this.#stream;
-    this.#inFlight = new NumberMap();
-    this.#stream = void 0;
-    this.#blocked = false;
-    this.#generation++;
-    this.#linger?.();
-    this.#linger = void 0;
-    this.#probe?.();
-    this.#probe = void 0;
-    this.#backoff?.();
-    this.#backoff = void 0;
-    stream?.cancel();
-    return inFlight;
-  }
-  #enter(phase) {
-    assert(this.#stream === void 0, "a phase begins without a stream");
-    this.#phase = phase;
-    return ++this.#generation;
-  }
-  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
-  #startProbe() {
-    if (this.#probe !== void 0) return;
-    this.#heard = false;
-    this.#probe = this.ports.clock.after(SILENCE_MS, () => {
-      if (this.#heard || this.#inFlight.size === 0) {
-        this.#probe = void 0;
-        if (this.#inFlight.size > 0) this.#startProbe();
-        return;
-      }
-      void this.#probeNode();
-    });
-  }
-  async #probeNode() {
-    const generation = this.#generation;
-    try {
-      await this.#ping();
-    } catch (error) {
-      if (generation === this.#generation && !this.#heard) return this.#failed(error);
-    }
-    if (generation !== this.#generation) return;
-    this.#probe = void 0;
-    this.#startProbe();
-  }
-};
 
 // core/ring/keys.ts
 var OFFSET_BASIS = 2166136261;
@@ -7568,6 +7917,141 @@ var WriteIds = class {
   }
 };
 
+// core/platform/text.ts
+var EXCERPT_CHARACTERS = 80;
+var strict = new TextDecoder("utf-8", {
+  fatal: true,
+  ignoreBOM: true
+});
+function utf8(bytes) {
+  try {
+    return strict.decode(bytes);
+  } catch {
+    return void 0;
+  }
+}
+var UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029`;
+var ANY_UNPRINTABLE = new RegExp(`[${UNPRINTABLE}]`, "gu");
+function printable(text, kept = "") {
+  return text.replace(ANY_UNPRINTABLE, (found) => kept.includes(found) ? found : `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+function excerpt(text) {
+  const at = text.lastIndexOf("@");
+  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? "";
+  const hasCredentials = at >= 0 && text.lastIndexOf(":", at) >= 0;
+  const safe = hasCredentials ? `${scheme}***${text.slice(at)}` : text;
+  return printable(safe.slice(0, EXCERPT_CHARACTERS)) + (safe.length > EXCERPT_CHARACTERS ? "..." : "");
+}
+
+// core/platform/system.ts
+var TIMER_MS_MAX = 2 ** 31 - 1;
+var systemClock = clockWith((delayMs, fire) => {
+  const timer = setTimeout(fire, Math.max(0, Math.ceil(delayMs)));
+  return () => clearTimeout(timer);
+});
+var shortLivedClock = clockWith((delayMs, fire) => {
+  const signal = AbortSignal.timeout(Math.ceil(delayMs));
+  signal.addEventListener("abort", fire);
+  return () => signal.removeEventListener("abort", fire);
+});
+function clockWith(setTimer) {
+  const after = (delayMs, fire) => {
+    if (!(delayMs > TIMER_MS_MAX)) return setTimer(delayMs, fire);
+    let cancel = setTimer(TIMER_MS_MAX, () => cancel = after(delayMs - TIMER_MS_MAX, fire));
+    return () => cancel();
+  };
+  const repeated = /* @__PURE__ */ new Set();
+  let timer;
+  const nextDueMs = (periodMs, nowMs) => (Math.round(nowMs / periodMs) + 1) * periodMs;
+  const wakeAt = (expiresAtMs) => {
+    timer?.cancel();
+    const delayMs = Math.max(0, Math.ceil(expiresAtMs - performance.now()));
+    timer = expiresAtMs === Infinity ? void 0 : {
+      expiresAtMs,
+      cancel: after(delayMs, () => tick(expiresAtMs))
+    };
+  };
+  const tick = (expiresAtMs) => {
+    const nowMs = Math.max(expiresAtMs, performance.now());
+    const due = [];
+    let firstMs = Infinity;
+    for (const each of repeated) {
+      if (each.expiresAtMs <= nowMs) {
+        due.push(each);
+        each.expiresAtMs = nextDueMs(each.periodMs, nowMs);
+      }
+      firstMs = Math.min(firstMs, each.expiresAtMs);
+    }
+    wakeAt(firstMs);
+    for (const each of due) if (repeated.has(each)) each.fire();
+  };
+  return {
+    monotonicMs: () => performance.now(),
+    wallMs: () => Date.now(),
+    after,
+    sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
+    every(periodMs, fire) {
+      const added = {
+        periodMs,
+        fire,
+        expiresAtMs: nextDueMs(periodMs, performance.now())
+      };
+      repeated.add(added);
+      if (added.expiresAtMs < (timer?.expiresAtMs ?? Infinity)) wakeAt(added.expiresAtMs);
+      return () => {
+        if (repeated.delete(added) && repeated.size === 0) wakeAt(Infinity);
+      };
+    }
+  };
+}
+var systemRandom = {
+  number: () => Math.random(),
+  below: (bound) => Math.floor(Math.random() * bound),
+  bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
+  uuid: () => crypto.randomUUID()
+};
+function uuidV7(clock, random, leastMs = 0) {
+  const bytes = random.bytes(16);
+  let ms = Math.max(clock.wallMs(), leastMs);
+  for (let i = 5; i >= 0; i--) {
+    bytes[i] = ms % 256;
+    ms = Math.floor(ms / 256);
+  }
+  bytes[6] = 112 | bytes[6] & 15;
+  bytes[8] = 128 | bytes[8] & 63;
+  return bytes;
+}
+function environment(name) {
+  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+  return value?.trim() || void 0;
+}
+var ORDER = [
+  "debug",
+  "info",
+  "warn",
+  "error"
+];
+function stderrLog(least, name) {
+  return (level, message, fields = {}) => {
+    if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
+    const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
+    try {
+      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
+    } catch {
+    }
+  };
+}
+function formatValue(value) {
+  const text = typeof value === "string" ? value : value instanceof Error ? value.message : JSON.stringify(value);
+  return /[\s"]/.test(text ?? "") ? JSON.stringify(text) : String(text);
+}
+var FIRST_MS = 20;
+var MOST_MS = 250;
+function backoffMs(failures, random) {
+  const fullMs = Math.min(MOST_MS, FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return fullMs * (0.5 + 0.5 * random.number());
+}
+
 // core/ring/ring.ts
 var TRANSACTIONS_LEVEL = 3;
 var SKIPPED_LSNS = 10 ** 9;
@@ -7632,6 +8116,563 @@ function upgradeFirst() {
   const message = "transactions and Redis commands need every server to run this version: finish the upgrade (see kv status)";
   return new KvError("refused", message);
 }
+
+// core/client/lists.ts
+var OWNER_CHECK_MS = 500;
+var UINT32_MAX2 = 2 ** 32 - 1;
+async function* list(context, range, settings, signal) {
+  const scope = new Scope(context.signal, signal);
+  try {
+    for await (const entries of mergedPages({
+      ...context,
+      signal: scope.signal
+    }, range, settings)) {
+      for (const entry of entries) {
+        if (signal?.aborted) scope.signal.throwIfAborted();
+        yield entry;
+      }
+    }
+  } finally {
+    scope.close();
+  }
+}
+async function* mergedPages(context, range, settings) {
+  let deadlineMs = deadlineOf(context);
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
+  let cursors = [
+    {
+      slots: settings.slots ?? [
+        ...ring.slots.keys()
+      ],
+      entries: [],
+      next: range.from
+    }
+  ];
+  let failure;
+  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
+    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
+    const drained = cursors.filter((each) => !filled.includes(each));
+    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
+    const query = {
+      until: range.until,
+      limit: share > UINT32_MAX2 ? 0 : share,
+      keysOnly: settings.keysOnly,
+      ...settings.collections ? {
+        types: true
+      } : {}
+    };
+    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
+    failure ??= pages.find((page) => page.failure !== void 0)?.failure;
+    if (failure !== void 0 && !settings.partial) throw failure;
+    cursors = [
+      ...filled,
+      ...pages.flatMap((page) => page.cursors)
+    ];
+    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
+    const isReady = ({ key }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) => !settings.hides?.(key));
+    cursors = cursors.map((each) => ({
+      ...each,
+      entries: each.entries.filter((entry) => !isReady(entry))
+    }));
+    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
+    left -= ready.length;
+    if (end2 === void 0) break;
+  }
+  if (failure !== void 0) throw failure;
+}
+async function nextPages(context, { slots, next }, query, deadlineMs) {
+  const from = known(next, "where the next page begins");
+  const request = (slots2) => ({
+    ...query,
+    from,
+    slots: slots2
+  });
+  const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
+  const cursors = parts.map(({ slots: slots2, reply: { entries, next: next2 } }) => {
+    const listed = entries.map(({ key, value, version, ttlMs, type }) => {
+      const entry = ttlMs === 0 ? {
+        key,
+        value,
+        version
+      } : {
+        key,
+        value,
+        version,
+        ttlMs
+      };
+      return type === void 0 ? entry : {
+        ...entry,
+        collection: type
+      };
+    });
+    return {
+      slots: slots2,
+      entries: listed,
+      next: next2.length === 0 ? void 0 : next2
+    };
+  });
+  return {
+    cursors,
+    failure
+  };
+}
+async function count(context, range) {
+  const deadlineMs = deadlineOf(context);
+  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
+  const request = (slots) => ({
+    ...range,
+    slots,
+    limit: 0,
+    keysOnly: true,
+    withoutWaiters: true
+  });
+  const { parts, failure } = await askOwners(context, kv.count, request, [
+    ...ring.slots.keys()
+  ], deadlineMs);
+  if (failure !== void 0) throw failure;
+  return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
+}
+function deadlineOf({ clock, timeoutMs }) {
+  return clock.monotonicMs() + timeoutMs;
+}
+async function askOwners(context, method, requestFor, slots, deadlineMs) {
+  const { clock, random, source, signal } = context;
+  const remainingMs = () => deadlineMs - clock.monotonicMs();
+  const parts = [];
+  const missing = new Set(slots);
+  const reasons = /* @__PURE__ */ new Map();
+  const ask = async (address, slots2) => {
+    try {
+      const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
+      const reply = await callOwner(context, address, slots2, method, requestFor(slots2), timeoutMs);
+      const refused = new Set(reply.refused.map(({ slot }) => slot));
+      const covered = slots2.filter((slot) => !refused.has(slot));
+      for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
+      for (const slot of covered) missing.delete(slot);
+      if (covered.length > 0) parts.push({
+        slots: covered,
+        reply
+      });
+    } catch (cause) {
+      if (isPermanent(cause)) throw cause;
+      const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
+        cause
+      });
+      for (const slot of slots2) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
+    }
+  };
+  for (let failures = 1; !signal.aborted; failures++) {
+    const before = missing.size;
+    await Promise.all([
+      ...byOwner(ringOf(context), missing)
+    ].map((each) => ask(...each)));
+    if (missing.size === 0) return {
+      parts,
+      failure: void 0
+    };
+    if (missing.size < before) failures = 1;
+    void source.ask();
+    if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
+    if (remainingMs() <= 0 && !signal.aborted) return {
+      parts,
+      failure: timeoutError([
+        ...missing
+      ], reasons)
+    };
+  }
+  throw abortedError(signal);
+}
+function timeoutError(missing, reasons) {
+  const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
+  const why = reason?.message ?? "they have no owner yet, see kv status";
+  const code = reason === void 0 || reason.code === "wrong-owner" ? "unavailable" : reason.code;
+  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`);
+}
+async function callOwner(context, address, slots, method, request, timeoutMs) {
+  const { clock, signal, source, transport } = context;
+  const abandoned = deferred();
+  const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
+  const check = () => {
+    const owned = byOwner(ringOf(context), slots).get(address) ?? [];
+    if (owned.length < slots.length) return abandon();
+    void source.ask();
+    cancel = clock.after(OWNER_CHECK_MS, check);
+  };
+  let cancel = clock.after(OWNER_CHECK_MS, check);
+  const unsubscribe = onAbort(signal, abandon);
+  try {
+    return await Promise.race([
+      transport.call(address, method, request, timeoutMs),
+      abandoned.promise
+    ]);
+  } finally {
+    cancel();
+    unsubscribe();
+  }
+}
+function ringOf({ source }) {
+  return known(source.current, "the ring that the call has waited for");
+}
+function byOwner(ring, slots) {
+  const addresses = new Map(membersOf(ring).map(({ ref, address }) => [
+    keyOf(ref),
+    address
+  ]));
+  const found = /* @__PURE__ */ new Map();
+  for (const slot of slots) {
+    const owner = ring.slots[slot]?.owner;
+    const address = owner && addresses.get(keyOf(owner));
+    if (address === void 0) continue;
+    if (!found.has(address)) found.set(address, []);
+    found.get(address).push(slot);
+  }
+  return found;
+}
+async function pause({ clock, signal }, delayMs) {
+  const { promise, resolve } = deferred();
+  const cancels = [
+    clock.after(delayMs, resolve),
+    onAbort(signal, resolve)
+  ];
+  await promise;
+  for (const cancel of cancels) cancel();
+}
+
+// core/client/databases.ts
+var EMPTY = new Uint8Array(0);
+var LIMIT = 1e3;
+async function ringWithDatabases({ source, timeoutMs, signal }) {
+  const ring = await abortable(source.wait(timeoutMs), signal);
+  if (ring.level >= TRANSACTIONS_LEVEL) return ring;
+  const way = "finish the upgrade (see kv status)";
+  throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
+}
+async function browse(context, db, prefix, options) {
+  const { limit = LIMIT, values = false, partial = false } = options;
+  if (!Number.isInteger(limit) || limit < 1) {
+    throw new KvError("invalid", `limit ${limit} is not a number of keys`);
+  }
+  const deadlineMs = deadlineOf(context);
+  const slots = [
+    ...(await ringWithDatabases(context)).slots.keys()
+  ];
+  const separators = Buffer.from(options.separators ?? "");
+  const query = {
+    db,
+    prefix,
+    from: options.from ?? EMPTY,
+    separators,
+    limit: Math.min(limit, LIMIT),
+    values
+  };
+  const request = (slots2) => ({
+    ...query,
+    slots: slots2
+  });
+  const { parts, failure } = await askOwners(context, databases.browse, request, slots, deadlineMs);
+  if (failure !== void 0 && (!partial || parts.length === 0)) throw failure;
+  const [end2] = parts.map(({ reply }) => reply.next).filter(({ length }) => length > 0).sort(Buffer.compare);
+  const sorted = parts.flatMap(({ reply }) => reply.entries).filter(({ key }) => end2 === void 0 || Buffer.compare(key, end2) < 0).sort((a, b) => Buffer.compare(a.key, b.key));
+  const merged = [];
+  for (const entry of sorted) {
+    const last = merged.at(-1);
+    if (last !== void 0 && Buffer.compare(last.key, entry.key) === 0) last.keys += entry.keys;
+    else merged.push({
+      ...entry
+    });
+  }
+  const entries = merged.slice(0, limit).map((entry) => entry.keys > 0 ? {
+    directory: entry.key,
+    keys: entry.keys
+  } : infoOf(entry));
+  return {
+    entries,
+    next: merged[limit]?.key ?? end2,
+    failure
+  };
+}
+async function describe(context, db, key, value) {
+  const deadlineMs = deadlineOf(context);
+  const slot = slotOf(fnv1a32(key), (await ringWithDatabases(context)).settings.msn);
+  const request = () => ({
+    db,
+    key,
+    value
+  });
+  const { parts, failure } = await askOwners(context, databases.describe, request, [
+    slot
+  ], deadlineMs);
+  if (failure !== void 0) throw failure;
+  const entry = parts[0]?.reply.entries[0];
+  return entry && infoOf(entry);
+}
+function infoOf({ key, type, version, ttlMs, bytes, value }) {
+  return {
+    key,
+    type,
+    version,
+    bytes,
+    value,
+    ...ttlMs === 0 ? {} : {
+      ttlMs
+    }
+  };
+}
+
+// core/client/connection.ts
+var BATCH_BYTES_MAX = 1024 * 1024;
+var BATCH_OPERATIONS_MAX = 128;
+var IN_FLIGHT_MAX = 1024;
+var LINGER_MS = 1;
+var SILENCE_MS = 500;
+var PING_TIMEOUT_MS = 1e3;
+var ATTEMPT_ID_MAX = 2 ** 30 - 1;
+var NO_CLIENT_ID = new Uint8Array(0);
+var Connection = class {
+  node;
+  ports;
+  listener;
+  #phase;
+  /** Increases whenever a stream is opened or left, so that late callbacks of an earlier one are recognized. */
+  #generation;
+  #queue;
+  #flushScheduled;
+  /** Defined => phase is opening or open. */
+  #stream;
+  /** The transport has asked to wait for `drained`. */
+  #blocked;
+  /** The attempts on this stream that have no reply yet, by ID. */
+  #inFlight;
+  #lastAttemptId;
+  #linger;
+  #heard;
+  #probe;
+  #backoff;
+  #failures;
+  #lastError;
+  constructor(node, ports, listener) {
+    this.node = node;
+    this.ports = ports;
+    this.listener = listener;
+    this.#phase = "idle";
+    this.#generation = 0;
+    this.#queue = [];
+    this.#flushScheduled = false;
+    this.#stream = void 0;
+    this.#blocked = false;
+    this.#inFlight = new NumberMap();
+    this.#lastAttemptId = 0;
+    this.#linger = void 0;
+    this.#heard = false;
+    this.#probe = void 0;
+    this.#backoff = void 0;
+    this.#failures = 0;
+    this.#lastError = void 0;
+    this.#flush = () => {
+      this.#flushScheduled = false;
+      if (this.#queue.length === 0) return;
+      if (this.#phase === "idle") this.#open();
+      if (this.#phase !== "open") return;
+      if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
+      this.#linger ??= this.ports.clock.after(LINGER_MS, () => {
+        this.#linger = void 0;
+        this.#send();
+      });
+    };
+  }
+  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
+  get lastError() {
+    return this.#lastError;
+  }
+  /** Opens the stream though nothing is to be sent yet. */
+  open() {
+    if (this.#phase === "idle") this.#open();
+  }
+  /** Sends the operation together with all others that are added in this turn of the event loop. */
+  add(operation) {
+    operation.queueAt(this);
+    this.#queue.push(operation);
+    if (this.#flushScheduled || !this.#maySend) return;
+    this.#flushScheduled = true;
+    queueMicrotask(this.#flush);
+  }
+  /** Leaves the operations alone: the caller has rerouted them, or ends them. */
+  close() {
+    this.#leaveStream();
+    this.#enter("closed");
+    this.#queue = [];
+  }
+  #flush;
+  #send() {
+    const queue = this.#queue;
+    this.#queue = [];
+    let next = 0;
+    while (next < queue.length && this.#stream !== void 0 && this.#maySend) {
+      next = this.#sendBatch(this.#stream, queue, next);
+    }
+    if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
+  }
+  get #maySend() {
+    return !this.#blocked && this.#inFlight.size < IN_FLIGHT_MAX;
+  }
+  /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
+  #sendBatch(stream, queue, from) {
+    const operations = [];
+    let ids;
+    let bytes = 0;
+    let next = from;
+    const nowMs = this.ports.clock.monotonicMs();
+    for (; next < queue.length; next++) {
+      const operation = queue[next];
+      if (operation.state !== "queued" || operation.carrier !== this) continue;
+      if (operation.deadlineMs <= nowMs) continue;
+      if (bytes > 0 && bytes + operation.bytes > BATCH_BYTES_MAX) break;
+      if (operations.length === BATCH_OPERATIONS_MAX) break;
+      if (operation.ids !== void 0 && operation.ids !== (ids ??= operation.ids)) break;
+      bytes += operation.bytes;
+      const id = this.#takeAttemptId();
+      this.#inFlight.set(id, operation);
+      operations.push(operation.attempt(id, nowMs));
+    }
+    if (operations.length === 0) return next;
+    this.#startProbe();
+    const clientId = ids?.clientId ?? NO_CLIENT_ID;
+    const lowestUnfinished = ids?.lowestUnfinished ?? 0;
+    if (!stream.send({
+      operations,
+      clientId,
+      lowestUnfinished
+    })) this.#blocked = this.#stream === stream;
+    return next;
+  }
+  #takeAttemptId() {
+    do {
+      this.#lastAttemptId = this.#lastAttemptId === ATTEMPT_ID_MAX ? 1 : this.#lastAttemptId + 1;
+    } while (this.#inFlight.get(this.#lastAttemptId) !== void 0);
+    return this.#lastAttemptId;
+  }
+  #open() {
+    const generation = this.#enter("opening");
+    const whileOpen = (act) => {
+      if (generation === this.#generation) act();
+    };
+    const stream = this.ports.transport.stream(this.node.address, kv.operate, {
+      message: (batch) => whileOpen(() => this.#receive(batch)),
+      drained: () => whileOpen(() => this.#drained()),
+      // Nodes of older releases do not begin with their ID, so a ping checks it.
+      fellBack: () => this.#ping().then(() => whileOpen(() => this.#phase === "opening" && this.#opened(this.node.ref.id)), (error) => whileOpen(() => this.#phase === "opening" && this.#failed(error))),
+      closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection")))
+    });
+    if (generation !== this.#generation) return stream.cancel();
+    this.#stream = stream;
+  }
+  /** The node has sent its ID, so operations may be sent. */
+  #opened(nodeId) {
+    const fault = this.#checkId(nodeId);
+    if (fault !== void 0) return this.#failed(fault);
+    this.#phase = "open";
+    this.#lastError = void 0;
+    this.#flush();
+  }
+  /** Another node may have taken over the port. */
+  #checkId(nodeId) {
+    const { address, ref } = this.node;
+    if (nodeId === ref.id) return void 0;
+    return new UnreachableError(`${address} does not answer (another node has its address now)`);
+  }
+  /** Rejects unless the node that is meant answers. */
+  async #ping() {
+    const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
+    const fault = node && this.#checkId(node.id);
+    if (fault !== void 0) throw fault;
+  }
+  #receive({ replies, nodeId }) {
+    if (this.#phase === "opening") return this.#opened(nodeId);
+    this.#heard = true;
+    this.#failures = 0;
+    this.#lastError = void 0;
+    for (const reply of replies) {
+      const operation = this.#inFlight.take(reply.id);
+      if (operation === void 0) continue;
+      this.listener.replied(operation, reply, this.#isLatest(operation, reply.id));
+    }
+    this.#flush();
+  }
+  #drained() {
+    this.#blocked = false;
+    this.#flush();
+  }
+  #isLatest(operation, attemptId) {
+    return operation.state === "sent" && operation.carrier === this && operation.attemptId === attemptId;
+  }
+  /** The stream broke, or could not be opened. Backs off, then tries again if there is work. */
+  #failed(cause) {
+    const { address } = this.node;
+    const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
+      cause
+    });
+    this.#lastError = error;
+    const inFlight = this.#leaveStream();
+    this.#enter("backoff");
+    this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
+    this.#backoff = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+      this.#enter("idle");
+      this.#flush();
+    });
+    const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
+    for (const operation of refused) this.listener.lost(operation, error);
+    for (const [id, operation] of inFlight.entries()) {
+      if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
+    }
+  }
+  /** Cancels the stream and timers of the current phase. Returns the attempts that will get no reply. */
+  #leaveStream() {
+    const inFlight = this.#inFlight;
+    const stream = this.#stream;
+    this.#inFlight = new NumberMap();
+    this.#stream = void 0;
+    this.#blocked = false;
+    this.#generation++;
+    this.#linger?.();
+    this.#linger = void 0;
+    this.#probe?.();
+    this.#probe = void 0;
+    this.#backoff?.();
+    this.#backoff = void 0;
+    stream?.cancel();
+    return inFlight;
+  }
+  #enter(phase) {
+    assert(this.#stream === void 0, "a phase begins without a stream");
+    this.#phase = phase;
+    return ++this.#generation;
+  }
+  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
+  #startProbe() {
+    if (this.#probe !== void 0) return;
+    this.#heard = false;
+    this.#probe = this.ports.clock.after(SILENCE_MS, () => {
+      if (this.#heard || this.#inFlight.size === 0) {
+        this.#probe = void 0;
+        if (this.#inFlight.size > 0) this.#startProbe();
+        return;
+      }
+      void this.#probeNode();
+    });
+  }
+  async #probeNode() {
+    const generation = this.#generation;
+    try {
+      await this.#ping();
+    } catch (error) {
+      if (generation === this.#generation && !this.#heard) return this.#failed(error);
+    }
+    if (generation !== this.#generation) return;
+    this.#probe = void 0;
+    this.#startProbe();
+  }
+};
 
 // core/client/dispatcher.ts
 var SWEEP_PERIOD_MS = 20;
@@ -7840,219 +8881,6 @@ var Dispatcher = class {
     return new KvError(code, `${what}${this.source.otherCluster}${undone}`, fields);
   }
 };
-
-// core/client/lists.ts
-var OWNER_CHECK_MS = 500;
-var UINT32_MAX2 = 2 ** 32 - 1;
-async function* list(context, range, settings, signal) {
-  const scope = new Scope(context.signal, signal);
-  try {
-    for await (const entries of mergedPages({
-      ...context,
-      signal: scope.signal
-    }, range, settings)) {
-      for (const entry of entries) {
-        if (signal?.aborted) scope.signal.throwIfAborted();
-        yield entry;
-      }
-    }
-  } finally {
-    scope.close();
-  }
-}
-async function* mergedPages(context, range, settings) {
-  let deadlineMs = deadlineOf(context);
-  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  let cursors = [
-    {
-      slots: settings.slots ?? [
-        ...ring.slots.keys()
-      ],
-      entries: [],
-      next: range.from
-    }
-  ];
-  let failure;
-  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
-    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
-    const drained = cursors.filter((each) => !filled.includes(each));
-    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
-    const query = {
-      until: range.until,
-      limit: share > UINT32_MAX2 ? 0 : share,
-      keysOnly: settings.keysOnly
-    };
-    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
-    failure ??= pages.find((page) => page.failure !== void 0)?.failure;
-    if (failure !== void 0 && !settings.partial) throw failure;
-    cursors = [
-      ...filled,
-      ...pages.flatMap((page) => page.cursors)
-    ];
-    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isReady = ({ key }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
-    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) => !settings.hides?.(key));
-    cursors = cursors.map((each) => ({
-      ...each,
-      entries: each.entries.filter((entry) => !isReady(entry))
-    }));
-    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
-    left -= ready.length;
-    if (end2 === void 0) break;
-  }
-  if (failure !== void 0) throw failure;
-}
-async function nextPages(context, { slots, next }, query, deadlineMs) {
-  const from = known(next, "where the next page begins");
-  const { parts, failure } = await askOwners(context, kv.list, {
-    ...query,
-    from
-  }, slots, deadlineMs);
-  const cursors = parts.map(({ slots: slots2, reply: { entries, next: next2 } }) => {
-    const listed = entries.map(({ key, value, version, ttlMs }) => ttlMs === 0 ? {
-      key,
-      value,
-      version
-    } : {
-      key,
-      value,
-      version,
-      ttlMs
-    });
-    return {
-      slots: slots2,
-      entries: listed,
-      next: next2.length === 0 ? void 0 : next2
-    };
-  });
-  return {
-    cursors,
-    failure
-  };
-}
-async function count(context, range) {
-  const deadlineMs = deadlineOf(context);
-  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  const query = {
-    ...range,
-    limit: 0,
-    keysOnly: true,
-    withoutWaiters: true
-  };
-  const { parts, failure } = await askOwners(context, kv.count, query, [
-    ...ring.slots.keys()
-  ], deadlineMs);
-  if (failure !== void 0) throw failure;
-  return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
-}
-function deadlineOf({ clock, timeoutMs }) {
-  return clock.monotonicMs() + timeoutMs;
-}
-async function askOwners(context, method, query, slots, deadlineMs) {
-  const { clock, random, source, signal } = context;
-  const remainingMs = () => deadlineMs - clock.monotonicMs();
-  const parts = [];
-  const missing = new Set(slots);
-  const reasons = /* @__PURE__ */ new Map();
-  const ask = async (address, slots2) => {
-    try {
-      const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
-      const reply = await callOwner(context, address, method, {
-        ...query,
-        slots: slots2
-      }, timeoutMs);
-      const refused = new Set(reply.refused.map(({ slot }) => slot));
-      const covered = slots2.filter((slot) => !refused.has(slot));
-      for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
-      for (const slot of covered) missing.delete(slot);
-      if (covered.length > 0) parts.push({
-        slots: covered,
-        reply
-      });
-    } catch (cause) {
-      if (isPermanent(cause)) throw cause;
-      const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
-        cause
-      });
-      for (const slot of slots2) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
-    }
-  };
-  for (let failures = 1; !signal.aborted; failures++) {
-    const before = missing.size;
-    await Promise.all([
-      ...byOwner(ringOf(context), missing)
-    ].map((each) => ask(...each)));
-    if (missing.size === 0) return {
-      parts,
-      failure: void 0
-    };
-    if (missing.size < before) failures = 1;
-    void source.ask();
-    if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
-    if (remainingMs() <= 0 && !signal.aborted) return {
-      parts,
-      failure: timeoutError([
-        ...missing
-      ], reasons)
-    };
-  }
-  throw abortedError(signal);
-}
-function timeoutError(missing, reasons) {
-  const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
-  const why = reason?.message ?? "they have no owner yet, see kv status";
-  const code = reason === void 0 || reason.code === "wrong-owner" ? "unavailable" : reason.code;
-  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`);
-}
-async function callOwner(context, address, method, request, timeoutMs) {
-  const { clock, signal, source, transport } = context;
-  const abandoned = deferred();
-  const abandon = () => abandoned.reject(new UnreachableError(`${address} does not answer`));
-  const check = () => {
-    const owned = byOwner(ringOf(context), request.slots).get(address) ?? [];
-    if (owned.length < request.slots.length) return abandon();
-    void source.ask();
-    cancel = clock.after(OWNER_CHECK_MS, check);
-  };
-  let cancel = clock.after(OWNER_CHECK_MS, check);
-  const unsubscribe = onAbort(signal, abandon);
-  try {
-    return await Promise.race([
-      transport.call(address, method, request, timeoutMs),
-      abandoned.promise
-    ]);
-  } finally {
-    cancel();
-    unsubscribe();
-  }
-}
-function ringOf({ source }) {
-  return known(source.current, "the ring that the call has waited for");
-}
-function byOwner(ring, slots) {
-  const addresses = new Map(membersOf(ring).map(({ ref, address }) => [
-    keyOf(ref),
-    address
-  ]));
-  const found = /* @__PURE__ */ new Map();
-  for (const slot of slots) {
-    const owner = ring.slots[slot]?.owner;
-    const address = owner && addresses.get(keyOf(owner));
-    if (address === void 0) continue;
-    if (!found.has(address)) found.set(address, []);
-    found.get(address).push(slot);
-  }
-  return found;
-}
-async function pause({ clock, signal }, delayMs) {
-  const { promise, resolve } = deferred();
-  const cancels = [
-    clock.after(delayMs, resolve),
-    onAbort(signal, resolve)
-  ];
-  await promise;
-  for (const cancel of cancels) cancel();
-}
 
 // core/client/fill.ts
 var ATTEMPT_SHARE = 0.5;
@@ -9166,134 +9994,358 @@ function syncSummary({ slots }, self) {
   };
 }
 
-// core/client/snapshot.ts
-var CHECK_PERIOD_MS = 100;
-var EMPTY = new Uint8Array(0);
-var ALL_KEYS = {
-  ...rangeOf(EMPTY),
-  anyOrder: true,
-  rows: true
-};
-var Snapshot = class {
-  context;
-  slot;
-  #found;
-  #heardMs;
-  constructor(context, slot) {
-    this.context = context;
-    this.slot = slot;
-    this.#found = /* @__PURE__ */ new Map();
-    this.#heardMs = context.clock.monotonicMs();
+// core/client/snapshot/cut.ts
+var SLACK_MS = 1e3;
+function ownerAddress(ring, slot) {
+  const owner = ring.slots[slot]?.owner;
+  return owner && addressOf(ring, owner);
+}
+async function findCut({ random, transport }, ring, holdMs) {
+  const nodes = /* @__PURE__ */ new Map();
+  for (const slot of ring.slots.keys()) {
+    const address = ownerAddress(ring, slot);
+    if (address === void 0) throw new KvError("unavailable", `slot ${slot} has no owner`, {
+      slot
+    });
+    nodes.set(address, [
+      ...nodes.get(address) ?? [],
+      slot
+    ]);
   }
-  /** See `Client.snapshot`. */
-  async read() {
-    const { random, source, signal, timeoutMs } = this.context;
-    await abortable(source.wait(timeoutMs), signal);
-    for (let round = 1; ; round++) {
-      const address = this.#owner;
-      const failure = address === void 0 ? new Error("it has no owner") : await this.#watch(address);
-      if (failure === void 0) break;
-      if (isPermanent(failure)) throw failure;
-      signal.throwIfAborted();
-      if (this.#isSilent) {
-        const what = `slot ${this.slot} cannot be read now (${messageOf(failure)}): see kv status`;
-        throw new KvError("unavailable", what, {
-          slot: this.slot
+  const id = Math.floor(random.number() * Number.MAX_SAFE_INTEGER);
+  const hold = ([address, slots]) => transport.call(address, databases.hold, {
+    id,
+    slots,
+    holdMs
+  }, holdMs + SLACK_MS);
+  const lsns = [];
+  const release = async ([address, slots]) => {
+    const reply = await transport.call(address, databases.release, {
+      id
+    }, SLACK_MS);
+    for (const [i, slot] of slots.entries()) {
+      if (reply.epochs[i] !== ring.slots[slot].epoch) {
+        throw new KvError("unavailable", `slot ${slot} has another owner now`, {
+          slot
         });
       }
-      await Promise.all([
-        source.ask(),
-        pause(this.context, backoffMs(round, random))
-      ]);
+      lsns[slot] = reply.lsns[i];
     }
-    return [
-      ...this.#found.keys()
-    ].sort().map((name) => {
-      const { key, value, version, ttlMs, space, type } = this.#found.get(name);
-      const row = ttlMs === 0 ? {
-        key,
-        value,
-        version
-      } : {
-        key,
-        value,
-        version,
-        ttlMs
-      };
-      return space === void 0 && type === void 0 ? row : {
-        ...row,
-        space,
-        type
-      };
-    });
+  };
+  try {
+    await Promise.all([
+      ...nodes
+    ].map(hold));
+  } catch (error) {
+    await Promise.allSettled([
+      ...nodes
+    ].map(release));
+    throw error;
   }
-  get #owner() {
-    const ring = this.context.source.current;
-    const owner = ring?.slots[this.slot]?.owner;
-    return ring && owner && addressOf(ring, owner);
-  }
-  get #isSilent() {
-    return this.context.clock.monotonicMs() - this.#heardMs >= this.context.timeoutMs;
-  }
-  /** Resolves with undefined when the snapshot is complete, and otherwise with the reason. */
-  async #watch(address) {
-    const { clock, signal, transport } = this.context;
-    const { promise: ended, resolve: end2 } = deferred();
-    let isOver = false;
-    const message = ({ number, news }) => {
-      for (const each of news) {
-        if (isOver) return;
-        isOver = each.refused !== void 0 || this.#take(each);
-        if (isOver) end2(each.refused && errorFromDetail(each.refused));
+  await Promise.all([
+    ...nodes
+  ].map(release));
+  return lsns;
+}
+
+// core/client/snapshot/mirror.ts
+var EMPTY2 = new Uint8Array(0);
+var ALL_ROWS = {
+  ...rangeOf(EMPTY2),
+  anyOrder: true,
+  rows: true,
+  pages: true
+};
+var LISTINGS_MAX = 30;
+var Mirror = class {
+  context;
+  sink;
+  #slots;
+  #feeds;
+  /** While the sink is frozen: what it has yet to get, and when that came. */
+  #backlog;
+  #failure;
+  constructor(context, sink, slots) {
+    this.context = context;
+    this.sink = sink;
+    this.#feeds = /* @__PURE__ */ new Map();
+    this.#slots = Array.from({
+      length: slots
+    }, (_, slot) => ({
+      ...{
+        slot,
+        feed: void 0,
+        asking: 0,
+        isListed: false,
+        lsn: 0,
+        listings: 0,
+        history: ""
+      },
+      ...{
+        waitedSinceMs: void 0,
+        trouble: ""
       }
-      if (number % (UNTAKEN_MAX / 2) === 0) stream.send({
-        ...ALL_KEYS,
-        places: [],
-        taken: number
+    }));
+  }
+  /** The sink has all slots, and their changes keep coming. */
+  get isComplete() {
+    return this.#slots.every(({ isListed, feed }) => isListed && feed !== void 0);
+  }
+  /** Subscribes slots at their present owners. Throws if the mirror cannot become complete. */
+  check() {
+    const { clock, signal, source, timeoutMs } = this.context;
+    signal.throwIfAborted();
+    if (source.replacement !== void 0) throw source.replacement;
+    if (this.#failure !== void 0) throw this.#failure;
+    this.#subscribe(source.current);
+    for (const { slot, waitedSinceMs = Infinity, trouble } of this.#slots) {
+      if (clock.monotonicMs() - waitedSinceMs < timeoutMs) continue;
+      throw new KvError("unavailable", `slot ${slot} cannot be read now (${trouble}): see kv status`, {
+        slot
       });
+    }
+  }
+  /** The sink gets nothing until {@link thaw}. */
+  freeze() {
+    this.#backlog = [];
+  }
+  /** The slots whose changes have not come through their LSN. Throws if the frozen sink cannot be brought to that cut. */
+  behind(cut) {
+    const listed = this.#backlog.find(({ news }) => news.stretch !== void 0) ?? this.#slots.find(({ isListed }) => !isListed);
+    if (listed !== void 0) throw new KvError("unavailable", `slot ${listed.slot} had to be read again`);
+    return this.#slots.filter(({ slot, lsn }) => lsn < cut[slot]).map(({ slot }) => slot);
+  }
+  /** Gives the sink what has come meanwhile. With a cut it leaves out the changes beyond that, and closes the mirror. */
+  thaw(cut) {
+    const backlog = this.#backlog ?? [];
+    this.#backlog = void 0;
+    for (const { slot, news, atMs } of backlog) this.#apply(slot, news, atMs, cut?.[slot]);
+    if (cut !== void 0) this.close();
+  }
+  /** Replaces the stream of this slot, which may have broken in silence. */
+  reconnect(slot) {
+    const { feed } = this.#slots[slot];
+    if (feed === void 0) return;
+    this.#lost(feed, new Error(`${feed.address} does not answer`));
+    feed.stream.cancel();
+  }
+  close() {
+    const feeds = [
+      ...this.#feeds.values()
+    ];
+    this.#feeds.clear();
+    for (const { stream } of feeds) stream.cancel();
+  }
+  #subscribe(ring) {
+    for (const each of this.#slots) {
+      const { lineage, alone } = ring.slots[each.slot];
+      const history = JSON.stringify([
+        lineage,
+        alone
+      ]);
+      if (each.history !== history) Object.assign(each, {
+        history,
+        isListed: false,
+        feed: void 0
+      });
+      if (each.feed?.address !== ownerAddress(ring, each.slot)) each.feed = void 0;
+    }
+    const listing = new Set(this.#slots.flatMap(({ feed, isListed }) => isListed ? [] : feed?.address ?? []));
+    for (const each of this.#slots) {
+      if (each.feed !== void 0) continue;
+      const address = ownerAddress(ring, each.slot);
+      if (address === void 0) this.#await(each, "it has no owner");
+      else if (each.isListed || !listing.has(address)) {
+        if (!each.isListed) listing.add(address);
+        this.#ask(each, address);
+      } else each.waitedSinceMs = void 0;
+    }
+  }
+  #ask(each, address) {
+    if (each.isListed) each.waitedSinceMs = void 0;
+    else if (each.waitedSinceMs === void 0) this.#await(each, `${address} does not answer`);
+    const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
+    const place = {
+      slot: each.slot,
+      lsn: each.isListed ? each.lsn : 0,
+      below: EMPTY2,
+      asking: ++each.asking
     };
-    const closed = (error) => end2(error ?? new Error(`${address} has ended the stream`));
-    const stream = transport.stream(address, kv.watch, {
-      message,
-      closed
-    });
     stream.send({
-      ...ALL_KEYS,
+      ...ALL_ROWS,
       places: [
-        {
-          slot: this.slot,
-          lsn: 0,
-          below: EMPTY,
-          asking: 1
-        }
+        place
       ],
       taken: 0
     });
-    const stopChecking = clock.every(CHECK_PERIOD_MS, () => {
-      if (this.#owner !== address) end2(new Error("it has another owner now"));
-      else if (signal.aborted || this.#isSilent) end2(new Error(`${address} does not answer`));
-    });
-    const failure = await ended;
-    isOver = true;
-    stopChecking();
-    stream.cancel();
-    return failure;
   }
-  /** Returns whether the snapshot is now complete. */
-  #take({ changes, stretch }) {
-    this.#heardMs = this.context.clock.monotonicMs();
-    for (const change of changes) {
-      if (change.deleted) this.#found.delete(nameOf(change));
-      else this.#found.set(nameOf(change), change);
+  #await(each, trouble) {
+    each.waitedSinceMs ??= this.context.clock.monotonicMs();
+    each.trouble = trouble;
+  }
+  #open(address) {
+    const stream = this.context.transport.stream(address, kv.watch, {
+      message: (reply) => this.#receive(feed, reply),
+      closed: (error) => this.#lost(feed, error ?? new Error(`${address} has ended the stream`))
+    });
+    const feed = {
+      address,
+      stream
+    };
+    this.#feeds.set(address, feed);
+    return feed;
+  }
+  #lost(feed, cause) {
+    if (this.#feeds.get(feed.address) !== feed) return;
+    this.#feeds.delete(feed.address);
+    for (const each of this.#slots) if (each.feed === feed) this.#interrupt(each, cause);
+  }
+  #interrupt(each, cause) {
+    each.feed = void 0;
+    this.#await(each, messageOf(cause));
+    if (isPermanent(cause)) this.#failure ??= cause;
+    void this.context.source.ask();
+  }
+  #receive(feed, { number, news }) {
+    if (this.#feeds.get(feed.address) !== feed || this.#failure !== void 0) return;
+    if (number % (UNTAKEN_MAX / 2) === 0) feed.stream.send({
+      ...ALL_ROWS,
+      places: [],
+      taken: number
+    });
+    try {
+      for (const ofSlot of news) {
+        const each = this.#slots[ofSlot.place?.slot ?? -1];
+        if (each?.feed === feed && each.asking === ofSlot.place.asking) this.#take(each, ofSlot);
+      }
+    } catch (error) {
+      this.#failure = error;
     }
-    if (stretch === void 0) return false;
-    if (readBinary(stretch.from) === readBinary(ALL_KEYS.from)) this.#found.clear();
-    for (const entry of stretch.entries) this.#found.set(nameOf(entry), entry);
-    return stretch.until.length === 0;
+  }
+  #take(each, news) {
+    const { clock, source } = this.context;
+    const { slot } = each;
+    const { place, refused, stretch } = news;
+    if (refused !== void 0) return this.#interrupt(each, errorFromDetail(refused));
+    if (isFirst(news) && ++each.listings > LISTINGS_MAX) {
+      const message = `slot ${slot} changes faster than this client reads it: give the client more CPU time`;
+      throw new KvError("unavailable", message, {
+        slot
+      });
+    }
+    if (this.#backlog === void 0) this.#apply(slot, news, clock.wallMs());
+    else this.#backlog.push({
+      slot,
+      news,
+      atMs: clock.wallMs()
+    });
+    each.lsn = place.lsn;
+    if (stretch !== void 0) each.isListed = stretch.until.length === 0;
+    each.waitedSinceMs = void 0;
+    if (!each.isListed) return this.#await(each, `${each.feed.address} does not answer`);
+    if (stretch === void 0) return;
+    this.sink.progress?.(this.#slots.filter(({ isListed }) => isListed).length);
+    this.#subscribe(source.current);
+  }
+  #apply(slot, news, atMs, throughLsn = Infinity) {
+    const { sink } = this;
+    const put = (entry) => {
+      if (entry.space !== void 0 || !isTicket(entry.key)) sink.put(slot, rowOf(entry, atMs));
+    };
+    for (const change of news.changes) {
+      if (change.version > throughLsn) break;
+      if (change.deleted) sink.delete(slot, change.space ?? 0, change.key);
+      else put(change);
+    }
+    if (isFirst(news)) sink.clear(slot);
+    news.stretch?.entries.forEach(put);
   }
 };
-function nameOf({ space = 0, key }) {
-  return String.fromCharCode(space) + readBinary(key);
+function isFirst({ stretch }) {
+  return stretch !== void 0 && readBinary(stretch.from) === readBinary(ALL_ROWS.from);
+}
+function rowOf({ space = 0, key, value, version, type, ttlMs }, atMs) {
+  return {
+    space,
+    key,
+    value,
+    version,
+    type,
+    expiresMs: ttlMs === 0 ? void 0 : atMs + ttlMs
+  };
+}
+
+// core/client/snapshot.ts
+var CHECK_PERIOD_MS = 50;
+var HOLDS_MS = [
+  250,
+  250,
+  250,
+  250,
+  250,
+  250,
+  500,
+  500,
+  1e3
+];
+var ATTEMPTS_MAX = 16;
+var CATCH_UP_MS = 3e3;
+async function takeSnapshot(context, sink) {
+  const { clock, random, signal, source, timeoutMs } = context;
+  const { slots } = await abortable(source.wait(timeoutMs), signal);
+  const mirror = new Mirror(context, sink, slots.length);
+  let untilMs;
+  try {
+    for (let attempt = 0, notBeforeMs = -Infinity; ; attempt++) {
+      for (mirror.check(); !mirror.isComplete || clock.monotonicMs() < notBeforeMs; mirror.check()) {
+        await pause(context, CHECK_PERIOD_MS);
+      }
+      if (source.current.level < TRANSACTIONS_LEVEL) return {
+        isOfOneMoment: false
+      };
+      const startMs = clock.monotonicMs();
+      untilMs ??= startMs + timeoutMs;
+      const holdMs = HOLDS_MS[Math.min(attempt, HOLDS_MS.length - 1)];
+      const failure = await stopAtCut(context, mirror, holdMs);
+      if (failure === void 0) return {
+        isOfOneMoment: true
+      };
+      if (isPermanent(failure)) throw failure;
+      if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
+        const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
+        throw new KvError("unavailable", `${message}: see kv status`, {}, {
+          cause: failure
+        });
+      }
+      void source.ask();
+      const heldMs = Math.min(holdMs, clock.monotonicMs() - startMs);
+      notBeforeMs = clock.monotonicMs() + 3 * heldMs + holdMs * (1 + random.number());
+    }
+  } finally {
+    mirror.close();
+  }
+}
+async function stopAtCut(context, mirror, holdMs) {
+  const { clock, signal, source } = context;
+  let cut;
+  mirror.freeze();
+  try {
+    cut = await abortable(findCut(context, source.current, holdMs), signal);
+    const untilMs = clock.monotonicMs() + CATCH_UP_MS;
+    for (mirror.check(); mirror.behind(cut).length > 0; mirror.check()) {
+      if (clock.monotonicMs() >= untilMs) {
+        const late = mirror.behind(cut);
+        for (const slot of late) mirror.reconnect(slot);
+        throw new KvError("unavailable", `the changes of slot ${late[0]} have not come in time`);
+      }
+      await pause(context, CHECK_PERIOD_MS);
+    }
+  } catch (error) {
+    mirror.thaw();
+    return error;
+  }
+  mirror.thaw(cut);
+  return void 0;
 }
 
 // core/client/transaction.ts
@@ -9572,7 +10624,7 @@ var Streak = class {
     return nowMs - this.#firstMs >= LASTING_MS;
   }
 };
-var EMPTY2 = new Uint8Array(0);
+var EMPTY3 = new Uint8Array(0);
 var NO_OWNER = new KvError("unavailable", "a slot has no owner: see kv status");
 var Watch = class {
   context;
@@ -9669,7 +10721,7 @@ var Watch = class {
         const place = {
           slot,
           lsn: 0,
-          below: EMPTY2,
+          below: EMPTY3,
           asking: 0
         };
         return [
@@ -9728,8 +10780,14 @@ var Watch = class {
     }
   }
   #send({ stream, acknowledged }, places) {
+    const { range, db } = this.target;
+    const typed = db === void 0 ? {} : {
+      db,
+      types: true
+    };
     stream.send({
-      ...this.target.range,
+      ...range,
+      ...typed,
       anyOrder: false,
       places,
       taken: acknowledged
@@ -9841,9 +10899,10 @@ var Watch = class {
     };
     const continues = stretch === void 0 || readBinary(stretch.from) === readBinary(before.below);
     if (before.lsn > 0 && !continues) this.#gap();
-    for (const { key, value, version, deleted, expired, ttlMs } of changes) {
+    for (const change of changes) {
+      const { key, version, deleted, expired } = change;
       if (deleted) this.#deleted(watched, readBinary(key), copyOf(key), version, expired);
-      else this.#put(watched, key, value, version, ttlMs);
+      else this.#put(watched, change);
     }
     if (stretch !== void 0) this.#takeStretch(watched, stretch, place.lsn);
   }
@@ -9867,9 +10926,9 @@ var Watch = class {
         this.#deleted(watched, name, bytesFromBinary(name), lsn, false);
       }
     }
-    for (const { key, value, version, ttlMs } of entries) this.#put(watched, key, value, version, ttlMs);
+    for (const entry of entries) this.#put(watched, entry);
   }
-  #put(watched, key, value, version, ttlMs) {
+  #put(watched, { key, value, version, ttlMs, type }) {
     const name = readBinary(key);
     if (watched.versions.get(name) === version || this.target.hides(key)) return;
     watched.versions.set(name, version);
@@ -9877,12 +10936,16 @@ var Watch = class {
     const ttl = ttlMs === 0 ? {} : {
       ttlMs
     };
+    const collection = type === void 0 ? {} : {
+      collection: type
+    };
     this.#changes.push({
       type: "put",
       key: copyOf(key),
       value: copyOf(value),
       version,
-      ...ttl
+      ...ttl,
+      ...collection
     });
   }
   #deleted({ versions }, name, key, version, expired) {
@@ -9924,10 +10987,16 @@ var KvClient = class {
   #timeoutMs;
   #closing;
   #watchWarningMs;
+  databases;
   constructor(options) {
     this.options = options;
     this.#closing = new AbortController();
     this.#watchWarningMs = -Infinity;
+    this.databases = {
+      browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
+      describe: (db, key, options2) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2?.value ?? false)),
+      watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
+    };
     const { clock, random, log } = options;
     this.#timeoutMs = checkedTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
     this.#source = new RingSource(options);
@@ -9992,7 +11061,7 @@ var KvClient = class {
     return this.#unlessFull(() => putAll(entries.map(put)));
   }
   list(prefix, options = {}) {
-    const { after, limit = Infinity, keysOnly = false, partial = false } = options;
+    const { after, limit = Infinity, keysOnly = false, partial = false, collections = false } = options;
     if (!(limit >= 0)) throw new KvError("invalid", `limit ${limit} is not a number of keys`);
     const range = rangeOfPrefix(prefix);
     const next = after === void 0 ? range.from : Buffer.concat([
@@ -10004,6 +11073,7 @@ var KvClient = class {
       limit: Math.floor(limit),
       keysOnly,
       partial,
+      collections,
       hides: isTicket
     };
     return list(this.#context(options), {
@@ -10019,7 +11089,8 @@ var KvClient = class {
       const entries = this.list(prefix, {
         signal,
         timeoutMs,
-        keysOnly: true
+        keysOnly: true,
+        collections: true
       });
       const deleteKey = (key, signal2) => this.#run(OperationKind.DELETE, key, NO_VALUE2, {
         signal: signal2,
@@ -10029,14 +11100,22 @@ var KvClient = class {
     };
     return this.#unlessFull(() => this.#scoped(options, deleteThem));
   }
-  async snapshot(slot, options) {
-    const entries = await this.#scoped(options, (context) => new Snapshot(context, slot).read());
-    return entries.filter(({ space, key }) => space !== void 0 || !isTicket(key));
+  snapshot(sink, options) {
+    return this.#scoped(options, (context) => takeSnapshot(context, sink));
   }
   fill(rows, options) {
     return this.#scoped(options, (context) => fill(context, rows));
   }
   watch(what, options) {
+    return this.#watch(what, options, {});
+  }
+  async *#watchDatabase(db, what, options) {
+    if (db > 0) await this.#scoped(options, ringWithDatabases);
+    yield* this.#watch(what, options, {
+      db
+    });
+  }
+  #watch(what, options, where) {
     const context = {
       ...this.#context(options),
       stalled: (error) => this.#warnOfStall(error)
@@ -10044,6 +11123,7 @@ var KvClient = class {
     if (typeof what === "object" && "prefix" in what) {
       const slotsOf2 = ({ slots }) => slots.keys();
       return new Watch(context, {
+        ...where,
         range: rangeOfPrefix(what.prefix),
         slotsOf: slotsOf2,
         hides: isTicket
@@ -10062,6 +11142,7 @@ var KvClient = class {
       slotOf(fnv1a32(key), settings.msn)
     ];
     return new Watch(context, {
+      ...where,
       range,
       slotsOf,
       hides: () => false
@@ -10084,6 +11165,11 @@ var KvClient = class {
   }
   status() {
     return this.admin.status();
+  }
+  attach(open) {
+    const attached = open(this.options);
+    onAbort(this.#closing.signal, () => attached.close());
+    return attached;
   }
   close() {
     if (this.#closing.signal.aborted) return;
@@ -10215,6 +11301,10 @@ function boundOf(key, what) {
 }
 function rangeOfPrefix(prefix) {
   return rangeOf(boundOf(prefix, "the prefix"));
+}
+function checkedDatabase(db) {
+  if (db === db >>> 0) return db;
+  throw new KvError("invalid", `${db} is not the number of a database`);
 }
 function checkedTimeoutMs(timeoutMs) {
   if (timeoutMs > 0 && Number.isFinite(timeoutMs)) return Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
@@ -11329,7 +12419,7 @@ var HeldRequests = class {
 var TURN_MS = 0.25;
 var LONG_TURN_MS = 2;
 var QUICK_TURNS_MAX = 2;
-var EMPTY3 = new Uint8Array(0);
+var EMPTY4 = new Uint8Array(0);
 var TICK_MS = 1e3;
 var FramedSocket = class {
   socket;
@@ -11382,7 +12472,7 @@ var FramedSocket = class {
     this.write(Frame.Message, message);
     return !(this.#isFull ||= this.socket.writableLength >= WINDOW_BYTES);
   }
-  write(kind, body = EMPTY3) {
+  write(kind, body = EMPTY4) {
     if (!this.socket.writable) return;
     const frame = Buffer.allocUnsafe(HEADER_BYTES + body.length);
     frame[0] = kind;
@@ -11946,7 +13036,7 @@ function publicError(error, signal) {
 function tagOf(value) {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
-function describe(value) {
+function describe2(value) {
   if (value === null || value === void 0 || typeof value === "boolean") return String(value);
   if (typeof value === "number") return Number.isFinite(value) ? `the number ${value}` : String(value);
   if (typeof value !== "object") return `a ${typeof value}`;
@@ -11970,7 +13060,7 @@ function bytesOfName(name) {
   ];
   return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
 }
-function nameOf2(key) {
+function nameOf(key) {
   const text = decoder2.decode(key);
   if (!text.includes("\uFFFD")) return text;
   let name = "";
@@ -11988,11 +13078,11 @@ function checkedKey(key, what) {
   if (typeof key === "string") {
     if (key.isWellFormed()) return key;
     const bytes = bytesOfName(key);
-    if (nameOf2(bytes) === key) return bytes;
+    if (nameOf(bytes) === key) return bytes;
     throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   }
   if (ArrayBuffer.isView(key) && tagOf(key) === "Uint8Array") return new Uint8Array(viewOf(key, what));
-  throw invalid3(`${what} must be a string or a Uint8Array, not ${describe(key)}`);
+  throw invalid3(`${what} must be a string or a Uint8Array, not ${describe2(key)}`);
 }
 function checkNoTicket(full) {
   if (typeof full !== "string" && isTicket(full)) {
@@ -12000,7 +13090,7 @@ function checkNoTicket(full) {
   }
 }
 function checkedText(text, what) {
-  if (typeof text !== "string") throw invalid3(`${what} must be a string, not ${describe(text)}`);
+  if (typeof text !== "string") throw invalid3(`${what} must be a string, not ${describe2(text)}`);
   if (!text.isWellFormed()) throw invalid3(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   return text;
 }
@@ -12032,13 +13122,13 @@ var Namespace = class {
   key(key) {
     const checked = checkedKey(key, "the key");
     return {
-      name: typeof checked === "string" ? checked : nameOf2(checked),
+      name: typeof checked === "string" ? checked : nameOf(checked),
       full: this.full(checked)
     };
   }
   /** The caller's name for a key of the cluster. */
   nameOf(full) {
-    return nameOf2(full.subarray(this.#bytes.length));
+    return nameOf(full.subarray(this.#bytes.length));
   }
 };
 
@@ -12227,7 +13317,7 @@ var NAME_LENGTH_MAX = 60;
 function checkedOptions(method, given, log) {
   if (given === void 0) return {};
   if (tagOf(given) !== "Object" || isSignal(given)) {
-    throw invalid3(`the options of ${method} must be an object, not ${describe(given)}`);
+    throw invalid3(`the options of ${method} must be an object, not ${describe2(given)}`);
   }
   const source = given;
   const accepted = ACCEPTED[method];
@@ -12239,7 +13329,7 @@ function checkedOptions(method, given, log) {
     const value = source[name];
     if (value === void 0 || value === null && name === "signal") continue;
     const [description, matches] = TYPES[name];
-    if (!matches(value)) throw invalid3(`the option ${name} must be ${description}, not ${describe(value)}`);
+    if (!matches(value)) throw invalid3(`the option ${name} must be ${description}, not ${describe2(value)}`);
     options[name] = value;
   }
   return options;
@@ -12307,12 +13397,12 @@ function refuseLoss() {
 }
 function lossOf(value, isElement) {
   if (value === null || typeof value === "string" || typeof value === "boolean") return void 0;
-  if (typeof value === "number") return Number.isFinite(value) ? void 0 : describe(value);
+  if (typeof value === "number") return Number.isFinite(value) ? void 0 : describe2(value);
   if (value === void 0) return isElement ? "undefined" : void 0;
-  if (typeof value !== "object") return describe(value);
+  if (typeof value !== "object") return describe2(value);
   const tag = tagOf(value);
   if (BOXES.has(tag)) return lossOf(value.valueOf(), isElement);
-  if (tag !== "Object" && tag !== "Array") return describe(value);
+  if (tag !== "Object" && tag !== "Array") return describe2(value);
   const isEnumerable = (key) => Object.prototype.propertyIsEnumerable.call(value, key);
   if (Object.getOwnPropertySymbols(value).some(isEnumerable)) return "an object with a symbol as a key";
   if (Array.isArray(value)) {
@@ -12386,7 +13476,7 @@ var ConnectedKv = class {
     return found && new Entry(name, found);
   }
   async getMany(keys, given) {
-    if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe(keys)}`);
+    if (!Array.isArray(keys)) throw invalid3(`getMany takes an array of keys, not ${describe2(keys)}`);
     const [all, options] = [
       Array.from(keys, (key) => this.#namespace.key(key)),
       this.#options("getMany", given)
@@ -12415,11 +13505,11 @@ var ConnectedKv = class {
       this.#namespace.key(key),
       this.#options("add", given)
     ];
-    if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe(by)}`);
+    if (typeof by !== "number") throw invalid3(`the amount to add must be an integer, not ${describe2(by)}`);
     return (await this.#call(options, (client) => client.add(full, by, options))).sum;
   }
   async transact(work, given) {
-    if (typeof work !== "function") throw invalid3(`transact takes a function, not ${describe(work)}`);
+    if (typeof work !== "function") throw invalid3(`transact takes a function, not ${describe2(work)}`);
     const options = this.#options("transact", given);
     return await this.#call(options, (client) => client.transact((tx) => work(publicTransaction(tx, this.#namespace, this.#ports.log, options.signal)), options));
   }
@@ -12671,7 +13761,7 @@ function addressList(addresses) {
   for (const each of all) {
     if (typeof each === "string") continue;
     const hint = typeof each === "object" ? ". Options are the second argument" : "";
-    throw invalid3(`an address must be a string such as "10.0.0.1:9666", not ${describe(each)}${hint}`);
+    throw invalid3(`an address must be a string such as "10.0.0.1:9666", not ${describe2(each)}${hint}`);
   }
   return all.join(",");
 }
