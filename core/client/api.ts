@@ -192,6 +192,12 @@ export interface BrowseOptions extends CallOptions {
   readonly partial?: boolean;
 }
 
+export interface DescribeOptions extends CallOptions {
+  /** Include the value of a string, unless it has `knownVersion`. */
+  readonly value?: boolean;
+  readonly knownVersion?: number;
+}
+
 export interface BrowsePage {
   /** In byte order. */
   readonly entries: readonly (KeyInfo | Directory)[];
@@ -204,12 +210,8 @@ export interface BrowsePage {
 export interface Databases {
   /** One page of the keys under a prefix that the caller may read. Rejects with "forbidden" if it may read none. */
   browse(db: number, prefix: Key, options?: BrowseOptions): Promise<BrowsePage>;
-  /** Undefined: the key does not exist. `value`: include the value of a string. */
-  describe(
-    db: number,
-    key: Key,
-    options?: CallOptions & { readonly value?: boolean },
-  ): Promise<KeyInfo | undefined>;
+  /** Undefined: the key does not exist. */
+  describe(db: number, key: Key, options?: DescribeOptions): Promise<KeyInfo | undefined>;
   /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }

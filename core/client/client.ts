@@ -80,10 +80,10 @@ class KvClient implements Client {
         options,
         (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options),
       ),
-    describe: (db, key, options) =>
+    describe: (db, key, options = {}) =>
       this.#scoped(
         options,
-        (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options?.value ?? false),
+        (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options),
       ),
     watch: (db, what, options) => this.#watchDatabase(checkedDatabase(db), what, options),
   };

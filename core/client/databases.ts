@@ -1,7 +1,7 @@
 /** Reads of keys of any type in any Redis database. The members of collections need Redis commands. */
 
 import { abortable } from "./abort.ts";
-import type { BrowseOptions, BrowsePage, KeyInfo } from "./api.ts";
+import type { BrowseOptions, BrowsePage, DescribeOptions, KeyInfo } from "./api.ts";
 import { askOwners, deadlineOf, type ListContext } from "./lists.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
@@ -67,11 +67,11 @@ export async function describe(
   context: ListContext,
   db: number,
   key: Uint8Array,
-  value: boolean,
+  { value = false, knownVersion = 0 }: DescribeOptions,
 ): Promise<KeyInfo | undefined> {
   const deadlineMs = deadlineOf(context);
   const slot = slotOf(fnv1a32(key), (await ringWithDatabases(context)).settings.msn);
-  const request = () => ({ db, key, value });
+  const request = () => ({ db, key, value, knownVersion });
   const { parts, failure } = await askOwners(context, databases.describe, request, [slot], deadlineMs);
   if (failure !== undefined) throw failure;
   const entry = parts[0]?.reply.entries[0];

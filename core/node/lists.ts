@@ -120,7 +120,8 @@ export class Lists {
   }
 
   /** Needs no sorted index. */
-  async describe({ db, key, value }: DescribeRequest, caller: Caller, call: Call): Promise<BrowseReply> {
+  async describe(request: DescribeRequest, caller: Caller, call: Call): Promise<BrowseReply> {
+    const { db, key, value, knownVersion } = request;
     checkDatabase(db);
     const refusal = caller.refusal("read", key);
     if (refusal !== undefined) throw refusal;
@@ -130,8 +131,9 @@ export class Lists {
     await this.#confirm(asked);
     const entries: BrowsedEntry[] = [];
     asked.attempt(slot, () => {
-      if (this.engine.rowInfo(slot, db, name) !== undefined) {
-        entries.push(this.#described(slot, db, name, value));
+      const row = this.engine.rowInfo(slot, db, name);
+      if (row !== undefined) {
+        entries.push(this.#described(slot, db, name, value && row.version !== knownVersion));
       }
     });
     const refused = [...this.#checkLeases(asked).values()];

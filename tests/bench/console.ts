@@ -3,7 +3,7 @@
  *
  * It sends the page's requests at the page's periods. A browser on the same machine would take the servers' cores.
  *
- * Flags: --pairs N (8), --seconds N of each run (6), --keys N (100000).
+ * Flags: --pairs N (8), --seconds N of each run (5), --keys N (100000).
  */
 
 import { parseArgs } from "@std/cli";
@@ -17,7 +17,7 @@ import { pause } from "../e2e/harness/process.ts";
 const flags = parseArgs(Deno.args);
 const [pairs, seconds, keys] = [
   Number(flags.pairs ?? 8),
-  Number(flags.seconds ?? 6),
+  Number(flags.seconds ?? 5),
   Number(flags.keys ?? 100_000),
 ];
 const IN_FLIGHT = 64;

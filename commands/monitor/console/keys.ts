@@ -72,11 +72,9 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
   if (key.length === 0) throw new KvError("invalid", "the parameter key is missing");
   const [known, isWhole] = [query.number("known", Number.MAX_SAFE_INTEGER), query.number("whole", 1) === 1];
   const slot = slotOf(fnv1a32(key), (await client.ring()).settings.msn);
-  // Most polls find the known version, and then move no value.
-  const info = known === 0 ? undefined : await client.databases.describe(db, key);
-  if (info?.version === known) return { slot, found: rowOf(info) };
-  const found = await client.databases.describe(db, key, { value: true });
+  const found = await client.databases.describe(db, key, { value: true, knownVersion: known });
   if (found === undefined) return { slot };
+  if (found.version === known) return { slot, found: rowOf(found) };
   const { type, value } = found;
   if (type === "string") {
     return { slot, found: rowOf(found), content: { value: clip(value, isWhole ? Infinity : VALUE_BYTES) } };

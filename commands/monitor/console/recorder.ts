@@ -40,19 +40,22 @@ export class Recorder {
   #periodMs = STEP_MS;
   /** By address. */
   #fetched = new Map<Address, Fetched>();
-  #cancel: Cancel;
+  #cancel: Cancel = () => {};
   #isClosed = false;
 
   /** `connect` throws while the server does not listen yet. */
   constructor(private readonly connect: () => Connection) {
-    this.#cancel = systemClock.after(SHARED_MS, () => this.#tick());
+    this.#askAfter(SHARED_MS);
   }
 
   /** When it resolves, {@link past} has it. */
   status(): Promise<ClusterStatus> {
     if (this.#status === undefined || systemClock.monotonicMs() >= this.#statusUntilMs) {
       this.#statusUntilMs = Infinity;
-      this.#status = this.#ask().finally(() => this.#statusUntilMs = systemClock.monotonicMs() + SHARED_MS);
+      this.#status = this.#ask().finally(() => {
+        this.#statusUntilMs = systemClock.monotonicMs() + SHARED_MS;
+        this.#askAfter(this.#periodMs);
+      });
     }
     return this.#status;
   }
@@ -63,11 +66,10 @@ export class Recorder {
     this.#connection?.client.close();
   }
 
-  async #tick(): Promise<void> {
-    // If a page has just asked, this step has its reading. Errors are for the page to show, when it asks.
-    const isDue = systemClock.monotonicMs() >= this.#statusUntilMs + SHARED_MS;
-    if (isDue || this.#status === undefined) await this.status().catch(() => {});
-    if (!this.#isClosed) this.#cancel = systemClock.after(this.#periodMs, () => this.#tick());
+  /** Every status postpones the next one, so a page that polls replaces these. Errors are for the page to show. */
+  #askAfter(delayMs: number): void {
+    this.#cancel();
+    if (!this.#isClosed) this.#cancel = systemClock.after(delayMs, () => void this.status().catch(() => {}));
   }
 
   async #ask(): Promise<ClusterStatus> {

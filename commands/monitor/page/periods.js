@@ -3,8 +3,8 @@
 export const PERIODS_MS = {
   overview: 2000,
   /** Beside the keys, only the verdict and the owners are shown. */
-  overviewBesideKeys: 5000,
+  overviewBesideKeys: 4500,
   history: 5000,
-  list: 3000,
+  list: 5000,
   key: 1000,
 };

@@ -22,7 +22,9 @@ export async function get(path, signal) {
   const url = new URL(`console/${path}`, location.origin + location.pathname);
   const response = await fetch(url, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) });
   if (!response.ok) throw new Refusal(response.status, (await response.text()).trim());
-  return await response.json();
+  const document = await response.json();
+  signal.throwIfAborted();
+  return document;
 }
 
 export class Poll {

@@ -129,15 +129,16 @@ Deno.test("browse: steps over a directory, and follows later writes of its datab
 Deno.test("describe: gives the type and size of a key that the caller may read, without sorting", async () => {
   const { engine, write, lists, lost } = await nodeWith(["name"]);
   await written(engine, () => write("cart", RowType.Hash));
-  const describe = async (key: string, caller: Caller = MEMBER) => {
+  const describe = async (key: string, caller: Caller = MEMBER, knownVersion = 0) => {
     const { entries } = await lists.describe(
-      { db: DB, key: bytesFromBinary(key), value: true },
+      { db: DB, key: bytesFromBinary(key), value: true, knownVersion },
       caller,
       CALL,
     );
     return entries.map(({ type, bytes, value }) => [type, bytes, readBinary(value)]);
   };
   assertEquals(await describe("name"), [["string", 7, "of name"]]);
+  assertEquals(await describe("name", MEMBER, 1), [["string", 7, ""]]);
   assertEquals(await describe("cart"), [["hash", 0, ""]]);
   assertEquals(await describe("none"), []);
   assert(SLOTS.every((slot) => !engine.isOrdered(slot, DB)));

@@ -71,6 +71,8 @@ export interface DescribeRequest {
   key: Uint8Array;
   /** Include the value of a string. */
   value: boolean;
+  /** The caller has the value of this version, so it is not sent again. */
+  knownVersion: number;
 }
 
 /** As ListReply. */
@@ -579,7 +581,7 @@ export const BrowseRequest = {
 };
 
 function createBaseDescribeRequest(): DescribeRequest {
-  return { db: 0, key: _m0.EMPTY_BYTES, value: false };
+  return { db: 0, key: _m0.EMPTY_BYTES, value: false, knownVersion: 0 };
 }
 
 export const DescribeRequest = {
@@ -592,6 +594,9 @@ export const DescribeRequest = {
     }
     if (message.value !== false) {
       writer.uint32(24).bool(message.value);
+    }
+    if (message.knownVersion !== 0) {
+      writer.uint32(32).uint64(message.knownVersion);
     }
     return writer;
   },
@@ -623,6 +628,13 @@ export const DescribeRequest = {
           }
 
           message.value = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+
+          message.knownVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);
