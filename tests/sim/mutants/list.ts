@@ -299,6 +299,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'return stream.refuse(slot, "the slot has not begun");',
     replace: "return;",
     why: "the batch's acknowledgement covers a record that is missing",
+    test: "tests/unit/replication/replica_test.ts",
   },
   {
     name: "a log is truncated to the commit LSN",
