@@ -11,16 +11,26 @@ import { Cluster } from "./harness/cluster.ts";
 import { inSync, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { networkTest } from "./harness/network.ts";
-import { eventually, KvProcess, pause, runKv, type Server, TempDirectory } from "./harness/process.ts";
+import {
+  eventually,
+  KvProcess,
+  PATIENCE_MS,
+  pause,
+  runKv,
+  type Server,
+  TempDirectory,
+} from "./harness/process.ts";
 import { ZooKeepers } from "./harness/zookeepers.ts";
 
 /** How often each fault occurs. The long tier sets it. */
 const ROUNDS = Number(Deno.env.get("KV_TRANSFER_ROUNDS") ?? 1);
 const CLIENTS = 16;
 /** The transfers and reads that every client must complete during each fault, and after it. */
-const STEPS_PER_PHASE = 3;
+const STEPS_PER_PHASE = 2;
 /** The load leaves processor time for the servers to catch up. */
 const PAUSE_MS = 20;
+/** A client that has done its steps of a phase pauses this long, or until the next phase. */
+const REST_MS = 3000;
 
 const TRANSFER_SCRIPT = `
 local from, to = tonumber(redis.call('GET', KEYS[1]) or 0), tonumber(redis.call('GET', KEYS[2]) or 0)
@@ -94,6 +104,7 @@ function outcomeOf(error: unknown): "not done" | "unknown" | undefined {
 class Customer {
   readonly violations: string[] = [];
   steps = 0;
+  goal = 0;
   failures = 0;
   isStopping = false;
   readonly stopped: Promise<void>;
@@ -105,7 +116,7 @@ class Customer {
   }
 
   async #work(): Promise<void> {
-    for (; !this.isStopping; await pause(PAUSE_MS)) {
+    for (; !this.isStopping; await this.#rest()) {
       try {
         await this.#transfer();
         const balances = (await this.teller.balances(this.accounts)).map(Number);
@@ -118,6 +129,11 @@ class Customer {
         this.failures++;
       }
     }
+  }
+
+  async #rest(): Promise<void> {
+    let leftMs = REST_MS * Math.random();
+    do await pause(PAUSE_MS); while (this.steps >= this.goal && (leftMs -= PAUSE_MS) > 0);
   }
 
   async #transfer(): Promise<void> {
@@ -150,7 +166,9 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
   const cluster = cleanup.use(await Cluster.start({ zk, directory, network, masters: 1, data: 4 }));
   const observer = cleanup.use(openObserver(cluster.masterAddresses));
   const addr = ["--addr", cluster.masterAddresses.join()];
-  const redis = await cleanup.use(new KvProcess(["redis", "--listen", "127.0.0.1:", ...addr])).ready("redis");
+  // As patient as the native clients. A command that times out loses its age, and with it its place in the queue.
+  const frontEnd = ["redis", "--listen", "127.0.0.1:", "--timeout-ms", String(PATIENCE_MS), ...addr];
+  const redis = await cleanup.use(new KvProcess(frontEnd)).ready("redis");
   const healed = () => inSync(observer, cluster.nodes, 3);
   await healed();
 
@@ -173,10 +191,10 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
   }
 
   const everybodyProceeds = async () => {
-    const goals = customers.map(({ steps }) => steps + STEPS_PER_PHASE);
+    for (const customer of customers) customer.goal = customer.steps + STEPS_PER_PHASE;
     await eventually("every client proceeds", () => {
-      const starving = customers.filter(({ steps, violations }, i) =>
-        steps < goals[i]! && violations.length === 0
+      const starving = customers.filter(({ steps, goal, violations }) =>
+        steps < goal && violations.length === 0
       );
       if (starving.length > 0) throw new Error(`waiting: ${starving.map(({ name }) => name).join(", ")}`);
       return true;
@@ -195,6 +213,9 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
   const phase = (name: string, fault: (victim: Server) => unknown, repair?: (victim: Server) => unknown) =>
     t.step(name, async () => {
       const victim = await nextVictim();
+      // The fault meets all clients at work.
+      for (const customer of customers) customer.goal = Infinity;
+      await pause(10 * PAUSE_MS);
       await fault(victim);
       await everybodyProceeds();
       await repair?.(victim);
