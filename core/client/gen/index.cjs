@@ -6595,7 +6595,8 @@ function createBaseDescribeRequest() {
   return {
     db: 0,
     key: EMPTY_BYTES,
-    value: false
+    value: false,
+    knownVersion: 0
   };
 }
 var DescribeRequest = {
@@ -6608,6 +6609,9 @@ var DescribeRequest = {
     }
     if (message.value !== false) {
       writer.uint32(24).bool(message.value);
+    }
+    if (message.knownVersion !== 0) {
+      writer.uint32(32).uint64(message.knownVersion);
     }
     return writer;
   },
@@ -6635,6 +6639,12 @@ var DescribeRequest = {
             break;
           }
           message.value = reader.bool();
+          continue;
+        case 4:
+          if (tag !== 32) {
+            break;
+          }
+          message.knownVersion = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -8392,13 +8402,14 @@ async function browse(context, db, prefix, options) {
     failure
   };
 }
-async function describe(context, db, key, value) {
+async function describe(context, db, key, { value = false, knownVersion = 0 }) {
   const deadlineMs = deadlineOf(context);
   const slot = slotOf(fnv1a32(key), (await ringWithDatabases(context)).settings.msn);
   const request = () => ({
     db,
     key,
-    value
+    value,
+    knownVersion
   });
   const { parts, failure } = await askOwners(context, databases.describe, request, [
     slot
@@ -10994,7 +11005,7 @@ var KvClient = class {
     this.#watchWarningMs = -Infinity;
     this.databases = {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
-      describe: (db, key, options2) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2?.value ?? false)),
+      describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
     };
     const { clock, random, log } = options;
