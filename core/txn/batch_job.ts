@@ -13,7 +13,7 @@ import type { Claim, KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
 import { messagesRow } from "./messages.ts";
 import { ageOf, priorityOf } from "./pins.ts";
-import { isLong, Run } from "./run.ts";
+import { isLong, MANY_NAMES, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
 import { SlicedRun } from "./sliced_run.ts";
 import { CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.ts";
@@ -30,6 +30,8 @@ const READ_RESERVED_MS = 50;
 const TRANSACTION_WAIT_MS = 5000;
 /** A long command may miss tens of thousands of rows. One poll looks at so many. */
 const MISSES_PER_POLL = 2000;
+/** The grants of many names keep the nodes busy. So a slot may reply this much later for each {@link MANY_NAMES}. */
+const GRANTS_MS = 500;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
 
@@ -79,13 +81,13 @@ export class BatchJob implements Waiting {
     const isTransaction = batch.kind === "transaction" || batch.kind === "reserve";
     const isOver = waitedMs >= CONTENDED_MS_MAX ||
       waitedMs >= TRANSACTION_WAIT_MS &&
-        this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs));
+        this.#isStuck(this.#missed, nowMs);
     if (batch.isAbandoned() || nowMs >= batch.untilMs || isOver) {
       throw this.#timedOut();
     }
     if (this.#sliced?.hasTurn === false) return false;
     const idleMs = nowMs - this.#activeMs;
-    const isLast = !isTransaction && idleMs >= (isLong(batch) ? STUCK_MS : WAIT_MS);
+    const isLast = !isTransaction && idleMs >= (isLong(batch) ? STUCK_MS + graceMs(this.#missed) : WAIT_MS);
     if (!this.#pollMisses(nowMs) && !isLast) return false;
     const hasId = batch.identity.clientId !== "";
     const refusal = batch.kind === "read" || batch.kind === "reserve"
@@ -117,8 +119,13 @@ export class BatchJob implements Waiting {
       if (this.#misses.length === 0) return true;
       this.#polledMs = this.parts.clock.monotonicMs();
     } else if (!this.#misses.map((isResolved) => isResolved()).includes(false)) return true;
-    if (this.#missed.some((claim) => this.parts.access.isStuck(claim, nowMs))) this.parts.pins.release(this);
+    if (this.#isStuck(this.#missed, nowMs)) this.parts.pins.release(this);
     return false;
+  }
+
+  #isStuck(claims: readonly Claim[], nowMs: number): boolean {
+    const atMs = nowMs - graceMs(claims);
+    return claims.some((claim) => this.parts.access.isStuck(claim, atMs));
   }
 
   #runSlice(nowMs: number): boolean {
@@ -144,8 +151,8 @@ export class BatchJob implements Waiting {
 
   /** Finishes the batch with this run, or waits for what the run has missed. */
   #ran(run: Run, isLast: boolean, nowMs: number): boolean {
-    const { batch: { kind }, parts: { access, pins } } = this;
-    const isStuck = run.missedClaims.some((claim) => access.isStuck(claim, nowMs));
+    const { batch: { kind }, parts: { pins } } = this;
+    const isStuck = this.#isStuck(run.missedClaims, nowMs);
     if (run.misses.length === 0 || isLast || isStuck && kind !== "transaction" && kind !== "reserve") {
       return this.#finish(run, isStuck, nowMs);
     }
@@ -304,6 +311,10 @@ export class BatchJob implements Waiting {
       { slot },
     );
   }
+}
+
+function graceMs(claims: readonly Claim[]): number {
+  return GRANTS_MS * Math.floor(claims.length / MANY_NAMES);
 }
 
 /** The record that a read depended on has an unknown outcome. The read itself has certainly done nothing. */

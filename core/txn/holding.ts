@@ -178,7 +178,8 @@ export class Holding {
   isStuck(key: RowName, nowMs: number): boolean {
     if (this.has(key)) return false;
     if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= STUCK_MS) return true;
-    return overlapping(new Map(this.#reply?.message.overdue.map((name) => [readBinary(name), true])), key)
+    if (this.#reply === undefined || this.#reply.message.overdue.length === 0) return false;
+    return overlapping(new Map(this.#reply.message.overdue.map((name) => [readBinary(name), true])), key)
       .length > 0;
   }
 

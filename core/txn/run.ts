@@ -26,6 +26,8 @@ const COMMAND_UNITS_MAX = 2_000_000;
 const STEP_UNITS_MAX = 300_000;
 /** A command that needs more is long: it is not done, and comes again alone. */
 const SHORT_UNITS_MAX = 20_000;
+/** So is a front end's command that needs this many names and misses any: their grants take longer than a batch waits. */
+export const MANY_NAMES = 1000;
 /** A long command lets the event loop turn after this much work. */
 const SLICE_UNITS = 5000;
 const UNITS_PER_STEP = 0.125;
@@ -235,6 +237,7 @@ export class Run implements RunHooks {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);
     }
+    if (names.size >= MANY_NAMES && this.#command!.isLong === false) return { isLong: true };
     for (const miss of this.rows.misses) this.misses.push(miss);
     if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
     // A long run has pinned its keys already.

@@ -20,7 +20,7 @@ const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
 
 /** @throws KvError `invalid` */
 export function atomicOf(unit: RedisUnit): Atomic {
-  const { db, protocol, multi, watched, connection, age, stay, awaited, isLong } = unit;
+  const { db, protocol, multi, watched, connection, age, stay, awaited, isLong = false } = unit;
   const calls = unit.calls.map(({ args }) => args.map((arg) => readBinary(arg)));
   for (const each of [unit, ...watched]) checkDatabase(each.db);
   if (protocol !== 2 && protocol !== 3) throw new KvError("invalid", `there is no RESP version ${protocol}`);

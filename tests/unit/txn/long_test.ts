@@ -141,3 +141,28 @@ story("a run repeats the random numbers of its trial", async (bench, a) => {
   assert(drawn.length > 1);
   assertEquals(new Set(drawn).size, 1);
 });
+
+story(
+  "one that misses a thousand keys is long, and keeps its pins while their grants are slow",
+  async (bench, a, b) => {
+    const keys = Array.from({ length: 2000 }, (_, i) => keyIn(B, `wide${i}-`));
+    const wide = (isLong: boolean) =>
+      command([a1], (context) => [a1, ...keys].forEach((key) => store(context, key, 1)), {
+        isLong,
+        age: 1000,
+      });
+    b.isCutOff = true;
+    const batched = a.send(wide(false), WRITE);
+    await bench.settle();
+    const result = batched.reply?.results[0]?.result;
+    assert(result?.$case === "notDone" && result.notDone.isLong);
+    const long = a.send(wide(true), WRITE);
+    await bench.pass(1500);
+    const younger = a.send(set(a1, 7, 2000));
+    await bench.settle();
+    assertEquals([long.reply, younger.reply], [undefined, undefined]);
+    b.isCutOff = false;
+    await bench.pass(1000);
+    assertEquals([long.text, a.stored(a1), b.stored(keys[0]!)], ["", "7", "1"]);
+  },
+);
