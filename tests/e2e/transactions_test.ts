@@ -163,7 +163,10 @@ networkTest("transfers keep the sum, and no client starves", import.meta.url, as
   await using cleanup = new AsyncDisposableStack();
   const directory = cleanup.use(await TempDirectory.make()).path;
   const zk = cleanup.use(await ZooKeepers.start(network, directory, 1)).addresses;
-  const cluster = cleanup.use(await Cluster.start({ zk, directory, network, masters: 1, data: 4 }));
+  // Few slots, so that the nodes catch up quickly after each fault.
+  const flags = ["--msn", "31"];
+  const shape = { masters: 1, data: 4, masterFlags: flags, nodeFlags: flags };
+  const cluster = cleanup.use(await Cluster.start({ zk, directory, network, ...shape }));
   const observer = cleanup.use(openObserver(cluster.masterAddresses));
   const addr = ["--addr", cluster.masterAddresses.join()];
   // As patient as the native clients. A command that times out loses its age, and with it its place in the queue.

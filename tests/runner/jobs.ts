@@ -15,8 +15,11 @@ export interface Job {
   readonly name: string;
   /** A command counts as one test. The tests of a file are counted one by one. */
   readonly run: { readonly command: readonly string[] } | { readonly file: string };
-  /** A "cpu" job keeps one core busy. A "servers" job starts real servers, and mostly waits for them. */
-  readonly load: "cpu" | "servers";
+  /**
+   * A "cpu" job keeps one core busy. A "servers" job starts real servers, and mostly waits for them. The servers of a
+   * "contention" job need more than a core: with less, they spend it on repeating requests.
+   */
+  readonly load: "cpu" | "servers" | "contention";
   /** It tests bin/kv, so it waits for {@link BUILD}. */
   readonly needsBuild?: boolean;
   readonly env?: Readonly<Record<string, string>>;
@@ -35,6 +38,7 @@ export const BUILD: Job = { stage: "build", ...command("bin/kv", `${PROJECT}/scr
 
 const SEEDS = 200;
 const FUZZ_SECONDS = "60";
+const CONTENTION = ["tests/e2e/transactions_test.ts"];
 
 export function stages(): Stage[] {
   // The source of core decides the seeds and the tables. So one commit always has the same result, and each change of
@@ -104,7 +108,9 @@ function command(name: string, ...command: string[]): Unstaged {
 }
 
 function testFiles(directory: string, load: Job["load"]): Unstaged[] {
-  return filesBelow(directory, "_test.ts").map((file) => ({ name: file, run: { file }, load }));
+  return filesBelow(directory, "_test.ts").map((file) => (
+    { name: file, run: { file }, load: CONTENTION.includes(file) ? "contention" : load }
+  ));
 }
 
 function withEnv(jobs: readonly Unstaged[], env: Record<string, string>): Unstaged[] {

@@ -3,13 +3,13 @@
 import type { Job } from "./jobs.ts";
 
 /** In half cores. */
-const WEIGHT: Readonly<Record<Job["load"], number>> = { cpu: 2, servers: 1 };
+const WEIGHT: Readonly<Record<Job["load"], number>> = { cpu: 2, servers: 1, contention: 4 };
 
 /** On two cores: three "servers" jobs and one "cpu" job, or two "cpu" jobs and one "servers" job. */
 function fits(jobs: readonly Job[], cores: number): boolean {
   const weight = jobs.reduce((sum, { load }) => sum + WEIGHT[load], 0);
   const servers = jobs.filter(({ load }) => load === "servers").length;
-  return weight <= 2 * cores + 1 && servers <= Math.floor(1.5 * cores);
+  return jobs.length === 1 || weight <= 2 * cores + 1 && servers <= Math.floor(1.5 * cores);
 }
 
 /**

@@ -31,6 +31,21 @@ Deno.test("runner: the pool runs every job, and never more server jobs than the 
   assertEquals([left, ran.size, most], [[], 20, { cpu: 2, servers: 3 }]);
 });
 
+Deno.test("runner: a contention job shares two cores with one server job at most, and runs on one core too", async () => {
+  for (const cores of [1, 2]) {
+    const running = new Set<Job>();
+    let beside: string[] | undefined;
+    const jobs = [job("cpu"), job("contention"), job("servers"), job("cpu")];
+    await runPool(jobs, cores, NEVER, async (each) => {
+      if (each.load === "contention") beside = [...running].map(({ load }) => load);
+      running.add(each);
+      await new Promise((resolve) => setTimeout(resolve, each.load === "cpu" ? 0 : 20));
+      return running.delete(each);
+    });
+    assertEquals(beside?.filter((load) => load === "cpu"), []);
+  }
+});
+
 Deno.test("runner: after a failed build, only the jobs that need it are left", async () => {
   const needy = { ...job("servers"), needsBuild: true };
   for (const isBuilt of [true, false]) {
