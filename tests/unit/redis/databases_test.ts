@@ -136,12 +136,13 @@ Deno.test("a node's scan hides expired keys and those that the user may not read
   const rows = many(effect("team/a", ""), effect("team/expired", "", 99), effect("secret/b", ""));
   await written(engine, () => engine.append(recordFor(engine, 1, rows)));
   const owner = { checkLease: () => {}, confirm: (_: unknown, answer: () => void) => answer() };
-  const refuse = () => {
-    throw new KvError("wrong-owner", "another node owns it");
+  const ownerAt = (slot: number) => {
+    if (slot !== 1) throw new KvError("wrong-owner", "another node owns it");
+    return owner;
   };
   const node = new Databases(
     engine,
-    { owners: new Map([[1, owner]]), refuse, clocks: { now: () => 100 } },
+    { ownerAt, clocks: { now: () => 100 } },
     () => undefined,
   );
   const call = { timeLeftMs: () => Infinity };
