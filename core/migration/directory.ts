@@ -94,7 +94,10 @@ export class Migration implements Disposable {
       if (manifestIn(disk, directory) !== undefined) files.remove();
       throw diskFull(directory, this.bytesNeeded);
     }
-    log("info", "the data directory is migrated", { directory, keys: files.keys });
+    log("warn", "the data directory is migrated; release 0fc5017 can no longer open it", {
+      directory,
+      keys: files.keys,
+    });
   }
 
   [Symbol.dispose](): void {
