@@ -86,9 +86,9 @@ class Round {
 
   async play(families: readonly Family[]): Promise<void> {
     const dice = this.#dice;
-    await this.#reset(this.seed % 2 === 0 ? "2" : "3");
+    await this.#reset(dice.pick(["2", "3"]));
     // Most rounds dwell on one family, so that its keys grow.
-    const favorite = families[(this.seed >> 1) % families.length]!;
+    const favorite = families[this.seed % families.length]!;
     const draw = () => {
       const made = dice.pick((dice.chance(0.7) ? favorite : dice.pick(families)).generators)(dice);
       if (!("steps" in made || "words" in made) && dice.chance(0.05)) return [caseOf(scripted(made))];

@@ -27,6 +27,6 @@ Deno.test(
     const port = Number((await up.ready("redis")).split(":").at(-1));
     await up.errorLine(/^kv is ready/);
     const ours = stack.use(await Connection.open(port));
-    assert(await compareWithRedis(ours, await startReferenceRedis(stack), 2000) > 0);
+    assert(await compareWithRedis(ours, await startReferenceRedis(stack), 6000) > 0);
   },
 );
