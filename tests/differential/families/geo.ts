@@ -2,6 +2,7 @@
 
 import type { Dice, Words } from "../dice.ts";
 import { type Case, type Family, type Sequence, unordered } from "../family.ts";
+import { type Resp, show } from "../resp.ts";
 
 const UNITS = { m: 1, KM: 1000, ft: 0.3048, mi: 1609.34 };
 
@@ -61,11 +62,15 @@ class Region {
 function searched(d: Dice, words: Words): Words | Case {
   const details = d.options(3, "withdist", "WITHHASH", "withcoord");
   if (d.chance(0.3)) return unordered([...words, ...details, ...d.options(1, "any", ["count", 1000, "any"])]);
-  return [
-    ...words,
-    ...details,
-    ...d.pick([["asc"], ["DESC"], ["count", d.integer(0, 5), ...d.maybe("desc")]]),
-  ];
+  const order = d.pick([["asc"], ["DESC"], ["count", d.integer(0, 5), ...d.maybe("desc")]]);
+  return { words: [...words, ...details, ...order], agree: differByOneSwap };
+}
+
+/** Now and then two points fall into one cell. They are equally far, so either may come first. */
+function differByOneSwap({ items: ours = [] }: Resp, { items: theirs = [] }: Resp): boolean {
+  const [a, b] = [ours.map(show), theirs.map(show)];
+  const at = a.findIndex((item, i) => item !== b[i]);
+  return at >= 0 && at + 1 < a.length && a.toSpliced(at, 2, a[at + 1]!, a[at]!).join() === b.join();
 }
 
 function visit(d: Dice): Sequence {

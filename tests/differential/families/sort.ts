@@ -1,9 +1,11 @@
 /** SORT. The keys of the patterns are those of the other families: `string:*` with the element `1` is one of them. */
 
 import type { Dice, Words } from "../dice.ts";
-import { type Case, type Family, sameShape, type Sequence } from "../family.ts";
+import { type Family, sameShape, type Sequence } from "../family.ts";
 
 const SCRATCH = "scratch";
+/** Redis' SORT fails on a stale `errno`, which an earlier number out of range has left. Parsing a cursor clears it. */
+const CLEAR_ERRNO = ["sscan", "absent", 0];
 const PATTERNS = ["#", "counter:*", "string:*", "hash:*->w", "hash:*->", "list:*", "none", "*"];
 
 const element = (d: Dice) =>
@@ -22,13 +24,13 @@ function sortScratch(d: Dice): Sequence {
   const get = () => ["get", d.pick(PATTERNS)];
   const options = d.options(4, "desc", "ASC", limit(d), get(), get(), ["store", d.key("list")]);
   const command = [d.chance(0.8) ? "sort" : "sort_ro", SCRATCH, ...order, ...options];
-  return { steps: [fill(d, d.pick(["list", "set", "zset"])), command, ["del", SCRATCH]] };
+  return { steps: [fill(d, d.pick(["list", "set", "zset"])), CLEAR_ERRNO, command, ["del", SCRATCH]] };
 }
 
 /** Redis compares texts only up to a zero byte, unless it stores the result. */
-function sortShared(d: Dice): Words | Case {
+function sortShared(d: Dice): Sequence {
   const words = ["sort", d.anyKey(), ...d.options(3, "alpha", "alpha", "desc", limit(d))];
-  return d.chance(0.5) ? [...words, "store", d.key("list")] : sameShape(words);
+  return { steps: [CLEAR_ERRNO, d.chance(0.5) ? [...words, "store", d.key("list")] : sameShape(words)] };
 }
 
 export default {
