@@ -81,7 +81,7 @@ Deno.test("router stories", async (t) => {
   });
 
   await t.step("a wait follows its slot to a new owner, while the former one lives", async () => {
-    const { reply } = await block(`blpop ${high} 0`);
+    const { reply } = await block(`blpop ${high} 0`, connect(newRouter()));
     const former = cluster.nodes.find((machine) => machine === stage.ownerOf(high))!;
     // Another node takes over, and the stream to this one stays.
     const others = [...cluster.masters, ...cluster.nodes].filter((machine) => machine !== former);
@@ -100,4 +100,16 @@ Deno.test("router stories: a write batch without a reply is inquired about, and 
   await call("rpush queue a b");
   killAtCommit("queue");
   assertEquals([await call("lpop queue"), count(BatchKind.WRITE_BATCH)], ["a", 2]);
+});
+
+Deno.test("router stories: a wait whose owner dies goes to the next owner", async () => {
+  const { connect, newRouter, run, stage } = await world();
+  const blocked = connect();
+  const reply = blocked.send("blpop q 0");
+  await stage.until("the client is blocked", () => blocked.lane.isBlocked);
+  await stage.pass(100);
+  stage.ownerOf("q").kill("process");
+  // Through the same router, the push itself would cause a try.
+  await run(connect(newRouter()).send("rpush q a"));
+  assertEquals(await run(reply), "q a");
 });
