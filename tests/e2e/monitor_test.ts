@@ -64,12 +64,15 @@ async function fetched(
 Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
   await withCluster([], async (url, addr) => {
     assertEquals(await fetched(`${url}livez`), [200, "ok\n"]);
-    assertEquals(await fetched(`${url}readyz`), [200, "ready\n"]);
+    await eventually("all servers are ready", async () => (await fetched(`${url}readyz`))[1] === "ready\n");
     assertEquals((await fetched(`${url}other`))[0], 404);
     assertEquals((await runKv(["put", "a", "1", "--addr", addr])).code, 0);
-    const [, metrics] = await fetched(`${url}metrics`);
+    // The master learns what is served from its periodic probes.
+    const metrics = await eventually("the master counts all slots as served", async () => {
+      const [, all] = await fetched(`${url}metrics`);
+      return /^kv_cluster_slots\{server="\S+",state="served"\} 137$/m.test(all) ? all : undefined;
+    });
     assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
-    assertMatch(metrics, /^kv_cluster_slots\{server="\S+",state="served"\} 137$/m);
     await t.step({
       name: "Prometheus reads the metrics, and the dashboard asks for no others",
       ignore: !hasPromtool,
@@ -145,7 +148,8 @@ Deno.test("HTTP: with TLS everything but the health checks needs a token", async
       return response.status;
     };
     assertMatch(url, /^https:/);
-    assertEquals([await status("readyz"), await status("metrics"), await status("")], [200, 401, 401]);
+    await eventually("all servers are ready", async () => await status("readyz") === 200);
+    assertEquals([await status("metrics"), await status("")], [401, 401]);
     const { out, err } = await runKv(["user", "add", "watcher", "--token", "--addr", addr, "--tls", tls]);
     const token = /KV_TOKEN=(\S+)/.exec(out)?.[1];
     assert(token !== undefined, err);
