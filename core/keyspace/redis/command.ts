@@ -49,6 +49,8 @@ export interface CommandSpec {
   readonly keys?: readonly [first: number, last: number, step: number];
   /** For keys whose positions depend on the arguments; it replaces `keys` in routing. Never throws. */
   readonly findKeys?: (args: Args) => readonly string[];
+  /** It may read keys that its arguments only describe, such as by the patterns of `SORT`. */
+  readonly readsByPattern?: true;
   /** Its section in Redis' documentation, such as `string`. */
   readonly group: string;
   /** The error for a call that is refused even before it is queued in a MULTI. */

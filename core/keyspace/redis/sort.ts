@@ -167,7 +167,7 @@ function findKeys(args: Args): readonly string[] {
   return [...args.slice(1, 2), ...store];
 }
 
-const SORT = { arity: -2, keys: [1, 1, 1], group: "generic" } as const;
+const SORT = { arity: -2, keys: [1, 1, 1], readsByPattern: true, group: "generic" } as const;
 
 export const SORT_COMMANDS: readonly RedisCommand[] = [
   {

@@ -47,6 +47,8 @@ export class Job {
   readonly name: string;
   /** It has a script, which may touch keys that it does not declare. */
   readonly isScripted: boolean;
+  /** See `CommandSpec.readsByPattern`. */
+  readonly readsByPattern: boolean;
   /** Decides the slot of a job without keys: the channel, or the script. */
   readonly subject: string;
   /** By the monotonic clock. */
@@ -83,6 +85,7 @@ export class Job {
     this.keys = declaredKeys(db, calls, watched);
     this.writes = commands.some((command) => command !== undefined && mayWrite(command));
     this.isScripted = commands.some((command) => command?.group === "scripting");
+    this.readsByPattern = commands.some((command) => command?.readsByPattern);
     this.signals = this.writes && (multi || SIGNALING_GROUPS.has(group) || DELETES.has(name));
     this.subject = calls[0]?.[1] ?? name;
     this.name = multi ? "multi" : this.isScripted ? `${name} ${this.subject}` : name;

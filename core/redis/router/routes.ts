@@ -39,8 +39,8 @@ export class Routes {
   }
 
   /** See order.ts. */
-  isWide({ keys, isScripted, name }: Job): boolean {
-    return keys.length !== 1 || isScripted && this.#isConfined.get(name) !== true;
+  isWide({ keys, isScripted, readsByPattern, name }: Job): boolean {
+    return keys.length !== 1 || readsByPattern || isScripted && this.#isConfined.get(name) !== true;
   }
 
   /** A job with a script has run. */

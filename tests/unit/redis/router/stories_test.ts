@@ -40,6 +40,11 @@ Deno.test("router stories", async (t) => {
     assertEquals(await sentAtOnce(`mset ${low} 1 other 1`, `get ${high}`), 1);
   });
 
+  await t.step("SORT keeps its place among writes, because its patterns may name any key", async () => {
+    assertEquals(await sentAtOnce(`set ${high} 1`, `sort_ro ${low} by k*`), 1);
+    assertEquals(await sentAtOnce(`sort_ro ${low} get k*`, `set ${high} 1`), 1);
+  });
+
   await t.step("a client that is blocked on two keys has one try in flight", async () => {
     const [first, second] = keysBeside("two", "two", 2);
     const { reply } = await block(`blpop ${first} ${second} 0`);
