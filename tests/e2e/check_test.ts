@@ -1,20 +1,28 @@
 /** `kv bench check` against a running cluster. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 
 Deno.test("kv bench check", async (t) => {
   await using directory = await TempDirectory.make();
   await using up = new KvProcess(["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`]);
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
-  const check = (...args: string[]) =>
-    runKv(["bench", "check", "--addr", addr, "--seconds", "2", "--rate", "300", ...args]);
+  const words = ["bench", "check", "--addr", addr, "--rate", "300"];
+  const check = (...args: string[]) => runKv([...words, "--seconds", "2", ...args]);
+  /** Runs until its progress lines add up to so many operations, and ends it with a signal. */
+  const checkUntil = async (operations: number, ...args: string[]) => {
+    await using run = new KvProcess([...words, "--seconds", "600", ...args]);
+    const done = () => run.err.match(/\d+(?= operations\/s)/g)?.reduce((sum, each) => sum + Number(each), 0);
+    await eventually(`${operations} operations`, () => (done() ?? 0) >= operations || run.hasEnded);
+    run.signal("SIGINT");
+    return { code: await run.ended(), out: run.out, err: run.err };
+  };
 
-  await t.step("two runs at once both pass, on keys of their own, and leave nothing", async () => {
+  await t.step("two runs at once pass, also one that a signal ends, and leave nothing", async () => {
     const history = `${directory.path}/run.jsonl`;
     const [first, second] = await Promise.all([
-      check("--keys", "200", "--output", "json", "--history", history),
+      checkUntil(500, "--keys", "200", "--output", "json", "--history", history),
       check("--keys", "20", "--clients", "3"),
     ]);
     assertEquals(first.code, 0, first.err);
@@ -23,7 +31,7 @@ Deno.test("kv bench check", async (t) => {
     const verdict = JSON.parse(first.out);
     // Ten keys more are numbers to add to.
     assertEquals([verdict.verdict, verdict.keys, verdict.unread, verdict.lost], ["passed", 210, 0, 0]);
-    assert(verdict.operations > 200 && verdict.told > 100, first.out);
+    assert(verdict.operations > 500 && verdict.told > 50, first.out);
     const verified = await runKv(["bench", "check", "--verify", history, "--output", "json"]);
     assertEquals([verified.code, JSON.parse(verified.out)], [0, verdict], verified.err);
     assertEquals((await runKv(["dump", "--addr", addr])).out.match(/key: check-/g), null);
@@ -36,20 +44,12 @@ Deno.test("kv bench check", async (t) => {
     assertEquals(run.code, 0, run.out + run.err);
     const report = JSON.parse(run.out);
     assertEquals([report.verdict, report.strictlySerializable], ["passed", "yes"]);
-    for (const way of ["transact", "MULTI", "WATCH", "script", "MGET"]) {
+    for (const way of ["transact", "get and put", "list", "MULTI", "WATCH", "script", "MGET", "command"]) {
       assert(report.outcomes[way].done > 0, run.out);
     }
     const verified = await runKv(["bench", "check", "--verify", history, "--output", "json"]);
     assertEquals([verified.code, JSON.parse(verified.out)], [0, report], verified.err);
     assertEquals((await runKv(["dump", "--addr", addr])).out.match(/key: check-/g), null);
-  });
-
-  await t.step("a signal ends the load early, and there is a verdict", async () => {
-    await using run = new KvProcess(["bench", "check", "--addr", addr, "--seconds", "600", "--keys", "20"]);
-    await run.errorLine(/^([2-9]|\d\d+) s: /);
-    run.signal("SIGINT");
-    assertEquals(await run.ended(), 0, run.err);
-    assertMatch(run.out, /\nverdict: passed\n$/);
   });
 
   await t.step("no server replies: exit code 3", async () => {

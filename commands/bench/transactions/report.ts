@@ -54,10 +54,13 @@ export class Tally {
     }
   }
 
-  /** None has succeeded, and some may have had an effect that the history cannot show. */
+  /** No transaction has succeeded in this way, so the history says nothing about it. */
   isUnproven(way: string): boolean {
-    const counts = this.#byWay.get(way);
-    return counts?.done === 0 && counts.unknown > 0;
+    return (this.#byWay.get(way)?.done ?? 0) === 0;
+  }
+
+  get hasAcknowledgedWrite(): boolean {
+    return this.#lists.values().some(({ appendedUs }) => appendedUs > -Infinity);
   }
 
   report(anomalies: readonly Anomaly[]): Report {
@@ -65,7 +68,7 @@ export class Tally {
     const unread = lists.filter(({ appendedUs, readUs }) => readUs < appendedUs).length;
     const ways = [...this.#byWay].sort(([a], [b]) => a < b ? -1 : 1);
     const doubts = [
-      ...lists.some(({ appendedUs }) => appendedUs > -Infinity) ? [] : ["no write was acknowledged"],
+      ...this.hasAcknowledgedWrite ? [] : ["no write was acknowledged"],
       ...unread > 0 ? [`${unread} lists were not read at the end`] : [],
       ...ways.flatMap(([way]) => this.isUnproven(way) ? `no transaction by ${way} succeeded` : []),
     ];

@@ -160,13 +160,20 @@ class Load {
     }
   }
 
-  /** Under contention and faults a way may lose every attempt. Alone it must succeed, or the run says nothing about it. */
+  /**
+   * The load may never draw a way, or the way may lose every attempt to contention or faults. Alone it must succeed. Each
+   * gets one attempt even after a signal or the deadline, because the report knows only the ways in the history.
+   */
   async retryUnproven(ways: readonly NamedWay[]): Promise<void> {
     const untilMs = clock.monotonicMs() + LAST_READ_MS;
-    for (const [way, run] of ways) {
-      while (!this.#isStopped && this.#tally.isUnproven(way) && clock.monotonicMs() < untilMs) {
-        const { error } = await this.#ledger.run(clientName("last", way), this.#ledger.draw(random), run);
-        if (error !== undefined) await clock.sleep(PAUSE_MS);
+    for (const [way, run] of new Map(ways)) {
+      while (this.#tally.isUnproven(way) || way === "transact" && !this.#tally.hasAcknowledgedWrite) {
+        const [{ list }, ...others] = this.#ledger.draw(random);
+        const steps = [{ list, appends: true }, ...others] as const;
+        const { outcome, error } = await this.#ledger.run(clientName("last", way), steps, run);
+        if (error !== undefined) this.#lastError = `${way}: ${messageOf(error)}`;
+        if (this.#isStopped || clock.monotonicMs() >= untilMs) break;
+        if (outcome !== "done") await clock.sleep(PAUSE_MS);
       }
     }
   }

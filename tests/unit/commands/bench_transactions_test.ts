@@ -1,9 +1,11 @@
-/** `kv bench check --transactions`: its verdicts on saved histories, and its refusals. */
+/** `kv bench check --transactions`: its verdicts, also on saved histories, and its refusals. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { lineOfTransaction } from "../../../commands/bench/transactions/lines.ts";
+import { program } from "../../../commands/program.ts";
 import type { Access, Transaction } from "../../../core/check/serializable.ts";
-import { FakeClient, kv } from "./fake.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { FakeClient, kv, recordingIo } from "./fake.ts";
 
 function line(id: number, accesses: Access[], more: Partial<Transaction> = {}): string {
   const times = { callAt: 10 * id, returnAt: 10 * id + 5 };
@@ -26,6 +28,7 @@ async function verify(history: string) {
 
 Deno.test("bench check: a saved history of transactions gets its verdict and exit code", async () => {
   const lost = line(3, [], { client: "c2 by script", outcome: "unknown" });
+  const beaten = line(3, [], { client: "c2 by WATCH", outcome: "not-done" });
   const cases = [
     [WRITE + reads([1], [1]), 0, /MULTI: 2 done.*strictly serializable: yes\nverdict: passed\n$/s],
     [
@@ -36,12 +39,56 @@ Deno.test("bench check: a saved history of transactions gets its verdict and exi
     [WRITE, 6, /verdict: not shown: 2 lists were not read at the end\n$/],
     [reads([], []), 6, /verdict: not shown: no write was acknowledged\n$/],
     [WRITE + reads([1], [1]) + lost, 6, /verdict: not shown: no transaction by script succeeded\n$/],
+    [WRITE + reads([1], [1]) + beaten, 6, /verdict: not shown: no transaction by WATCH succeeded\n$/],
   ] as const;
   for (const [history, expected, text] of cases) {
     const { code, stdout } = await verify(history);
     assertMatch(stdout, text);
     assertEquals(code, expected);
   }
+});
+
+/** Refuses the first lists. */
+class Reluctant extends FakeClient {
+  constructor(private refusalsLeft: number) {
+    super();
+  }
+
+  override list(...args: Parameters<FakeClient["list"]>): ReturnType<FakeClient["list"]> {
+    if (this.refusalsLeft-- > 0) throw new KvError("unavailable", "not now");
+    return super.list(...args);
+  }
+}
+
+/** Runs a load of at most two transactions, and compares the report with that of `--verify`. */
+async function shortRun(client: FakeClient, signal: Promise<void>) {
+  const path = await Deno.makeTempFile();
+  try {
+    const io = { ...recordingIo(), interrupted: () => signal };
+    const load = ["--transactions", "--seconds", "1", "--rate", "1", "--clients", "1", "--history", path];
+    const code = await program(["bench", "check", ...load], io, () => Promise.resolve(client));
+    const verified = await kv(client, ["bench", "check", "--verify", path]);
+    assertEquals([verified.code, verified.stdout], [code, io.stdout()]);
+    return verified;
+  } finally {
+    await Deno.remove(path);
+  }
+}
+
+Deno.test("bench check: a way that the load never drew, or that always failed, runs alone until it succeeds", async () => {
+  const { code, stdout } = await shortRun(new Reluctant(3), new Promise(() => {}));
+  assertMatch(
+    stdout,
+    /get and put: [12] done.*list: 1 done, 3 not done.*transact: [1-9].*verdict: passed\n$/s,
+  );
+  assertEquals(code, 0);
+});
+
+Deno.test("bench check: after a signal each way gets one attempt, and one that fails is no pass", async () => {
+  assertEquals((await shortRun(new FakeClient(), Promise.resolve())).code, 0);
+  const { code, stdout } = await shortRun(new Reluctant(Infinity), Promise.resolve());
+  assertMatch(stdout, /verdict: not shown: no transaction by list succeeded\n$/);
+  assertEquals(code, 6);
 });
 
 Deno.test("bench check: a malformed transaction is refused with its line number", async () => {
