@@ -75,6 +75,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
     replace: "const slots = request.copies.map(({ position }) => position!.slot);",
     why: "it may hold the only copy of a record, or be in sync in a newer ring",
+    test: "tests/unit/replication/orphans_test.ts",
+    filter: "nothing is deleted while",
   },
   {
     name: "a replica is deleted as an orphan while in sync",
@@ -95,6 +97,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(from + 4, true);",
     why: "corrupt bytes are served as data",
     profile: "disks",
+    test: "tests/unit/storage/damage_test.ts",
+    filter: "becomes corrupt at run time",
   },
   {
     name: "an unreadable sector ends the node",
@@ -102,6 +106,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: '    if (!(error instanceof DiskError && error.fault === "io")) throw error;\n    return false;',
     replace: "    throw error;",
     why: "its directory never opens again",
+    test: "tests/unit/storage/damage_test.ts",
+    filter: "the node restarts repeatedly",
   },
   {
     name: "no fsync before the reply",
@@ -116,6 +122,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "        this.fail(error);\n      }\n      const tookMs",
     replace: "      }\n      const tookMs",
     why: "the dropped pages are acknowledged, and gone after the next power loss",
+    test: "tests/unit/storage/faults_test.ts",
+    filter: "stops the storage at once",
   },
   {
     name: "a torn tail counts as synced",
@@ -123,6 +131,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "begin, read.synced",
     replace: "read.end, read.end",
     why: "the next start finds broken records in the part that it believes synced",
+    test: "tests/unit/storage/faults_test.ts",
+    filter: "losing a mark",
   },
   {
     name: "log checksums are not verified",
@@ -130,6 +140,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "crc32Within(bytes, at + RECORD_HEAD_BYTES, end) === view.getUint32(at + 4, true);",
     replace: "true;",
     why: "sectors lost in a power loss are read as records",
+    test: "tests/unit/storage/faults_test.ts",
+    filter: "behind a torn one",
   },
   {
     name: "a torn tail is not truncated",
@@ -137,6 +149,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "      if (position >= cutAt) break;\n",
     replace: "",
     why: "records after a gap are accepted",
+    test: "tests/unit/storage/faults_test.ts",
+    filter: "behind a torn one",
   },
   {
     name: "recovery trusts the page cache",
@@ -144,6 +158,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "begin, read.synced",
     replace: "begin, begin",
     why: "records that were read back but never synced vanish in a power loss, which looks like corruption",
+    test: "tests/unit/storage/faults_test.ts",
+    filter: "losing a mark",
   },
   {
     name: "a checkpoint does not fsync the data files",
@@ -257,6 +273,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (clock.monotonicMs() < leases.notBeforeMs(this.slot)) return false;",
     replace: "",
     why: "it replies while the former owner still may",
+    test: "tests/unit/replication/ownership_test.ts",
+    filter: "that it has granted has expired",
   },
   {
     name: "an owner serves before all in-sync replicas have its log",
@@ -285,6 +303,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return this.#startLsn === 0 ? Infinity : Math.max(this.committedLsn, this.#startLsn);",
     replace: "return this.committedLsn;",
     why: "the commit LSN may lag behind acknowledged writes",
+    test: "tests/unit/replication/ownership_test.ts",
+    filter: "above its commit mark",
   },
   {
     name: "followers do not check epochs",
@@ -328,6 +348,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return this.#entitled[slot] === epoch - 1 && epoch > 1;",
     replace: "return epoch > 1;",
     why: "a follower that never was the owner disregards a lease that another node holds",
+    test: "tests/unit/replication/ownership_test.ts",
+    filter: "can release its successor",
   },
   {
     name: "one lease for all slots of a node",
@@ -378,6 +400,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "ringToJson(ring), version: read.nodeVersion },",
     replace: "ringToJson(ring), version: undefined as unknown as number },",
     why: "a decision based on a stale ring undoes later changes",
+    test: "tests/unit/master/ring_writer_test.ts",
   },
   {
     name: "a handover before the successor is in sync",
@@ -423,6 +446,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (committedEpoch >= lineage && !this.heard(slot, epoch)) {",
     why: "it still accepts owners of earlier epochs, although its log is of a later one",
     profile: "operators",
+    test: "tests/unit/replication/ownership_test.ts",
+    filter: "a forced owner refuses",
   },
   {
     name: "a forced owner forgets that versions were raised",
@@ -431,6 +456,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "entry.epoch + 1",
     why: "it reuses versions that clients may have seen",
     profile: "operators",
+    test: "tests/unit/master/promote_test.ts",
+    filter: "above the raised versions",
   },
   {
     name: "recovery takes skipped LSNs for lost records",
@@ -452,6 +479,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS && leavesOneReplica(view, id);",
     replace: "return silentMs === Infinity && leavesOneReplica(view, id);",
     why: "the replicas of a node that never returns are not rebuilt",
+    test: "tests/unit/master/members_test.ts",
+    filter: "a long-silent one",
   },
   {
     name: "a standby keeps the label of a data node",
@@ -466,6 +495,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return this.#startLsn === 0 && !this.#parts.leases.isConfirmed(this.slot);",
     replace: "return this.#startLsn < 0;",
     why: "the complete replicas are truncated to match it",
+    test: "tests/unit/node/returns_test.ts",
+    filter: "only a late replica has",
   },
   {
     name: "a cloned directory is trusted",
@@ -488,6 +519,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "void allowedMs;\n    return nowMs - this.failingSinceMs >= SILENCE_MS ?",
     why: "an owner that only waits for the CPU is replaced",
     profile: "busy",
+    test: "tests/unit/master/master_test.ts",
+    filter: "busy for three seconds",
   },
   {
     name: "a longer log is truncated after an unclean election",
@@ -496,6 +529,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "return alone.length > 99 && alone.some((start) =>",
     why: "the records that the owner lacks are not quarantined",
     profile: "late",
+    test: "tests/unit/node/returns_test.ts",
+    filter: "only a late replica has",
   },
   {
     name: "confirmed reads skip the confirmation",
@@ -503,6 +538,8 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return this.#parts.confirm !== undefined && this.inSync.leaseUntilMs < Infinity;",
     replace: "return false;",
     why: "an owner whose clocks missed a pause replies after it was replaced",
+    test: "tests/unit/node/reads_test.ts",
+    filter: "confirmed reads are refused",
   },
   {
     name: "a forced owner ignores pending writes in conditions",
@@ -528,6 +565,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     why: "a key expires early when its owner changes",
     profile: "clocks",
+    test: "tests/unit/node/programs_test.ts",
+    filter: "hours off",
   },
   {
     name: "expiry ignores a pending TTL renewal",
@@ -543,6 +582,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace:
       '    this.#retries.forgetIdle("", this.owner.epoch);\n    if (view.type !== RowType.String) this.#expireRow(0, key);',
     why: "the client returns without its other results",
+    test: "tests/unit/replication/slot_owner_test.ts",
+    filter: "finds its key expired",
   },
   {
     name: "a retried add returns another sum",
@@ -572,6 +613,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (watched !== undefined)",
     why: "the watch delivers changes twice",
     profile: "programs",
+    test: "tests/unit/node/programs_test.ts",
+    filter: "late events",
   },
   {
     name: "a watch drops an error while its caller is busy",
@@ -580,6 +623,8 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     why: "after lost rights the watch ends as if it were complete",
     profile: "programs",
+    test: "tests/unit/client/package_abort_test.ts",
+    filter: "lost rights are thrown",
   },
   {
     name: "a lock waiter ignores the abort",

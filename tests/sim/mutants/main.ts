@@ -1,6 +1,7 @@
 /**
  * `deno task sim:mutants`: applies one mutant at a time to a copy of the source, and runs seeds until the simulation
- * reports a violation. Exit code 1: a mutant survived, or its edit no longer applies.
+ * reports a violation, or the test that the mutant names. Exit code 1: a mutant survived, or its edit no longer
+ * applies.
  *
  * seeds.json holds the seed that last found each mutant. That seed runs first, which usually ends the search. It is only
  * a hint: when the source has changed, the seed may take another course.
@@ -13,9 +14,10 @@ import { MUTANTS } from "./list.ts";
 import type { Mutant } from "./mutant.ts";
 
 const USAGE = `Usage: deno task sim:mutants [--only TEXT,TEXT...] [--seeds 1500] [--first 1] [--jobs 2]
-                           [--operations N] [--profile NAME] [--record]
-  --only     the mutants whose name or file contains one of the texts
-  --record   save the seeds that found them in tests/sim/mutants/seeds.json`;
+                           [--operations N] [--profile NAME] [--by-seeds] [--record]
+  --only      the mutants whose name or file contains one of the texts
+  --by-seeds  search seeds even for a mutant that names a test; that may take thousands
+  --record    save the seeds that found them in tests/sim/mutants/seeds.json`;
 
 const ROOT = `${import.meta.dirname}/../../..`;
 const HINTS = `${import.meta.dirname}/seeds.json`;
@@ -31,7 +33,7 @@ interface Result {
 }
 
 /** Applies the mutant to the copy at `root`, searches, and restores the copy. */
-async function tryMutant(mutant: Mutant, root: string, seeds: Seeds): Promise<Result> {
+async function tryMutant(mutant: Mutant, root: string, seeds: Seeds, bySeeds: boolean): Promise<Result> {
   const originals = new Map<string, string>();
   try {
     for (const { file, find, replace } of [mutant, ...mutant.also ?? []]) {
@@ -50,8 +52,10 @@ async function tryMutant(mutant: Mutant, root: string, seeds: Seeds): Promise<Re
       if (!originals.has(path)) originals.set(path, text);
       Deno.writeTextFileSync(path, text.replace(find, () => replace));
     }
-    const { profile, test } = mutant;
-    if (test !== undefined) return await runTest(mutant, root, test);
+    const { profile, test, filter } = mutant;
+    if (test !== undefined && !bySeeds) {
+      return await tryTest(mutant, root, [test, ...filter ? ["--filter", filter] : []]);
+    }
     // About one seed in ten draws a given profile.
     return await search(mutant, root, profile ? { ...seeds, seeds: 10 * seeds.seeds, profile } : seeds);
   } finally {
@@ -90,24 +94,29 @@ function isClean({ first, operations }: Seeds): Promise<boolean> {
   return clean.get(first)!;
 }
 
-/** A mutant that does not even load is not found: a test must fail, or an assertion of the source. */
-async function runTest(mutant: Mutant, root: string, file: string): Promise<Result> {
-  const args = ["test", "--quiet", "--no-check", "--fail-fast", "--allow-all", file];
+/** By the arguments that select the tests: how they fail on the unchanged source, if they do. */
+const cleanFailures = new Map<string, Promise<string | undefined>>();
+
+async function tryTest(mutant: Mutant, root: string, tests: readonly string[]): Promise<Result> {
+  const result = { mutant, isFound: false, seed: undefined, runs: 1 };
+  const failure = await failureOf(root, tests);
+  if (failure === undefined) return { ...result, text: "no test failed" };
+  const key = tests.join();
+  if (!cleanFailures.has(key)) cleanFailures.set(key, failureOf(ROOT, tests));
+  const without = await cleanFailures.get(key);
+  if (without === undefined) return { ...result, isFound: true, text: failure };
+  return { ...result, text: `it fails without the mutant too: ${without}` };
+}
+
+/** Source that does not even load is no failure: a test must fail, or an assertion of the source. */
+async function failureOf(root: string, tests: readonly string[]): Promise<string | undefined> {
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args,
+    args: ["test", "--quiet", "--no-check", "--fail-fast", "--allow-all", ...tests],
     cwd: root,
     env: { NO_COLOR: "1" },
   }).output();
   const output = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
-  const failure = /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ??
-    /this must be (?:true|known).*/.exec(output)?.[0];
-  return {
-    mutant,
-    isFound: failure !== undefined,
-    seed: undefined,
-    runs: 1,
-    text: failure ?? "no test failed",
-  };
+  return /^(.*) \.\.\. FAILED/m.exec(output)?.[1] ?? /this must be (?:true|known).*/.exec(output)?.[0];
 }
 
 /** Each job keeps one copy of the source for all its mutants, so that Deno transpiles only the edited files again. */
@@ -139,7 +148,7 @@ function usage(problem: string): never {
 async function main(): Promise<number> {
   const flags = parseArgs(Deno.args, {
     string: ["only", "seeds", "first", "jobs", "operations", "profile"],
-    boolean: ["record"],
+    boolean: ["record", "by-seeds"],
     unknown: (argument) => usage(`unknown argument ${argument}`),
   });
   const only = String(flags.only ?? "").split(",");
@@ -156,7 +165,12 @@ async function main(): Promise<number> {
   const results: Result[] = [];
   const work = async (root: string) => {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
-      const result = await tryMutant(mutant, root, { ...seeds, before: hints[mutant.name] });
+      const result = await tryMutant(
+        mutant,
+        root,
+        { ...seeds, before: hints[mutant.name] },
+        flags["by-seeds"] === true,
+      );
       results.push(result);
       if (flags.record) record(result);
       const outcome = `${result.isFound ? "found" : "NOT FOUND"} in ${result.runs} runs`;

@@ -16,8 +16,10 @@ export interface Mutant extends Edit {
   readonly why: string;
   /** The profile that exposes it best; see `Plan`. */
   readonly profile?: string;
-  /** A test file that must fail with the mutant. It is run instead of seeds. */
+  /** A test file that must fail with the mutant. It is run instead of seeds, for a bug that few seeds reach. */
   readonly test?: string;
+  /** Only the tests of that file whose names contain this text. */
+  readonly filter?: string;
 }
 
 /** A mutant of one edit: its name, the file, the text and its replacement, and the effect. */

@@ -21,6 +21,8 @@ export interface Story {
   readonly masters?: number;
   readonly dataNodes?: number;
   readonly standbys?: number;
+  /** See `Plan`. */
+  readonly wallApartMs?: number;
   readonly config?: Partial<Config>;
   readonly script: (stage: Stage) => Promise<void>;
 }
@@ -33,8 +35,8 @@ export class Stage {
   readonly recorder: Recorder;
 
   constructor(readonly story: Story) {
-    const { masters = 2, dataNodes = 1, standbys = 2, config = {} } = story;
-    const plan = quietPlan({ masters, dataNodes, standbys, config });
+    const { masters = 2, dataNodes = 1, standbys = 2, wallApartMs = 0, config = {} } = story;
+    const plan = quietPlan({ masters, dataNodes, standbys, wallApartMs, config });
     this.cluster = new Cluster(plan, new SeededRandom(SEED));
     this.recorder = new Recorder(this.cluster);
   }

@@ -8,7 +8,7 @@ import { AdaptiveTimeout } from "../../../core/platform/own_time.ts";
 import type { Transport } from "../../../core/platform/ports.ts";
 import { ringFromJson, ringToJson } from "../../../core/ring/document.ts";
 import { placementOf } from "../../../core/ring/placement.ts";
-import { FORCED_MAX, keyOf, sameRef } from "../../../core/ring/ring.ts";
+import { FORCED_MAX, keyOf, sameRef, SKIPPED_LSNS } from "../../../core/ring/ring.ts";
 import type { ForceOwnerRequest } from "../../../proto/gen/kv/v1/admin.ts";
 import type { GiveUpRequest } from "../../../proto/gen/kv/v1/cluster.ts";
 import { cluster, slotsOf, type World } from "./world.ts";
@@ -275,6 +275,14 @@ Deno.test("force: a slot without a live member goes to the node, in a new epoch 
   world.silentMs = 60_000;
   world.settle();
   assert(!world.ring.nodes.some(({ ref }) => ref.id === "b"), "the dead node is needed no more");
+});
+
+Deno.test("force: after a restore, the new lineage begins above the raised versions", () => {
+  const world = lonely();
+  const [slot] = slotsOf(world, "b");
+  world.become({ ...world.ring, versionsAbove: 50 * SKIPPED_LSNS, version: world.ring.version + 1 });
+  force(world, wish(world, "s", slot!));
+  assert(world.entry(slot!).lineage! > 51);
 });
 
 Deno.test("force: the lineage stays when the owner restarts, is replaced, or hands over", () => {

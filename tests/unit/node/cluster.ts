@@ -8,9 +8,10 @@ import { Stage } from "../../sim/stories/stage.ts";
 import { SimProcess } from "../../sim/world/scheduler.ts";
 import { SimTransport } from "../../sim/world/transport.ts";
 
-export async function cluster(config: Partial<Config & EngineLimits> = {}) {
+export async function cluster(config: Partial<Config & EngineLimits> = {}, wallApartMs = 0) {
   const script = () => Promise.resolve();
-  const stage = new Stage({ name: "node", about: "", masters: 1, dataNodes: 2, standbys: 1, config, script });
+  const shape = { masters: 1, dataNodes: 2, standbys: 1, wallApartMs };
+  const stage = new Stage({ name: "node", about: "", ...shape, config, script });
   stage.start(...stage.cluster.names);
   const { rings, network, scheduler, clients } = stage.cluster;
   await stage.until(

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Change } from "../../../core/client/api.ts";
+import { createClient } from "../../../core/client/client.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemRandom, uuidV7 } from "../../../core/platform/system.ts";
@@ -31,6 +32,38 @@ Deno.test("programs: a key expires on time under any owner, and an add keeps the
   // No client has read the key: the expiry scan has deleted it on all replicas.
   assertEquals(await run(client.count("")), 1);
   assertEquals(stage.cluster.violations, []);
+});
+
+Deno.test("programs: a new owner whose wall clock is hours off changes no TTL", async () => {
+  const { stage, client, run } = await cluster({}, 86_400_000);
+  const { scheduler } = stage.cluster;
+  await run(client.put("lock", "me", { ttlMs: 60_000 }));
+  const putMs = scheduler.nowMs;
+  stage.ownerOf("lock").kill("process");
+  const ttlMs = (await run(client.get("lock")))?.ttlMs ?? 0;
+  assert(Math.abs(ttlMs + scheduler.nowMs - putMs - 60_000) < 1000, `${ttlMs}`);
+});
+
+Deno.test("programs: late events from a former owner are not reported again", async () => {
+  const { stage, client, run, transport } = await cluster();
+  const { network, clients, workload: { masters } } = stage.cluster;
+  const watcher = createClient({ ...clients[0]!.program!.world, transport, masters });
+  const seen: string[] = [];
+  void (async () => {
+    for await (const change of watcher.watch("a")) {
+      seen.push(change.type === "put" ? new TextDecoder().decode(change.value) : change.type);
+    }
+  })();
+  await stage.until("the watch is ready", () => seen.length === 1);
+  const owner = stage.ownerOf("a");
+  network.settings.keepaliveMs = 60_000;
+  network.slow(owner.name, transport.process.name, 10_000);
+  for (const value of ["1", "2"]) await run(client.put("a", value));
+  await stage.pass(100);
+  owner.pause();
+  await stage.until("the next owner has sent the changes", () => seen.length === 3, 9000);
+  await stage.pass(11_000);
+  assertEquals(seen, ["ready", "1", "2"]);
 });
 
 Deno.test("programs: a watch reports the existing keys and then each change in order, while owners fail", async () => {

@@ -98,7 +98,7 @@ async function serving() {
       put(sequence, { key: `k${slot}`, hash: slot, ...fields }),
       collect(answers),
     );
-  return { engine, ownership, answers, write };
+  return { engine, ownership, ring, answers, write };
 }
 
 Deno.test("ownership: replies are sent before their writes are applied, and each only once", async () => {
@@ -149,5 +149,51 @@ Deno.test("ownership: a starting node assumes a granted lease for every slot, an
   ownership.grantLease(SLOT + 1, clock.monotonicMs());
   ownership.release(SLOT);
   assertEquals(notBefore(), [-startMs, promiseMs + 100]);
+  await engine.close();
+});
+
+Deno.test("ownership: a new owner serves only when the lease that it has granted has expired", async () => {
+  const { clock, engine, ownership, ring } = await owning();
+  const owner = ownership.ownerOf(SLOT);
+  ownership.confirmed(SLOT);
+  owner.adopt(ring(3, 3).slots[SLOT]!, []);
+  await nextGroup(engine);
+  const statesAfter = [ownership.promiseMs - 1, 2].map((delayMs) => {
+    clock.advance(delayMs);
+    owner.advance();
+    return owner.state;
+  });
+  assertEquals(statesAfter, ["starting", "serving"]);
+  await engine.close();
+});
+
+Deno.test("ownership: only the node that served in the previous epoch can release its successor", async () => {
+  const { engine, ownership, ring } = await owning();
+  ownership.entitle(SLOT, 3);
+  ownership.adopt(ring(4, "other"));
+  assertEquals([4, 5].map((epoch) => ownership.wasEntitledBefore(SLOT, epoch)), [true, false]);
+  assert(!ownership.wasEntitledBefore(SLOT + 1, 4), "it has never served this slot");
+  await engine.close();
+});
+
+Deno.test("ownership: a new owner admits no follower that lacks records above its commit mark", async () => {
+  const { engine, ownership, ring } = await serving();
+  ownership.ownerOf(SLOT).write(put(1), collect([]));
+  const { lastLsn } = engine.slot(SLOT);
+  // A follower takes over like this: the former owner may have acknowledged the record.
+  ownership.adopt(ring(4, 4));
+  const owner = ownership.ownerOf(SLOT);
+  owner.adopt(ring(4, 4).slots[SLOT]!, []);
+  assert(owner.committedLsn < lastLsn && owner.neededLsn >= lastLsn, `${owner.neededLsn} of ${lastLsn}`);
+  await engine.close();
+});
+
+Deno.test("ownership: a forced owner refuses earlier epochs while its replica is salvaged", async () => {
+  const { engine, ownership, ring } = await owning();
+  const next = ring(4, 9);
+  ownership.adopt({ ...next, slots: next.slots.with(SLOT, { ...next.slots[SLOT]!, lineage: 9 }) });
+  assertEquals([ownership.salvages.isRunning(SLOT), ownership.heard(SLOT, 8)], [true, false]);
+  await new Promise((resolve) => ownership.onRing(resolve));
+  assertEquals(ownership.ownerOf(SLOT).epoch, 9);
   await engine.close();
 });

@@ -442,3 +442,20 @@ Deno.test("slot owner: a command cannot make a value that is over the limit", as
   assertEquals(engine.versionOf(SLOT, "k"), 2);
   await engine.close();
 });
+
+Deno.test("slot owner: a write that finds its key expired does not evict its own client", async () => {
+  const { engine, owner, clock } = await newOwner(4);
+  const answers: string[] = [];
+  const client = (n: number) => `client-${n}`.padEnd(16, "-");
+  for (const n of [0, 1, 2, 3, 4]) {
+    owner.write(put(1, { clientId: client(n), ttlMs: 100 }), collect(answers));
+    await nextGroup(engine);
+  }
+  clock.advance(1000);
+  // The longest idle of too many clients writes, and then retries its first write.
+  owner.write(put(2, { clientId: client(0) }), collect(answers));
+  await nextGroup(engine);
+  owner.write(put(1, { clientId: client(0), ttlMs: 100, retry: true }), collect(answers));
+  assertEquals(answers.slice(6), [answers[0]]);
+  await engine.close();
+});

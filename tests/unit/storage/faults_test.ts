@@ -88,6 +88,20 @@ Deno.test("storage: losing a mark that was only in the page cache is not mistake
   await after.close();
 });
 
+Deno.test("storage: intact records behind a torn one are dropped with it, and no slot is corrupt", async () => {
+  const disk = newDisk();
+  const engine = await openOn(disk, { segmentBytes: 10_000 });
+  await written(engine, () => put(engine, 1, "a", "synced"));
+  // Without a later mark, this group looks like one whose fsync the power loss has interrupted.
+  await written(engine, () => ["torn", "intact", "intact"].forEach((value) => put(engine, 1, "a", value)));
+  const killed = disk.kill();
+  const path = killed.paths().findLast((path) => path.endsWith(".log"))!;
+  killed.flip(path, textOf(killed.content(path)).indexOf("torn"), 0);
+  const after = await openOn(killed);
+  assertEquals([after.slot(1).damage, after.slot(1).lastLsn], [undefined, 1]);
+  await after.close();
+});
+
 Deno.test("storage: a failed sync in a checkpoint stops the storage, and the log keeps all data", async () => {
   const disk = newDisk();
   const engine = await openOn(disk);

@@ -254,6 +254,13 @@ Deno.test("mutants: the text that each one replaces occurs exactly once", () => 
   assertEquals(gone, []);
 });
 
+Deno.test("mutants: the test that each one names exists", () => {
+  const gone = MUTANTS.filter(({ test, filter = "" }) =>
+    test !== undefined && !Deno.readTextFileSync(`${import.meta.dirname}/../../../${test}`).includes(filter)
+  );
+  assertEquals(gone.map(({ name }) => name), []);
+});
+
 Deno.test("simulation: every server message that a check looks for exists in the source", () => {
   const core = new URL("core/", ROOT);
   const files = readdirSync(core, { recursive: true, encoding: "utf8" }).filter((name) =>
