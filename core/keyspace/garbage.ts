@@ -67,7 +67,7 @@ export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Swe
     pages.push(name);
     const bytes = height > 0 ? from.read(name) : undefined;
     if (bytes !== undefined) {
-      stack.push(...unlessDamaged(() => new Page(readBinary(bytes), height).children()) ?? []);
+      stack.push(...unlessDamaged(() => Page.decode(bytes, height).children()) ?? []);
     }
   }
   return { pages, rest: stack.length === 0 ? undefined : encodeSubtrees(stack) };

@@ -1,6 +1,5 @@
 /** How commands open, change and save the collection at a key of the session's database. */
 
-import { bytesFromBinary } from "../../platform/bytes.ts";
 import { Refusal } from "../context.ts";
 import { garbageFor } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
@@ -100,7 +99,7 @@ export class StoredCollection extends Collection {
   #savePages(): void {
     const { session: { rows, db }, key, pages } = this;
     for (const [number, page] of pages.changed) {
-      rows.writePage(db, key, pageName(pages.id, number), page && bytesFromBinary(page.text));
+      rows.writePage(db, key, pageName(pages.id, number), page?.bytes);
     }
     if (pages.dropped.length > 0) rows.writeGarbage(db, key, garbageFor(pages.id, pages.dropped));
     pages.saved();

@@ -5,7 +5,7 @@
 
 import { readBinary } from "../../platform/bytes.ts";
 import { type Row, RowType } from "../rows.ts";
-import { encodeEntry } from "../tree/page.ts";
+import { entryBytes } from "../tree/page.ts";
 import type { Tree } from "../tree/tree.ts";
 import { StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
@@ -63,7 +63,7 @@ function pageBytes(tree: Tree, samples: number): number {
   let bytes = 0;
   for (let i = 0; i < taken; i++) {
     const { key, value } = tree.at(Math.floor((i + 0.5) * tree.count / taken))!;
-    bytes += encodeEntry(key, value).length;
+    bytes += entryBytes(key.length, value.length);
   }
   return Math.round(bytes * tree.count / taken);
 }

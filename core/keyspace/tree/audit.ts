@@ -1,6 +1,5 @@
 /** Checks that the pages of a slot are whole trees, and that none has leaked. For tests and the simulation. */
 
-import { readBinary } from "../../platform/bytes.ts";
 import { type Subtree, subtreesOf } from "../garbage.ts";
 import { type Garbage, type Row, RowType } from "../rows.ts";
 import { decodeHead } from "./collection.ts";
@@ -25,7 +24,7 @@ export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
     if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
     if (reached.has(name)) throw new DamagedCollection(`page ${number} is reached twice`);
     reached.add(name);
-    const page = new Page(readBinary(bytes), height);
+    const page = Page.decode(bytes, height);
     if (page.length === 0 || page.count !== (count ?? page.count)) {
       throw new DamagedCollection(`page ${number} has ${page.count} entries, and its parent counts ${count}`);
     }
@@ -77,6 +76,6 @@ function checkOrder(
     }
     if (page.height === 0) continue;
     const { number, height } = page.childAt(index);
-    checkOrder(new Page(readBinary(pages.get(pageName(id, number))!), height), id, pages, key, next);
+    checkOrder(Page.decode(pages.get(pageName(id, number))!, height), id, pages, key, next);
   }
 }

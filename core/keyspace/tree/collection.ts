@@ -1,8 +1,16 @@
 /** A collection: the key's row, with a header and the roots of two trees, and the pages below them. */
 
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { newBytes, writeBinary } from "../../platform/bytes.ts";
 import type { Row } from "../rows.ts";
-import { DamagedCollection, decodeUint, EMPTY_PAGE, encodeEntry, NUMBER_BYTES, Page } from "./page.ts";
+import {
+  DamagedCollection,
+  decodeUint,
+  EMPTY_PAGE,
+  entryBytes,
+  NUMBER_BYTES,
+  Page,
+  writeEntryHead,
+} from "./page.ts";
 import { ID_BYTES, pageName, type PageReader, Pages, type PageSource } from "./pages.ts";
 import { Tree } from "./tree.ts";
 
@@ -19,32 +27,46 @@ const EMPTY_HEAD: Head = { id: "", nextNumber: 1, header: "", roots: [EMPTY_PAGE
 
 /** Throws {@link DamagedCollection} if the bytes are not the row of a collection. */
 export function decodeHead(value: Uint8Array): Head {
-  const malformed = () => new DamagedCollection("its row is malformed");
-  const row = new Page(readBinary(value), 0);
+  const row = Page.decode(value, 0);
   if (row.length < 2 || row.length > 3) throw malformed();
-  const rootAt = (index: number) => {
-    if (index === row.length) return EMPTY_PAGE;
-    const height = row.keyAt(index);
-    if (height.length !== 1 || height !== "\0" && row.valueAt(index) === "") throw malformed();
-    return new Page(row.valueAt(index), height.charCodeAt(0));
-  };
-  const [next, roots] = [row.keyAt(0), [rootAt(1), rootAt(2)] as const];
+  const next = row.keyAt(0);
+  const roots = [rootIn(row, 1), row.length === 3 ? rootIn(row, 2) : EMPTY_PAGE] as const;
   if (next.length !== (hasChildren(roots) ? ID_BYTES + NUMBER_BYTES : 0)) throw malformed();
   const nextNumber = next === "" ? 1 : decodeUint(next, ID_BYTES, NUMBER_BYTES);
   return { id: next.slice(0, ID_BYTES), nextNumber, header: row.valueAt(0), roots };
 }
 
-/** The value of the key's row. A collection without pages gives up its ID. */
-export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array {
-  const rootText = ({ height, text }: Page) => encodeEntry(String.fromCharCode(height), text);
-  return bytesFromBinary(
-    encodeEntry(hasChildren(roots) ? pageName(id, nextNumber) : "", header) + rootText(roots[0]) +
-      (roots[1].length === 0 ? "" : rootText(roots[1])),
-  );
+function rootIn(row: Page, index: number): Page {
+  const height = row.keyAt(index);
+  if (height.length !== 1) throw malformed();
+  const root = row.pageAt(index, height.charCodeAt(0));
+  if (root.height > 0 && root.length === 0) throw malformed();
+  return root;
 }
 
-function hasChildren(roots: readonly Page[]): boolean {
-  return roots.some((root) => root.height > 0);
+function malformed(): DamagedCollection {
+  return new DamagedCollection("its row is malformed");
+}
+
+/** The value of the key's row. A collection without pages gives up its ID. */
+export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array {
+  const next = hasChildren(roots) ? pageName(id, nextNumber) : "";
+  const secondBytes = roots[1].length === 0 ? 0 : entryBytes(1, roots[1].size);
+  const bytes = newBytes(entryBytes(next.length, header.length) + entryBytes(1, roots[0].size) + secondBytes);
+  const headerAt = writeEntryHead(next, header.length, bytes, 0);
+  writeBinary(header, bytes, headerAt);
+  const secondAt = writeRoot(roots[0], bytes, headerAt + header.length);
+  if (secondBytes > 0) writeRoot(roots[1], bytes, secondAt);
+  return bytes;
+}
+
+/** Returns where its entry ends. */
+function writeRoot(root: Page, into: Uint8Array, at: number): number {
+  return root.writeTo(into, writeEntryHead(String.fromCharCode(root.height), root.size, into, at));
+}
+
+function hasChildren(roots: Head["roots"]): boolean {
+  return roots[0].height > 0 || roots[1].height > 0;
 }
 
 /** Changes stay in this object. `StoredCollection` saves them. */

@@ -1,6 +1,5 @@
 /** Copies a collection page by page, under a new ID. */
 
-import { bytesFromBinary } from "../../platform/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../platform/limits.ts";
 import { Refusal } from "../context.ts";
 import { decodeHead, encodeHead } from "./collection.ts";
@@ -20,13 +19,13 @@ export function copyCollection(
     level = level.flatMap((child, i, all) => {
       const page = pages.peek(child, () => all.slice(i + 1));
       // No record could hold it, so the rest need not be read.
-      if ((bytes += page.text.length) > TRANSACTION_BYTES_MAX) {
+      if ((bytes += page.size) > TRANSACTION_BYTES_MAX) {
         throw new Refusal(
           "too-large",
           `the collection must be copied, and is over the limit of ${TRANSACTION_BYTES_MAX} bytes; move its members in parts`,
         );
       }
-      write(pageName(id, child.number), bytesFromBinary(page.text));
+      write(pageName(id, child.number), page.bytes);
       return page.children();
     });
   }

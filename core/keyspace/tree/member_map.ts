@@ -106,8 +106,6 @@ export class HashedMembers {
 export class Members implements Iterable<Member> {
   readonly #tree: Tree;
   readonly #hashed: HashedMembers;
-  /** The tree's entries, while it is listed and once they have been read. */
-  #listed: Entry[] | undefined;
 
   constructor(private readonly content: Collection) {
     this.#tree = content.tree;
@@ -123,7 +121,7 @@ export class Members implements Iterable<Member> {
   }
 
   get(name: string): string | undefined {
-    return this.isListed ? this.#list().find(({ key }) => key === name)?.value : this.#hashed.get(name);
+    return this.isListed ? this.#tree.search(name)?.value : this.#hashed.get(name);
   }
 
   has(name: string): boolean {
@@ -138,8 +136,14 @@ export class Members implements Iterable<Member> {
   /** Of members with the same name, the last one counts. Returns the number of new members. */
   *setAll(members: readonly Member[]): Steps<number> {
     const before = this.size;
-    if (this.isListed) yield* this.#setListed(members);
-    else {
+    if (this.isListed) {
+      const values = new Map<string, string>();
+      for (const { name, value } of members) {
+        values.set(name, value);
+        yield;
+      }
+      if (!members.every(isShort) || !this.#setListed(values)) yield* this.#hashWith(values);
+    } else {
       for (const { name, value } of members) {
         this.#hashed.set(name, value);
         yield;
@@ -151,9 +155,8 @@ export class Members implements Iterable<Member> {
   /** Returns whether the member was there. */
   delete(name: string): boolean {
     if (!this.isListed) return this.#hashed.delete(name);
-    const rank = this.#list().findIndex(({ key }) => key === name);
-    if (rank < 0) return false;
-    this.#list().splice(rank, 1);
+    const rank = this.#tree.search(name)?.rank;
+    if (rank === undefined) return false;
     this.#tree.deleteRange(rank, rank + 1);
     return true;
   }
@@ -171,7 +174,6 @@ export class Members implements Iterable<Member> {
   /** Deletes all members without reading them. */
   clear(): void {
     this.#tree.deleteRange(0, this.size);
-    this.#listed = undefined;
   }
 
   /** @param rank below `size` */
@@ -196,28 +198,28 @@ export class Members implements Iterable<Member> {
     return this.isListed ? { name: entry.key, value: entry.value } : memberOf(entry);
   }
 
-  #list(): Entry[] {
-    return this.#listed ??= [...this.#tree.ascending()];
+  /** Returns false if the map cannot stay listed. It may have set some members by then. */
+  #setListed(values: ReadonlyMap<string, string>): boolean {
+    if (values.size > LISTED_MAX) return false;
+    const added: Entry[] = [];
+    for (const [key, value] of values) {
+      const former = this.size === 0 ? undefined : this.#tree.search(key);
+      if (former === undefined) added.push({ key, value });
+      else if (former.value !== value) this.#tree.setAt(former.rank, value);
+    }
+    if (this.size + added.length > LISTED_MAX) return false;
+    this.#tree.insertAt(this.size, added);
+    return true;
   }
 
-  *#setListed(members: readonly Member[]): Steps<void> {
-    const former = this.#list();
-    const values = new Map<string, string>();
-    for (const { key, value } of former) values.set(key, value);
-    for (const { name, value } of members) {
-      values.set(name, value);
-      yield;
-    }
-    const isShort = ({ name, value }: Member) => Math.max(name.length, value.length) <= LISTED_BYTES_MAX;
-    if (values.size > LISTED_MAX || !members.every(isShort)) {
-      this.content.header = HASHED;
-      this.#listed = undefined;
-      return yield* this.#hashed.fillInSteps(Array.from(values, ([name, value]) => ({ name, value })));
-    }
-    const entries = this.#listed = Array.from(values, ([key, value]) => ({ key, value }));
-    for (const [rank, { value }] of former.entries()) {
-      if (entries[rank]!.value !== value) this.#tree.setAt(rank, entries[rank]!.value);
-    }
-    this.#tree.insertAt(former.length, entries.slice(former.length));
+  /** Sorts the tree by hash, with these members besides its own. */
+  #hashWith(values: Map<string, string>): Steps<void> {
+    for (const { key, value } of this.#tree.ascending()) if (!values.has(key)) values.set(key, value);
+    this.content.header = HASHED;
+    return this.#hashed.fillInSteps(Array.from(values, ([name, value]) => ({ name, value })));
   }
+}
+
+function isShort({ name, value }: Member): boolean {
+  return Math.max(name.length, value.length) <= LISTED_BYTES_MAX;
 }

@@ -1,11 +1,17 @@
-/** The format of a page of a tree: see ../README.md. Here pages, keys and values are binary strings. */
+/** The format of a page of a tree: see ../README.md. Pages are bytes; keys and values are binary strings. */
 
+import { newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Refusal } from "../context.ts";
 
 /** A longer page is split, if it has enough entries. */
 export const PAGE_BYTES = 1024;
 export const NUMBER_BYTES = 6;
 const COUNT_BYTES = 4;
+const CHILD_BYTES = COUNT_BYTES + NUMBER_BYTES;
+const VARINT_BYTES_MAX = 4;
+/** Copying more than this pays for a view. */
+const BYTE_BY_BYTE_MAX = 32;
+const NO_BYTES = new Uint8Array(0);
 /** The most entries that a tree can count. */
 export const ENTRIES_MAX = 2 ** (8 * COUNT_BYTES) - 1;
 
@@ -45,88 +51,190 @@ export function decodeUint(text: string, at: number, bytes: number): number {
   return value;
 }
 
-function varint(value: number): string {
-  return value < 128
-    ? String.fromCharCode(value)
-    : String.fromCharCode(value & 127 | 128) + varint(value >> 7);
+function varintBytes(value: number): number {
+  return value < 128 ? 1 : 1 + varintBytes(value >> 7);
 }
 
-/** An entry as it stands in a page. */
-export function encodeEntry(key: string, value: string): string {
-  return varint(key.length) + varint(value.length) + key + value;
+/** What an entry takes in a page. */
+export function entryBytes(keyBytes: number, valueBytes: number): number {
+  return varintBytes(keyBytes) + varintBytes(valueBytes) + keyBytes + valueBytes;
+}
+
+/** Returns where it ends. */
+function writeVarint(value: number, into: Uint8Array, at: number): number {
+  for (; value >= 128; value >>= 7) into[at++] = value & 127 | 128;
+  into[at] = value;
+  return at + 1;
+}
+
+/** Writes an entry up to its value, and returns where that belongs. */
+export function writeEntryHead(key: string, valueBytes: number, into: Uint8Array, at: number): number {
+  at = writeVarint(valueBytes, into, writeVarint(key.length, into, at));
+  writeBinary(key, into, at);
+  return at + key.length;
+}
+
+/** Where the varint at `at` ends, which must be by `end`. */
+function skipVarint(bytes: Uint8Array, at: number, end: number): number {
+  for (const limit = Math.min(end, at + VARINT_BYTES_MAX); at < limit;) if (bytes[at++]! < 128) return at;
+  throw malformed();
+}
+
+/** It has been checked by {@link skipVarint}. */
+function readVarint(bytes: Uint8Array, at: number): number {
+  const byte = bytes[at]!;
+  return byte < 128 ? byte : byte & 127 | readVarint(bytes, at + 1) << 7;
+}
+
+function readUint32(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! << 24 | bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!) >>> 0;
 }
 
 /** An entry of an inner page. No key below it is less than `separator`. */
-export function encodeChild(separator: string, count: number, number: number): string {
-  return encodeEntry(separator, encodeUint(count, COUNT_BYTES) + encodeUint(number, NUMBER_BYTES));
+export function childEntry(separator: string, count: number, number: number): Entry {
+  return { key: separator, value: encodeUint(count, COUNT_BYTES) + encodeUint(number, NUMBER_BYTES) };
 }
 
-/** A parsed page. Immutable. */
-export class Page {
-  /** The number of its own entries. */
-  readonly length: number;
-  /** For each entry the offsets of its start, key and value; then the length of the text. */
-  readonly #offsets: number[] = [];
-  /** Of an inner page: the entries in the leaves before each child, and then in all. Strictly ascending. */
-  readonly #ranks: number[] = [0];
+/** Where the entries of a page are. */
+interface Layout {
+  /** The offset of each entry, and then of the page's end. */
+  readonly starts: readonly number[];
+  /** The entries in the leaves before each child, and then in all. Strictly ascending. Empty for a leaf. */
+  readonly ranks: readonly number[];
+}
 
-  /** Throws {@link DamagedCollection} if the text is no page. */
-  constructor(readonly text: string, readonly height: number) {
-    let at = 0;
-    const readLength = () => {
-      for (let value = 0, shift = 0; shift < 28 && at < text.length; shift += 7) {
-        const byte = text.charCodeAt(at++);
-        value |= (byte & 127) << shift;
-        if (byte < 128) return value;
-      }
-      throw malformed();
-    };
-    for (let rank = 0; at < text.length;) {
-      const start = at;
-      const keyBytes = readLength();
-      const valueBytes = readLength();
-      this.#offsets.push(start, at, at + keyBytes);
-      at += keyBytes + valueBytes;
-      if (at > text.length) throw malformed();
-      if (height === 0) continue;
-      const count = decodeUint(text, at - valueBytes, COUNT_BYTES);
-      if (valueBytes !== COUNT_BYTES + NUMBER_BYTES || count === 0) throw malformed();
-      this.#ranks.push(rank += count);
+const NO_RANKS: readonly number[] = [];
+/** Filling these and copying them is faster than growing new arrays. Only a page of ordinary size uses them. */
+const SCRATCH = { starts: [0], ranks: [0] };
+
+/** Throws {@link DamagedCollection} if the bytes are no page. */
+function layoutOf(bytes: Uint8Array, at: number, end: number, isInner: boolean): Layout {
+  const { starts, ranks } = end - at <= 2 * PAGE_BYTES ? SCRATCH : { starts: [0], ranks: [0] };
+  let length = 0;
+  for (let rank = 0; at < end;) {
+    starts[length++] = at;
+    let keyBytes = bytes[at]!;
+    let valueBytes = at + 1 < end ? bytes[at + 1]! : 128;
+    if ((keyBytes | valueBytes) < 128) at += 2;
+    else {
+      const second = skipVarint(bytes, at, end);
+      keyBytes = readVarint(bytes, at);
+      at = skipVarint(bytes, second, end);
+      valueBytes = readVarint(bytes, second);
     }
-    this.length = this.#offsets.length / 3;
-    this.#offsets.push(at);
+    at += keyBytes + valueBytes;
+    if (at > end) throw malformed();
+    if (!isInner) continue;
+    const count = valueBytes === CHILD_BYTES ? readUint32(bytes, at - CHILD_BYTES) : 0;
+    if (count === 0) throw malformed();
+    ranks[length] = rank += count;
+  }
+  starts[length++] = end;
+  return { starts: starts.slice(0, length), ranks: isInner ? ranks.slice(0, length) : NO_RANKS };
+}
+
+/** An encoded page, which is searched in place. Immutable: a change makes a copy, so a rollback has nothing to undo. */
+export class Page {
+  /** The page is the range from `#start` to `#end`. Nobody modifies it. */
+  readonly #bytes: Uint8Array;
+  readonly #start: number;
+  readonly #end: number;
+  /** Most changed pages are only written, and never need it. */
+  #knownLayout: Layout | undefined;
+  /** The range as a binary string, once a scan has asked for it. */
+  #text: string | undefined;
+
+  /**
+   * @param length the number of its own entries
+   * @param count the entries in the leaves at or below it
+   */
+  private constructor(
+    readonly height: number,
+    readonly length: number,
+    readonly count: number,
+    bytes: Uint8Array,
+    start = 0,
+    end = bytes.length,
+  ) {
+    this.#bytes = bytes;
+    this.#start = start;
+    this.#end = end;
   }
 
-  /** The entries in the leaves at or below it. */
-  get count(): number {
-    return this.rankAt(this.length);
+  /** Keeps the bytes, without a copy. Throws {@link DamagedCollection} if they are no page. */
+  static decode(bytes: Uint8Array, height: number, start = 0, end = bytes.length): Page {
+    const layout = layoutOf(bytes, start, end, height > 0);
+    const length = layout.starts.length - 1;
+    const page = new Page(height, length, height > 0 ? layout.ranks[length]! : length, bytes, start, end);
+    page.#knownLayout = layout;
+    return page;
+  }
+
+  static of(height: number, entries: readonly Entry[]): Page {
+    return Page.decode(NO_BYTES, height).spliced(0, 0, entries);
+  }
+
+  /** In bytes. */
+  get size(): number {
+    return this.#end - this.#start;
+  }
+
+  /** The value of its row. */
+  get bytes(): Uint8Array {
+    return this.size === this.#bytes.length ? this.#bytes : this.#bytes.subarray(this.#start, this.#end);
+  }
+
+  get #layout(): Layout {
+    return this.#knownLayout ??= layoutOf(this.#bytes, this.#start, this.#end, this.height > 0);
+  }
+
+  equals(other: Page): boolean {
+    if (this.size !== other.size || this.length !== other.length) return false;
+    for (let i = 0; i < this.size; i++) {
+      if (this.#bytes[this.#start + i] !== other.#bytes[other.#start + i]) return false;
+    }
+    return true;
   }
 
   /** The entries in the leaves before its entry `index`, which may be `length`. */
   rankAt(index: number): number {
-    return this.height === 0 ? index : this.#ranks[index]!;
+    return this.height === 0 ? index : this.#layout.ranks[index]!;
   }
 
-  /** Where an entry starts in the text; `index` may be `length`. */
+  /** The bytes before an entry; `index` may be `length`. */
   offsetAt(index: number): number {
-    return this.#offsets[3 * index]!;
+    return this.#startOf(index) - this.#start;
   }
 
   keyAt(index: number): string {
-    return this.text.slice(this.#offsets[3 * index + 1], this.#offsets[3 * index + 2]);
+    const start = this.#startOf(index);
+    const at = this.#keyStart(start);
+    return this.#read(at, at + readVarint(this.#bytes, start));
   }
 
   valueAt(index: number): string {
-    return this.text.slice(this.#offsets[3 * index + 2], this.#offsets[3 * index + 3]);
+    return this.#read(this.#valueStart(index), this.#startOf(index + 1));
   }
 
   entryAt(index: number): Entry {
     return { key: this.keyAt(index), value: this.valueAt(index) };
   }
 
+  /** An entry's value as a page. Throws as {@link decode} does. */
+  pageAt(index: number, height: number): Page {
+    return Page.decode(this.#bytes, height, this.#valueStart(index), this.#startOf(index + 1));
+  }
+
+  /** Says that many keys and values will be read. Converting the whole page once is then cheaper. */
+  expectScan(): void {
+    this.#text ??= readBinary(this.#bytes, this.#start, this.#end);
+  }
+
   childAt(index: number): Child {
-    const number = decodeUint(this.text, this.offsetAt(index + 1) - NUMBER_BYTES, NUMBER_BYTES);
-    return { number, height: this.height - 1, count: this.rankAt(index + 1) - this.rankAt(index) };
+    const bytes = this.#bytes;
+    const at = this.#startOf(index + 1) - NUMBER_BYTES;
+    const number = (bytes[at]! << 8 | bytes[at + 1]!) * 2 ** 32 + readUint32(bytes, at + 2);
+    return { number, height: this.height - 1, count: readUint32(bytes, at - COUNT_BYTES) };
   }
 
   /** None for a leaf. */
@@ -136,28 +244,113 @@ export class Page {
 
   /** In a leaf, the first entry whose key is not less. In an inner page, the child where the key belongs. */
   indexOfKey(key: string): number {
-    if (this.height === 0) return firstWhere(0, this.length, (index) => this.keyAt(index) >= key);
+    if (this.height === 0) return firstWhere(0, this.length, (index) => this.#compare(index, key) >= 0);
     // The separator of the first child does not count.
-    return firstWhere(1, this.length, (index) => this.keyAt(index) > key) - 1;
+    return firstWhere(1, this.length, (index) => this.#compare(index, key) > 0) - 1;
   }
 
   /** The entry that holds this rank. For `count`, the end of a leaf, or the last child. */
   indexOfRank(rank: number): number {
-    return this.height === 0 ? rank : firstWhere(1, this.length, (index) => this.#ranks[index]! > rank) - 1;
+    if (this.height === 0) return rank;
+    const { ranks } = this.#layout;
+    return firstWhere(1, this.length, (index) => ranks[index]! > rank) - 1;
   }
 
-  /** The text of the entries from `from` to before `to`. */
-  textOf(from: number, to: number): string {
-    return this.text.slice(this.offsetAt(from), this.offsetAt(to));
+  /** Whether the entry's key, without its first `skipped` bytes, is this one. */
+  hasKeyAt(index: number, key: string, skipped = 0): boolean {
+    const bytes = this.#bytes;
+    const start = this.#startOf(index);
+    if (readVarint(bytes, start) !== skipped + key.length) return false;
+    const at = this.#keyStart(start) + skipped;
+    // Keys of one page tend to differ at their ends.
+    for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== key.charCodeAt(i)) return false;
+    return true;
   }
 
-  /** A page with these encoded entries in place of those from `from` to before `to`. */
-  spliced(from: number, to: number, entries: string): Page {
-    return new Page(this.textOf(0, from) + entries + this.textOf(to, this.length), this.height);
+  /** The entries from `from` to before `to`. */
+  slice(from: number, to: number): Page {
+    const count = this.rankAt(to) - this.rankAt(from);
+    return new Page(this.height, to - from, count, this.#bytes, this.#startOf(from), this.#startOf(to));
+  }
+
+  /** A page with these entries in place of those from `from` to before `to`. */
+  spliced(from: number, to: number, entries: readonly Entry[]): Page {
+    const head = this.#startOf(from);
+    const tail = this.#startOf(to);
+    let size = this.size - (tail - head);
+    let count = this.count - (this.rankAt(to) - this.rankAt(from));
+    for (const { key, value } of entries) {
+      size += entryBytes(key.length, value.length);
+      count += this.height === 0 ? 1 : decodeUint(value, 0, COUNT_BYTES);
+    }
+    const bytes = newBytes(size);
+    let at = this.#copy(this.#start, head, bytes, 0);
+    for (const { key, value } of entries) {
+      at = writeEntryHead(key, value.length, bytes, at);
+      writeBinary(value, bytes, at);
+      at += value.length;
+    }
+    this.#copy(tail, this.#end, bytes, at);
+    return new Page(this.height, this.length - (to - from) + entries.length, count, bytes);
+  }
+
+  /** An inner page with another count for one child. */
+  recounted(index: number, count: number): Page {
+    const bytes = newBytes(this.size);
+    this.writeTo(bytes, 0);
+    const at = this.offsetAt(index + 1) - CHILD_BYTES;
+    const growth = count - readUint32(bytes, at);
+    for (let i = 0; i < COUNT_BYTES; i++) bytes[at + i] = count >>> 8 * (COUNT_BYTES - 1 - i);
+    return new Page(this.height, this.length, this.count + growth, bytes);
+  }
+
+  /** Returns where it ends there. */
+  writeTo(into: Uint8Array, at: number): number {
+    return this.#copy(this.#start, this.#end, into, at);
+  }
+
+  #copy(from: number, to: number, into: Uint8Array, at: number): number {
+    const bytes = this.#bytes;
+    if (to - from <= BYTE_BY_BYTE_MAX) { for (let i = from; i < to; i++) into[at + i - from] = bytes[i]!; }
+    else into.set(to - from === bytes.length ? bytes : bytes.subarray(from, to), at);
+    return at + to - from;
+  }
+
+  #read(from: number, to: number): string {
+    return this.#text?.slice(from - this.#start, to - this.#start) ?? readBinary(this.#bytes, from, to);
+  }
+
+  #startOf(index: number): number {
+    return this.#layout.starts[index]!;
+  }
+
+  /** Of the entry that starts here. */
+  #keyStart(at: number): number {
+    const bytes = this.#bytes;
+    if ((bytes[at]! | bytes[at + 1]!) < 128) return at + 2;
+    return skipVarint(bytes, skipVarint(bytes, at, this.#end), this.#end);
+  }
+
+  #valueStart(index: number): number {
+    const start = this.#startOf(index);
+    return this.#keyStart(start) + readVarint(this.#bytes, start);
+  }
+
+  /** Negative if the entry's key is less than `key`, and positive if it is greater. */
+  #compare(index: number, key: string): number {
+    const bytes = this.#bytes;
+    const start = this.#startOf(index);
+    const length = readVarint(bytes, start);
+    const at = this.#keyStart(start);
+    for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
+      const difference = bytes[at + i]! - key.charCodeAt(i);
+      if (difference !== 0) return difference;
+    }
+    return length - key.length;
   }
 }
 
-export const EMPTY_PAGE: Page = new Page("", 0);
+export const EMPTY_PAGE: Page = Page.of(0, []);
 
 /** Binary search: the first index in [low, high) that passes, or `high`. */
 export function firstWhere(low: number, high: number, passes: (index: number) => boolean): number {

@@ -1,11 +1,12 @@
 /** The pages of one collection as one command sees them: those it has read, and its changes until they are saved. */
 
-import { readBinary } from "../../platform/bytes.ts";
-import { type Child, DamagedCollection, encodeUint, NUMBER_BYTES, Page } from "./page.ts";
+import { type Child, DamagedCollection, encodeUint, NUMBER_BYTES, Page, PAGE_BYTES } from "./page.ts";
 
 export const ID_BYTES = 12;
+/** A scan keeps its pages while the command has fewer than this: it often goes on to change what it has just read. */
+const SCANNED_KEPT_MAX = 8;
 
-/** Reads a row of the space `Pages` in the collection's slot. `upcoming` is as for `Rows.readPage`. */
+/** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
 export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Uint8Array | undefined;
 
 /** What a collection needs of its surroundings. `spend` and `random` are those of a `Context`. */
@@ -43,20 +44,21 @@ export class Pages {
   }
 
   /** A page that the command may need again. */
-  get(child: Child): Page {
-    const page = this.peek(child);
+  get(child: Child, upcoming?: () => readonly Child[]): Page {
+    const page = this.peek(child, upcoming);
     this.#read.set(child.number, page);
     return page;
   }
 
-  /** A page of a scan, which is not kept. */
+  /** A page of a scan, which is not kept unless the scan is short. */
   peek({ number, height, count }: Child, upcoming?: () => readonly Child[]): Page {
     let page = this.changed.get(number) ?? this.#read.get(number);
     if (page === undefined) {
       const names = upcoming && (() => upcoming().map((next) => pageName(this.id, next.number)));
       const bytes = this.source.read(pageName(this.id, number), names);
       if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
-      page = new Page(readBinary(bytes), height);
+      page = Page.decode(bytes, height);
+      if (this.#read.size < SCANNED_KEPT_MAX && page.size <= PAGE_BYTES) this.#read.set(number, page);
     }
     if (page.height === height && page.count === count) return page;
     throw new DamagedCollection(`page ${number} does not have the ${count} entries that its parent counts`);
@@ -87,9 +89,10 @@ export class Pages {
 
   /** Forgets the changes, which have been written. */
   saved(): void {
-    this.changed.clear();
-    this.#read.clear();
-    this.dropped.length = 0;
+    // Clearing allocates, and most collections have no pages.
+    if (this.changed.size > 0) this.changed.clear();
+    if (this.#read.size > 0) this.#read.clear();
+    if (this.dropped.length > 0) this.dropped.length = 0;
     this.#firstUnsaved = this.nextNumber;
   }
 }

@@ -1,6 +1,6 @@
 /** Where a page that has grown too long is cut. */
 
-import { encodeEntry, firstWhere, Page, PAGE_BYTES } from "./page.ts";
+import { firstWhere, Page, PAGE_BYTES } from "./page.ts";
 
 /** Where a tree has grown. Growth at an end leaves full pages behind, as suits queues; any other halves them. */
 export type Growth = "front" | "middle" | "back";
@@ -13,7 +13,7 @@ export interface Part {
 
 /** The page itself, unless it is too long and has 2 entries, or 4 if it is an inner page. */
 export function split(page: Page, growth: Growth): Part[] {
-  if (page.text.length <= PAGE_BYTES) return [{ separator: "", page }];
+  if (page.size <= PAGE_BYTES) return [{ separator: "", page }];
   const cuts = growth === "middle" ? halve(page, 0, page.length) : fill(page, growth);
   if (cuts.length === 0) return [{ separator: "", page }];
   return [0, ...cuts].map((from, i) => partOf(page, from, cuts[i] ?? page.length));
@@ -40,14 +40,16 @@ function fill(page: Page, growth: "front" | "back"): number[] {
 }
 
 function partOf(page: Page, from: number, to: number): Part {
-  if (from === 0) return { separator: "", page: new Page(page.textOf(0, to), page.height) };
+  if (from === 0) return { separator: "", page: page.slice(0, to) };
   const first = page.keyAt(from);
   if (page.height > 0) {
-    const text = encodeEntry("", page.valueAt(from)) + page.textOf(from + 1, to);
-    return { separator: first, page: new Page(text, page.height) };
+    return {
+      separator: first,
+      page: page.slice(from, to).spliced(0, 1, [{ key: "", value: page.valueAt(from) }]),
+    };
   }
   const last = page.keyAt(from - 1);
   let shared = 0;
   while (shared < last.length && last.charCodeAt(shared) === first.charCodeAt(shared)) shared++;
-  return { separator: first.slice(0, shared + 1), page: new Page(page.textOf(from, to), 0) };
+  return { separator: first.slice(0, shared + 1), page: page.slice(from, to) };
 }

@@ -6,21 +6,14 @@
 
 import { assert } from "../../platform/assert.ts";
 import { Refusal } from "../context.ts";
-import {
-  type Child,
-  EMPTY_PAGE,
-  encodeChild,
-  encodeEntry,
-  ENTRIES_MAX,
-  type Entry,
-  Page,
-  PAGE_BYTES,
-} from "./page.ts";
+import { type Child, childEntry, EMPTY_PAGE, ENTRIES_MAX, type Entry, Page, PAGE_BYTES } from "./page.ts";
 import type { Pages } from "./pages.ts";
 import { type Growth, type Part, split } from "./split.ts";
 
 /** A scan looks ahead by at most this many entries. */
 const LOOKAHEAD_MAX = 1 << 16;
+/** From this many entries of a leaf on, a scan converts the whole leaf to text. */
+const SCAN_MIN = 4;
 
 /** A place in a leaf, or the entry of an inner page that leads to it. */
 interface Place {
@@ -71,11 +64,27 @@ export class Tree {
     return this.#placeOfKey(key).rank;
   }
 
+  /**
+   * The first entry whose key, without its first `skipped` bytes, is this one. O(n): it is for small trees that are not in the
+   * order of such keys.
+   */
+  search(key: string, skipped = 0): (Entry & { readonly rank: number }) | undefined {
+    const root = this.#root;
+    this.pages.source.spend(1 + (root.count >> 6));
+    if (root.height === 0) return searchLeaf(root, 0, key, skipped);
+    const spans = this.#leaves(0, root.count);
+    for (const [i, span] of spans.entries()) {
+      const found = searchLeaf(this.pages.get(span, () => spans.slice(i + 1)), span.rank, key, skipped);
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+
   /** Returns the former value. */
   set(key: string, value: string): string | undefined {
     const place = this.#placeOfKey(key);
     const former = holds(place, key) ? place.page.valueAt(place.index) : undefined;
-    if (former !== value) this.#splice(place, former === undefined ? 0 : 1, encodeEntry(key, value));
+    if (former !== value) this.#splice(place, former === undefined ? 0 : 1, [{ key, value }]);
     return former;
   }
 
@@ -83,7 +92,7 @@ export class Tree {
   delete(key: string): string | undefined {
     const place = this.#placeOfKey(key);
     if (!holds(place, key)) return undefined;
-    this.#splice(place, 1, "");
+    this.#splice(place, 1, []);
     return place.page.valueAt(place.index);
   }
 
@@ -98,7 +107,7 @@ export class Tree {
   setAt(rank: number, value: string): void {
     assert(rank >= 0 && rank < this.count, "the entry to replace exists");
     const place = this.#placeOfRank(rank);
-    this.#splice(place, 1, encodeEntry(place.page.keyAt(place.index), value));
+    this.#splice(place, 1, [{ key: place.page.keyAt(place.index), value }]);
   }
 
   /** Inserts entries in one step, the first at `rank`. In a sorted tree, only at either end, and in order. */
@@ -106,16 +115,13 @@ export class Tree {
     assert(rank >= 0 && rank <= this.count, "entries are inserted within the tree or at an end");
     if (entries.length === 0) return;
     this.pages.source.spend(entries.length >> 2);
-    this.#splice(
-      this.#placeOfRank(rank),
-      0,
-      entries.map(({ key, value }) => encodeEntry(key, value)).join(""),
-    );
+    this.#splice(this.#placeOfRank(rank), 0, entries);
   }
 
   /** Deletes the ranks from `from` to before `to`, as far as they exist. Whole subtrees become garbage, unread. */
   deleteRange(from: number, to: number): void {
-    [from, to] = [Math.max(from, 0), Math.min(to, this.count)];
+    from = Math.max(from, 0);
+    to = Math.min(to, this.count);
     if (from < to) this.#setRoot(this.#without(this.#root, from, to), "middle");
   }
 
@@ -145,9 +151,11 @@ export class Tree {
         : this.#leaves(from, Math.min(to, from + ahead));
       for (const [i, span] of spans.entries()) {
         const page = root.height === 0 ? root : this.pages.peek(span, () => spans.slice(i + 1));
-        const [low, high] = [Math.max(from - span.rank, 0), Math.min(to - span.rank, span.count)];
+        const low = Math.max(from - span.rank, 0);
+        const high = Math.min(to - span.rank, span.count);
+        if (high - low >= SCAN_MIN) page.expectScan();
         // The bytes count, so that the budget also bounds the memory of a reply.
-        this.pages.source.spend(1 + ((high - low) >> 3) + (page.text.length >> 7));
+        this.pages.source.spend(1 + ((high - low) >> 3) + (page.size >> 7));
         for (let n = 0; n < high - low; n++) {
           yield page.entryAt(isReverse ? high - 1 - n : low + n);
           assert(this.#root === root, "a tree does not change during a scan");
@@ -169,7 +177,8 @@ export class Tree {
         const page = height === root.height ? root : this.pages.peek(span, () => above.slice(i + 1));
         const last = page.indexOfRank(to - 1 - span.rank);
         for (let index = page.indexOfRank(from - span.rank); index <= last; index++) {
-          level.push({ ...page.childAt(index), rank: span.rank + page.rankAt(index) });
+          const { number, count } = page.childAt(index);
+          level.push({ number, height: height - 1, count, rank: span.rank + page.rankAt(index) });
         }
       }
     }
@@ -197,57 +206,64 @@ export class Tree {
   }
 
   /** Replaces `deletes` entries at a place in a leaf, and carries counts and splits up to the root. */
-  #splice(leaf: Place, deletes: number, entries: string): void {
+  #splice(leaf: Place, deletes: number, entries: readonly Entry[]): void {
     const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
     let page = leaf.page.spliced(leaf.index, leaf.index + deletes, entries);
     if (this.count + page.count - leaf.page.count > ENTRIES_MAX) {
       throw new Refusal("too-large", `the collection would be over the limit of ${ENTRIES_MAX} entries`);
     }
-    this.pages.source.spend(2 + 2 * this.#root.height + (page.text.length >> 10));
+    this.pages.source.spend(2 + 2 * this.#root.height + (page.size >> 10));
     for (let place = leaf; place.parent !== undefined; place = place.parent) {
       const { page: above, index } = place.parent;
-      const children = this.#store(above, index, page.length === 0 ? [] : split(page, growth), place.page);
-      // The count is the same, so the pages above stay as they are.
-      if (children === above.textOf(index, index + 1)) return;
-      page = above.spliced(index, index + 1, children);
+      const parts = page.length === 0 ? [] : split(page, growth);
+      if (parts.length === 1) {
+        this.pages.set(above.childAt(index).number, page);
+        // The pages above stay as they are.
+        if (page.count === place.page.count) return;
+        page = above.recounted(index, page.count);
+      } else page = above.spliced(index, index + 1, this.#store(above, index, parts, place.page));
     }
     this.#setRoot(page, growth);
   }
 
-  /** Stores the parts in place of a child, which was `former`. Returns their entries for the page above. */
-  #store(above: Page, index: number, parts: readonly Part[], former: Page): string {
+  /** Stores several parts, or none, in place of a child, which was `former`. Returns their entries for the page above. */
+  #store(above: Page, index: number, parts: readonly Part[], former: Page): Entry[] {
     const { number } = above.childAt(index);
     if (parts.length === 0) this.pages.delete(number);
     // A part that equals the former page keeps its row, unwritten: it may be one long entry.
-    const same = parts.length > 1 ? parts.findIndex(({ page }) => page.text === former.text) : -1;
-    let children = "";
-    for (const [i, { separator, page }] of parts.entries()) {
+    const same = parts.findIndex(({ page }) => page.equals(former));
+    return parts.map(({ separator, page }, i) => {
       const inherits = i === Math.max(same, 0);
       if (inherits && same < 0) this.pages.set(number, page);
       const own = inherits ? number : this.pages.add(page);
-      children += encodeChild(i === 0 ? above.keyAt(index) : separator, page.count, own);
-    }
-    return children;
+      return childEntry(i === 0 ? above.keyAt(index) : separator, page.count, own);
+    });
   }
 
   /** The page without a range of its own ranks, which is not empty. */
   #without(page: Page, from: number, to: number): Page {
     this.pages.source.spend(3);
-    if (page.height === 0) return page.spliced(from, to, "");
-    const [first, last] = [page.indexOfRank(from), page.indexOfRank(to - 1)];
-    let kept = "";
-    for (let index = first; index <= last; index++) {
-      const [child, before] = [page.childAt(index), page.rankAt(index)];
-      const [low, high] = [Math.max(from - before, 0), Math.min(to - before, child.count)];
+    if (page.height === 0) return page.spliced(from, to, []);
+    const last = page.indexOfRank(to - 1);
+    let result = page;
+    // The children that go are adjacent: only the first and the last can stay in part.
+    let dropped = 0;
+    let droppedEnd = 0;
+    for (let index = page.indexOfRank(from); index <= last; index++) {
+      const child = page.childAt(index);
+      const low = Math.max(from - page.rankAt(index), 0);
+      const high = Math.min(to - page.rankAt(index), child.count);
       if (high - low === child.count) {
         this.#drop(child);
+        dropped++;
+        droppedEnd = index + 1;
         continue;
       }
       const rest = this.#without(this.pages.get(child), low, high);
       this.pages.set(child.number, rest);
-      kept += encodeChild(page.keyAt(index), rest.count, child.number);
+      result = result.recounted(index, rest.count);
     }
-    return page.spliced(first, last + 1, kept);
+    return dropped === 0 ? result : result.spliced(droppedEnd - dropped, droppedEnd, []);
   }
 
   /** A subtree of one entry is deleted here, so that a queue that is popped one by one makes no garbage rows. */
@@ -260,18 +276,18 @@ export class Tree {
   #setRoot(page: Page, growth: Growth): void {
     for (let parts = split(page, growth); parts.length > 1; parts = split(page, growth)) {
       const children = parts.map((part) =>
-        encodeChild(part.separator, part.page.count, this.pages.add(part.page))
+        childEntry(part.separator, part.page.count, this.pages.add(part.page))
       );
-      page = new Page(children.join(""), page.height + 1);
+      page = Page.of(page.height + 1, children);
     }
     // A long entry stays out of the key's row, which every write logs.
-    if (page.height === 0 && page.text.length > PAGE_BYTES) {
-      page = new Page(encodeChild("", page.count, this.pages.add(page)), 1);
+    if (page.height === 0 && page.size > PAGE_BYTES) {
+      page = Page.of(1, [childEntry("", page.count, this.pages.add(page))]);
     }
     while (page.height > 0 && page.length === 1) {
       const child = page.childAt(0);
       const only = this.pages.get(child);
-      if (only.text.length > PAGE_BYTES) break;
+      if (only.size > PAGE_BYTES) break;
       this.pages.delete(child.number);
       page = only;
     }
@@ -280,5 +296,14 @@ export class Tree {
 }
 
 function holds({ page, index }: Place, key: string): boolean {
-  return index < page.length && page.keyAt(index) === key;
+  return index < page.length && page.hasKeyAt(index, key);
+}
+
+/** @param rank of the leaf's first entry */
+function searchLeaf(page: Page, rank: number, key: string, skipped: number): ReturnType<Tree["search"]> {
+  for (let index = 0; index < page.length; index++) {
+    if (!page.hasKeyAt(index, key, skipped)) continue;
+    return { key: skipped === 0 ? key : page.keyAt(index), value: page.valueAt(index), rank: rank + index };
+  }
+  return undefined;
 }

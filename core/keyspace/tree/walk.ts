@@ -1,6 +1,5 @@
 /** Visits all pages of one collection, to find out whether it is whole. */
 
-import { readBinary } from "../../platform/bytes.ts";
 import { decodeHead } from "./collection.ts";
 import { DamagedCollection, Page } from "./page.ts";
 import { pageName } from "./pages.ts";
@@ -20,7 +19,7 @@ export function* walkPages(
   for (let child = stack.pop(); child !== undefined; child = stack.pop()) {
     const bytes = read(pageName(id, child.number));
     if (bytes === undefined) throw new DamagedCollection(`page ${child.number} is missing`);
-    const page = new Page(readBinary(bytes), child.height);
+    const page = Page.decode(bytes, child.height);
     if (page.count !== child.count) {
       throw new DamagedCollection(`page ${child.number} does not fit its parent`);
     }

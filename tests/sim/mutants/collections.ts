@@ -6,8 +6,8 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "a count is not carried up",
     "keyspace/tree/tree.ts",
-    "if (children === above.textOf(index, index + 1)) return;",
-    "if (children.length === above.textOf(index, index + 1).length) return;",
+    "if (page.count === place.page.count) return;",
+    "if (page.count > 0) return;",
     "ranks and lengths are wrong",
   ],
   [

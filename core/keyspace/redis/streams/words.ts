@@ -1,24 +1,50 @@
 /** How a stream stores a list of binary strings as one value: an entry's fields, its header, and the values of its index. */
 
-import { DamagedCollection, encodeEntry, Page } from "../../tree/page.ts";
+import { DamagedCollection } from "../../tree/page.ts";
 import { int64Of } from "../numbers.ts";
 import { type Id, ID_BYTES } from "./ids.ts";
 
+const MALFORMED = "a value of the stream is malformed";
+
 /** An even number of words, in pairs like the entries of a page. Integers are decimal, and wrap around at 64 bits. */
 export function encodeWords(words: readonly (string | number | bigint)[]): string {
-  const textOf = (word: string | number | bigint) =>
-    String(typeof word === "bigint" ? BigInt.asIntN(64, word) : word);
   let text = "";
-  for (let i = 0; i < words.length; i += 2) text += encodeEntry(textOf(words[i]!), textOf(words[i + 1]!));
+  for (let i = 0; i < words.length; i += 2) {
+    const first = textOf(words[i]!);
+    const second = textOf(words[i + 1]!);
+    text += varint(first.length) + varint(second.length) + first + second;
+  }
   return text;
+}
+
+function textOf(word: string | number | bigint): string {
+  return typeof word === "string" ? word : String(typeof word === "bigint" ? BigInt.asIntN(64, word) : word);
+}
+
+function varint(value: number): string {
+  return value < 128
+    ? String.fromCharCode(value)
+    : String.fromCharCode(value & 127 | 128) + varint(value >> 7);
 }
 
 /** The inverse of {@link encodeWords}. */
 export function decodeWords(text: string): string[] {
-  const page = new Page(text, 0);
   const words: string[] = [];
-  for (let i = 0; i < page.length; i++) words.push(page.keyAt(i), page.valueAt(i));
-  return words;
+  let at = 0;
+  const readLength = () => {
+    for (let value = 0, shift = 0; shift < 28 && at < text.length; shift += 7) {
+      const byte = text.charCodeAt(at++);
+      value |= (byte & 127) << shift;
+      if (byte < 128) return value;
+    }
+    return damaged(MALFORMED);
+  };
+  while (at < text.length) {
+    const first = readLength();
+    const second = readLength();
+    words.push(text.slice(at, at += first), text.slice(at, at += second));
+  }
+  return at === text.length ? words : damaged(MALFORMED);
 }
 
 /** A stored word that must be an integer. */

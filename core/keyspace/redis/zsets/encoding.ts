@@ -11,7 +11,7 @@ export interface Scored {
   readonly score: number;
 }
 
-const SCORE_BYTES = 8;
+export const SCORE_BYTES = 8;
 /** -0 sorts as 0, so its sign is kept in the entry's value. */
 const NEGATIVE_ZERO = "-";
 

@@ -10,6 +10,7 @@ import {
   entryOf,
   indexValueOf,
   keyAfterScore,
+  SCORE_BYTES,
   type Scored,
   scoredOf,
   scoreKey,
@@ -30,8 +31,6 @@ const WHOLE_SCAN_BYTES_MAX = 16 << 10;
 export class SortedSet implements Iterable<Scored> {
   /** Either empty, or it has exactly the members of the first tree. It is empty only while that tree is one page. */
   readonly #index: HashedMembers;
-  /** Stands in for an empty index, from the first look-up to the next change. */
-  #scores: Map<string, number> | undefined;
 
   /** @param stored of the type `SortedSet` */
   constructor(private readonly stored: StoredCollection) {
@@ -57,8 +56,8 @@ export class SortedSet implements Iterable<Scored> {
       const value = this.#index.get(name);
       return value === undefined ? undefined : scoreOfIndexValue(value);
     }
-    this.#scores ??= new Map(Array.from(this, ({ name, score }) => [name, score]));
-    return this.#scores.get(name);
+    const entry = this.stored.tree.search(name, SCORE_BYTES);
+    return entry && scoredOf(entry).score;
   }
 
   rankOf(name: string): number | undefined {
@@ -156,7 +155,6 @@ export class SortedSet implements Iterable<Scored> {
     if (kept !== undefined) return this.#rebuild(kept);
     for (const { name } of this.#isIndexed ? this.range(from, to) : []) this.#index.delete(name);
     this.stored.tree.deleteRange(from, to);
-    this.#scores = undefined;
   }
 
   /** Writes the changes and sends the notification. A set without members deletes its key. */
@@ -193,13 +191,11 @@ export class SortedSet implements Iterable<Scored> {
     if (former !== undefined) this.#deleteEntry(member.name, former);
     const entry = entryOf(member);
     this.stored.tree.set(entry.key, entry.value);
-    this.#scores?.set(member.name, member.score);
     if (this.#isIndexed) this.#index.set(member.name, indexValueOf(entry));
     else this.#indexIfSplit(this);
   }
 
   #deleteEntry(name: string, score: number): void {
-    this.#scores?.delete(name);
     if (this.stored.tree.delete(scoreKey(score) + name) === undefined) {
       throw new DamagedCollection("its index has a member that its order lacks");
     }
@@ -208,7 +204,6 @@ export class SortedSet implements Iterable<Scored> {
   #rebuild(members: Scored[]): void {
     const { tree, index, session } = this.stored;
     session.spend(3 * members.length);
-    this.#scores = undefined;
     for (const each of [tree, index]) each.deleteRange(0, each.count);
     tree.insertAt(0, members.sort(compareScored).map(entryOf));
     this.#indexIfSplit(members);
@@ -216,7 +211,6 @@ export class SortedSet implements Iterable<Scored> {
 
   #indexIfSplit(members: Iterable<Scored>): void {
     if (this.stored.tree.root.height === 0) return;
-    this.#scores = undefined;
     this.#index.fill(
       Array.from(members, (each) => ({ name: each.name, value: indexValueOf(entryOf(each)) })),
     );
