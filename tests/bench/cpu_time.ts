@@ -17,6 +17,12 @@ export function usedUs(processes: readonly Pick<Watched, "pid">[]): number[] {
   });
 }
 
+/** The CPU time of this process's children that have ended, in microseconds. The kernel counts in steps of 10 ms. */
+export function childrenUsedUs(): number {
+  const fields = Deno.readTextFileSync("/proc/self/stat").split(") ").at(-1)!.split(" ");
+  return (Number(fields[13]) + Number(fields[14])) * 10_000;
+}
+
 /** Formats each process's CPU time per operation since `before`. */
 export function usedLine(
   processes: readonly Watched[],

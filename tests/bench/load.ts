@@ -21,16 +21,25 @@ export async function measure(
   operate: (index: number) => Promise<unknown>,
   warm: () => void = () => {},
 ): Promise<Figures> {
+  let index = 0;
+  await run(inFlight, seconds / 2, () => operate(index++), undefined);
+  warm();
+  return await measureWarm(inFlight, seconds, () => operate(index++));
+}
+
+/** As {@link measure}, without the warm-up. */
+export async function measureWarm(
+  inFlight: number,
+  seconds: number,
+  operate: () => Promise<unknown>,
+): Promise<Figures> {
   const histogram = build({
     lowestDiscernibleValue: 1,
     highestTrackableValue: 60_000_000,
     numberOfSignificantValueDigits: 3,
   });
-  let index = 0;
-  await run(inFlight, seconds / 2, () => operate(index++), undefined);
-  warm();
   const startMs = performance.now();
-  const operations = await run(inFlight, seconds, () => operate(index++), histogram);
+  const operations = await run(inFlight, seconds, operate, histogram);
   const elapsedS = (performance.now() - startMs) / 1000;
   const ms = (percentile: number) => histogram.getValueAtPercentile(percentile) / 1000;
   const perSecond = operations / elapsedS;

@@ -1,13 +1,16 @@
 /**
- * Compares kv with etcd and Redis on this machine. A write is acknowledged when all replicas have fsynced it
- * (etcd: two of three). Keys have 16 bytes and values 100.
+ * Compares kv with Redis, Kvrocks and etcd on this machine, which should be idle. It prints the tables of
+ * tests/bench/README.md, where the method is.
  *
- * Each round starts one store after the other, loads it, and kills its owner or leader. The output is the table in
- * tests/bench/README.md, with the medians of all rounds. A round takes two minutes, and needs an idle machine.
+ *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
+ *                           [--rounds 3] [--seconds 1] [--warm 1] [--tls] [--json]
  *
- *     deno task bench:peers [--rounds 5] [--seconds 2] [--only kv2,kv3,etcd,redis] [--tls] [--json]
- *
- * --tls uses mutual TLS everywhere, and omits Redis.
+ * --quick      one short round, in under three minutes rather than eight
+ * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
+ * --only       stores: kv2, kv-redis, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
+ * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout
+ * --warm       seconds of warm-up for code that V8 compiles; a busy machine needs more
+ * --tls        uses mutual TLS everywhere, and omits Redis and its protocol
  *
  *     deno task bench:peers --failover [--rounds 3] [--seconds 10] [--json]
  *
@@ -17,125 +20,69 @@
 
 import { parseArgs } from "@std/cli";
 import { messageOf } from "../../core/platform/errors.ts";
-import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
-import { type Figures, percentile } from "./failover/figures.ts";
+import { runKv, TempDirectory } from "../e2e/harness/process.ts";
+import { Comparison, type Plan } from "./peers/comparison.ts";
 import { etcd } from "./peers/etcd.ts";
 import { kv } from "./peers/kv.ts";
-import { KEYS, type Operation, type Peer, type PreparedPeer, type RunningPeer } from "./peers/peer.ts";
-import { redis } from "./peers/redis.ts";
-import { usedUs } from "./cpu_time.ts";
+import { kvrocks } from "./peers/kvrocks.ts";
+import type { Peer, PreparedPeer } from "./peers/peer.ts";
+import { redis, redisAlone, redisWithoutSync } from "./peers/redis.ts";
+import { type Group, GROUPS, OWN_CLIENTS } from "./peers/workloads.ts";
 import { compareFailovers, ROUNDS_MAX } from "./queues/failover.ts";
-import { countFlag, markdownTable, rounded } from "./report.ts";
+import { countFlag, hardware, listFlag, secondsFlag } from "./report.ts";
+import { interruption } from "./signals.ts";
 
-const PEERS: readonly Peer[] = [kv(2), kv(3), etcd, redis];
-const IN_FLIGHT_COUNTS = [1, 16, 256];
-const ADDERS = 64;
-/** The timeout for one store in one round. */
-const TURN_MS_MAX = 300_000;
+const ONE_NODE = { data: 1, standbys: 1, frontEnd: "node" } as const;
+const TWO_NODES = { data: 2, standbys: 0, frontEnd: "node" } as const;
+const WITH_TLS: readonly Peer[] = [
+  kv("kv2", "kv, 2 replicas", ONE_NODE),
+  kv("kv-nodes", "kv, 2 data nodes", TWO_NODES),
+  kv("kv3", "kv, 3 replicas", { data: 1, standbys: 2 }),
+  etcd,
+];
+const PEERS: readonly Peer[] = [
+  ...WITH_TLS,
+  kv("kv-redis", "kv behind `kv redis`", { ...ONE_NODE, frontEnd: "apart" }),
+  redis,
+  redisAlone,
+  redisWithoutSync,
+  kvrocks,
+];
 
-/** The number of keys that are written continuously while the owner is killed. */
-const PROBES = 16;
-const PROBE_EVERY_MS = 4;
-const BEFORE_KILL_MS = 500;
+const FULL = { rounds: 3, seconds: 1, warmSeconds: 1 };
+const QUICK = { rounds: 1, seconds: 0.5, warmSeconds: 0.6 };
 
-/** All figures of one store in one round, by the names of the table's lines. */
-async function measure(peer: RunningPeer, seconds: number): Promise<Figures> {
-  const figures: Record<string, number> = {};
-  // Gives all keys their values.
-  await peer.load("put", Math.max(...IN_FLIGHT_COUNTS), seconds, () => {});
-  let cpuUs: Figures = {};
-  for (const [operation, name] of [["put", "writes"], ["get", "reads"]] as const) {
-    for (const inFlight of IN_FLIGHT_COUNTS) {
-      const load = await measureLoad(peer, operation, inFlight, seconds);
-      figures[`${name}/s, ${inFlight} in flight`] = load.perSecond;
-      if (operation === "put") cpuUs = load.cpuUs;
-    }
-  }
-  const adds = await measureLoad(peer, "add", ADDERS, seconds);
-  figures[`adds/s on one key, ${ADDERS} in flight`] = adds.perSecond;
-  for (const [part, us] of Object.entries(cpuUs)) {
-    figures[`CPU time per write: ${part} (us)`] = us;
-  }
-  figures["failover after `kill -9` of the owner (s)"] = await measurePause(peer) / 1000;
-  return figures;
+/** The counterparts of kv2 and kv-nodes, where those are chosen. */
+function othersOf(chosen: readonly string[], program: string): Peer[] {
+  return [
+    ...chosen.includes("kv2") ? [kv("other", "other kv, 2 replicas", { ...ONE_NODE, program })] : [],
+    ...chosen.includes("kv-nodes")
+      ? [kv("other-nodes", "other kv, 2 data nodes", { ...TWO_NODES, program })]
+      : [],
+  ];
 }
 
-async function measureLoad(peer: RunningPeer, operation: Operation, inFlight: number, seconds: number) {
-  const used = () =>
-    Object.entries(peer.processes).map(([part, pids]) => {
-      const us = usedUs(pids.map((pid) => ({ pid })));
-      return [part, us.reduce((a, b) => a + b) / us.length] as const;
-    });
-  let startMs = 0;
-  let before = used();
-  const operations = await peer.load(operation, inFlight, seconds, () => {
-    startMs = performance.now();
-    before = used();
-  });
-  const perSecond = operations / (performance.now() - startMs) * 1000;
-  const cpuUs = used().map(([part, us], i) => [part, (us - before[i]![1]) / operations]);
-  return { perSecond, cpuUs: Object.fromEntries(cpuUs) as Figures };
-}
-
-/** Kills the owner; returns the longest time in which one of the keys could not be written. */
-async function measurePause(peer: RunningPeer): Promise<number> {
-  let killedMs = Infinity;
-  const probes = KEYS.slice(0, PROBES).map(async (key) => {
-    let longestMs = 0;
-    for (let lastMs = performance.now();; await pause(PROBE_EVERY_MS)) {
-      const startMs = performance.now();
-      const written = await peer.put(key).then(() => true, () => false);
-      if (!written) continue;
-      const endMs = performance.now();
-      if (endMs > killedMs) longestMs = Math.max(longestMs, endMs - lastMs);
-      if (startMs > killedMs) return longestMs;
-      lastMs = endMs;
-    }
-  });
-  await pause(BEFORE_KILL_MS);
-  const dead = peer.killOwner();
-  killedMs = performance.now();
-  await dead;
-  return Math.max(...await Promise.all(probes));
-}
-
-/** The medians of all rounds, as Markdown. */
-function table(results: ReadonlyMap<string, readonly Figures[]>): string {
-  const [first] = results.values();
-  const rows = Object.keys(first![0]!).map((name) => [
-    name,
-    ...[...results.values()].map((rounds) => rounded(percentile(rounds.map((each) => each[name]!), 50))),
-  ]);
-  return markdownTable(["", ...results.keys()], rows);
-}
-
-/** Rejects on a signal, or when a turn times out. */
-const { promise: ended, reject: end } = Promise.withResolvers<never>();
-ended.catch(() => {});
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  Deno.addSignalListener(signal, () => end(new Error(`ended by ${signal}`)));
-}
-
-async function turn({ start }: PreparedPeer, seconds: number): Promise<Figures> {
-  // In the working directory, because the temporary directory may be in memory.
-  await using directory = await TempDirectory.make(".");
-  await using peer = await start(directory.path);
-  const alarm = setTimeout(() => end(new Error(`not done within ${TURN_MS_MAX / 1000} s`)), TURN_MS_MAX);
-  try {
-    return await Promise.race([measure(peer, seconds), ended]);
-  } finally {
-    clearTimeout(alarm);
-  }
-}
-
-/** Prepares all stores first, to report every missing prerequisite at once. */
-async function prepare(peers: readonly Peer[], directory: string, tls?: string): Promise<PreparedPeer[]> {
-  const prepared = await Promise.allSettled(peers.map((peer) => peer.prepare(directory, tls)));
-  const missing = prepared.filter((each) => each.status === "rejected").map(({ reason }) =>
-    messageOf(reason)
-  );
+/** Prepares all stores and clients first, to report every missing prerequisite at once. */
+async function prepare(
+  peers: readonly Peer[],
+  groups: readonly Group[],
+  directory: string,
+  tls?: string,
+): Promise<Pick<Plan, "peers" | "groups"> & { skipped: string[] }> {
+  const stores = peers.map(async (peer) => [peer.name, await peer.prepare(directory, tls)] as const);
+  const clients = groups.map(async (group) => ({
+    ...group,
+    prepared: await group.prepare?.(directory) ?? "",
+  }));
+  const missing = (await Promise.allSettled([...stores, ...clients]))
+    .flatMap((each) => each.status === "rejected" ? [messageOf(each.reason)] : []);
   if (missing.length > 0) throw new Error([...new Set(missing)].join("\n"));
-  return prepared.filter((each) => each.status === "fulfilled").map(({ value }) => value);
+  const [prepared, skipped] = [new Map<string, PreparedPeer>(), [] as string[]];
+  for (const [name, peer] of await Promise.all(stores)) {
+    if (typeof peer === "string") skipped.push(peer);
+    else prepared.set(name, peer);
+  }
+  return { peers: prepared, groups: await Promise.all(clients), skipped };
 }
 
 /** Returns the directory of the servers' certificate. */
@@ -144,34 +91,63 @@ async function certificates(directory: string): Promise<string> {
   return `${directory}/node`;
 }
 
+/** The groups with the workloads that the flag chooses, and whether it chooses the failover. */
+function chooseWorkloads(flag: unknown, tls: boolean): { groups: Group[]; hasFailover: boolean } {
+  const possible = GROUPS.filter(({ hasTls }) => hasTls || !tls);
+  const names = possible.flatMap((group) => [group, ...group.workloads].map(({ name }) => name));
+  const chosen = listFlag("workloads", flag, [...names, "failover"]);
+  const groups = possible.map((group) => ({
+    ...group,
+    workloads: group.workloads.filter(({ name }) => chosen.includes(name) || chosen.includes(group.name)),
+  }));
+  const hasFailover = chosen.includes("failover");
+  const isUsed = ({ name, workloads }: Group) =>
+    workloads.length > 0 || hasFailover && name === OWN_CLIENTS.name;
+  return { groups: groups.filter(isUsed), hasFailover };
+}
+
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
-    string: ["rounds", "seconds", "only"],
-    boolean: ["json", "tls", "failover"],
+    string: ["rounds", "seconds", "warm", "only", "workloads", "against"],
+    boolean: ["json", "tls", "failover", "quick"],
+    unknown: (arg: string) => {
+      throw new Error(`${arg} is unknown. The top of tests/bench/peers.ts lists the flags`);
+    },
   });
+  const ended = interruption();
   if (flags.failover) {
-    if (flags.tls || flags.only !== undefined) throw new Error("--failover takes neither --tls nor --only");
+    if (
+      flags.tls || flags.quick || (flags.only ?? flags.workloads ?? flags.warm ?? flags.against) !== undefined
+    ) {
+      throw new Error("--failover takes only --rounds, --seconds and --json");
+    }
     const [rounds, seconds] = [
       countFlag("rounds", flags.rounds, 3, ROUNDS_MAX),
       countFlag("seconds", flags.seconds, 10, 60),
     ];
     return await compareFailovers({ rounds, seconds, json: Boolean(flags.json) }, ended);
   }
-  const names = PEERS.map(({ name }) => name).filter((name) => !flags.tls || name !== "redis");
-  const only = flags.only === undefined ? names : String(flags.only).split(",");
-  const unknown = only.filter((name) => !names.includes(name));
-  if (unknown.length > 0) throw new Error(`--only ${unknown}: there are ${names.join(", ")}`);
+  const pace = flags.quick ? QUICK : FULL;
+  const rounds = countFlag("rounds", flags.rounds, pace.rounds);
+  const seconds = secondsFlag("seconds", flags.seconds, pace.seconds);
+  const { groups, hasFailover } = chooseWorkloads(flags.workloads, Boolean(flags.tls));
+  const only = listFlag("only", flags.only, (flags.tls ? WITH_TLS : PEERS).map(({ name }) => name));
+  const peers = [
+    ...PEERS.filter(({ name }) => only.includes(name)),
+    ...flags.against === undefined ? [] : othersOf(only, String(flags.against)),
+  ].filter(({ name }) => groups.some(({ peers }) => peers.includes(name)));
+  if (peers.length === 0) throw new Error("none of these stores runs any of these workloads");
+
   await using directory = await TempDirectory.make();
   const tls = flags.tls ? await certificates(`${directory.path}/certs`) : undefined;
-  const peers = await prepare(PEERS.filter(({ name }) => only.includes(name)), directory.path, tls);
-  const results = new Map(peers.map(({ title }) => [title, [] as Figures[]]));
-  for (let round = 1; round <= Number(flags.rounds ?? 5); round++) {
-    for (const peer of peers) {
-      console.error(`round ${round}: ${peer.title}`);
-      results.get(peer.title)!.push(await turn(peer, Number(flags.seconds ?? 2)));
-    }
-  }
-  console.log(flags.json ? JSON.stringify(Object.fromEntries(results)) : table(results));
+  const { skipped, ...prepared } = await prepare(peers, groups, directory.path, tls);
+  for (const note of skipped) console.error(note);
+  const warmSeconds = secondsFlag("warm", flags.warm, pace.warmSeconds);
+  const failovers = hasFailover ? rounds : 0;
+  await using comparison = new Comparison({ ...prepared, rounds, seconds, warmSeconds, failovers, ended });
+  const results = await comparison.run();
+  const footer = [`Rounds: ${rounds} of ${seconds} s. All on one machine: ${hardware()}.`, ...skipped];
+  console.log(flags.json ? results.json() : `${results.markdown(groups)}\n\n${footer.join("\n")}`);
 }
 
 await main().then(() => Deno.exit(0), (error) => {

@@ -3,17 +3,15 @@
  *
  *     keys          lists among a million keys, watch latency, and the cost of a thousand watches to writers
  *     collections   CPU time and log bytes per command, at 1,000 and at a million members
- *     queue         BullMQ's jobs/s, on kv and on Redis
  *
- *     deno task bench:programs [--only keys,collections,queue] [--keys 1000000] [--members 1000000] [--seconds 5]
+ *     deno task bench:programs [--only keys,collections] [--keys 1000000] [--members 1000000] [--seconds 5]
  */
 
 import { parseArgs } from "@std/cli";
 import { messageOf } from "../../core/platform/errors.ts";
 import { measureCollections } from "./programs/collections.ts";
 import { measureKeys } from "./programs/keys.ts";
-import { measureQueue } from "./programs/queue.ts";
-import { countFlag, hardware } from "./report.ts";
+import { countFlag, hardware, listFlag } from "./report.ts";
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, { string: ["only", "keys", "members", "seconds"] });
@@ -25,12 +23,8 @@ async function main(): Promise<void> {
   const parts = new Map([
     ["keys", () => measureKeys(keys, seconds)],
     ["collections", () => measureCollections(members, seconds)],
-    ["queue", () => measureQueue(seconds)],
   ]);
-  const only = flags.only === undefined ? [...parts.keys()] : String(flags.only).split(",");
-  const unknown = only.filter((name) => !parts.has(name));
-  if (unknown.length > 0) throw new Error(`--only ${unknown}: there are ${[...parts.keys()].join(", ")}`);
-  for (const name of only) {
+  for (const name of listFlag("only", flags.only, [...parts.keys()])) {
     await parts.get(name)!();
     console.log();
   }

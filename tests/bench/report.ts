@@ -9,6 +9,21 @@ export function countFlag(name: string, text: unknown, otherwise: number, max = 
   throw new Error(`--${name} ${text}: give a positive integer${max === Infinity ? "" : ` up to ${max}`}`);
 }
 
+/** The value of a flag that must be a positive number. */
+export function secondsFlag(name: string, text: unknown, otherwise: number): number {
+  const seconds = Number(text ?? otherwise);
+  if (Number.isFinite(seconds) && seconds > 0) return seconds;
+  throw new Error(`--${name} ${text}: give a positive number`);
+}
+
+/** The names that a flag lists, with commas between them. Without the flag, all known ones. */
+export function listFlag(name: string, text: unknown, known: readonly string[]): readonly string[] {
+  const chosen = text === undefined ? known : String(text).split(",");
+  const unknown = chosen.filter((each) => !known.includes(each));
+  if (unknown.length > 0) throw new Error(`--${name} ${unknown}: there are ${known.join(", ")}`);
+  return chosen;
+}
+
 /** With three significant digits. */
 export function rounded(value: number): string {
   return value.toLocaleString("en-US", { maximumSignificantDigits: 3 });

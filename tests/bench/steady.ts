@@ -6,6 +6,7 @@
  */
 
 import { parseArgs } from "@std/cli";
+import { listFlag } from "./report.ts";
 import { measureBackup, WRITES_PER_SECOND } from "./steady/backup.ts";
 import { BUSY, keepBusy } from "./steady/busy.ts";
 import { measureConnections, measureIdle } from "./steady/connections.ts";
@@ -128,11 +129,7 @@ const PARTS: Readonly<Record<string, () => Promise<Row[]>>> = {
   backup,
 };
 
-const wanted = args.only === undefined ? Object.keys(PARTS) : String(args.only).split(",");
-const unknown = wanted.filter((name) => !Object.hasOwn(PARTS, name));
-if (unknown.length > 0) {
-  throw new Error(`--only knows ${Object.keys(PARTS).join(", ")}, not ${unknown.join(", ")}`);
-}
+const wanted = listFlag("only", args.only, Object.keys(PARTS));
 
 console.log("| what | measured | goal |\n| --- | --- | --- |");
 for (const name of wanted) {

@@ -1,11 +1,7 @@
-// The client of etcd for `deno task bench:peers`: etcd's own Go library. Each line of its input is a request, and
-// its reply is a line that begins with the same ID:
+// The client of etcd for `deno task bench:peers`: etcd's own Go library. It speaks the protocol of program.ts.
 //
-//	ID put KEY                           writes one key; "ok" or "failed"
-//	ID load put|get|add IN-FLIGHT SECONDS    keeps so many operations going; how many have ended, or an error
-//
-// Its arguments are the addresses of the servers, the leader first. Single writes may go to any server. The load goes to
-// the leader, because that is fastest.
+// Its arguments are a certificate directory, which is empty without TLS, and the addresses of the servers, the leader
+// first. Single writes may go to any server. A load goes to the leader, because that is fastest.
 package main
 
 import (
@@ -13,8 +9,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
+	"math/rand"
 	"os"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,9 +33,15 @@ const (
 
 var value = strings.Repeat("v", 100)
 
-// Without TLS_FOLDER there is no TLS.
+// Writes one key if it has one. Otherwise it keeps so many operations in flight.
+type request struct {
+	Id, InFlight   int
+	Key, Operation string
+	Seconds        float64
+}
+
 func encryption() *tls.Config {
-	folder := os.Getenv("TLS_FOLDER")
+	folder := os.Args[1]
 	if folder == "" {
 		return nil
 	}
@@ -62,13 +67,41 @@ func connect(addresses []string) *clientv3.Client {
 	return client
 }
 
-func put(client *clientv3.Client, key string) string {
+func keyOf(index int64) string {
+	return fmt.Sprintf("key-%012d", index%keys)
+}
+
+func put(client *clientv3.Client, key string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), attempt)
 	defer cancel()
-	if _, err := client.Put(ctx, key, value); err != nil {
-		return "failed"
+	_, err := client.Put(ctx, key, value)
+	return err
+}
+
+func get(client *clientv3.Client, key string) error {
+	found, err := client.Get(context.Background(), key)
+	if err == nil && len(found.Kvs) == 0 {
+		return fmt.Errorf("etcd has no %s", key)
 	}
-	return "ok"
+	return err
+}
+
+// Reads two keys in one request, and writes each one's value to the other if both are unchanged; otherwise retries.
+func swap(client *clientv3.Client, a, b string) error {
+	for {
+		found, err := client.Txn(context.Background()).Then(clientv3.OpGet(a), clientv3.OpGet(b)).Commit()
+		if err != nil {
+			return err
+		}
+		ofA, ofB := found.Responses[0].GetResponseRange().Kvs[0], found.Responses[1].GetResponseRange().Kvs[0]
+		written, err := client.Txn(context.Background()).If(
+			clientv3.Compare(clientv3.ModRevision(a), "=", ofA.ModRevision),
+			clientv3.Compare(clientv3.ModRevision(b), "=", ofB.ModRevision),
+		).Then(clientv3.OpPut(a, string(ofB.Value)), clientv3.OpPut(b, string(ofA.Value))).Commit()
+		if err != nil || written.Succeeded {
+			return err
+		}
+	}
 }
 
 // Adds 1 to a number, as etcd's users do: read it, and write if it is unchanged; otherwise retry.
@@ -92,56 +125,73 @@ func add(client *clientv3.Client) error {
 	}
 }
 
-func load(clients []*clientv3.Client, operation string, inFlight int, seconds float64) string {
-	var index, ended int64
-	var failure atomic.Value
+func operate(client *clientv3.Client, operation string, index int64) error {
+	switch operation {
+	case "put":
+		_, err := client.Put(context.Background(), keyOf(index), value)
+		return err
+	case "add":
+		return add(client)
+	case "swap":
+		return swap(client, keyOf(index), keyOf(index+1+rand.Int63n(keys-1)))
+	}
+	return get(client, keyOf(index))
+}
+
+func load(clients []*clientv3.Client, r request) (map[string]any, error) {
+	var index int64
 	var workers sync.WaitGroup
-	until := time.Now().Add(time.Duration(seconds * float64(time.Second)))
+	// Guards the two below.
+	var lock sync.Mutex
+	var failure error
+	var latencies []time.Duration
+	start := time.Now()
 	work := func(client *clientv3.Client) {
 		defer workers.Done()
-		for time.Now().Before(until) {
-			key := fmt.Sprintf("key-%012d", atomic.AddInt64(&index, 1)*7919%keys)
-			var err error
-			if operation == "put" {
-				_, err = client.Put(context.Background(), key, value)
-			} else if operation == "add" {
-				err = add(client)
-			} else {
-				_, err = client.Get(context.Background(), key)
-			}
+		for began := time.Now(); began.Sub(start).Seconds() < r.Seconds; began = time.Now() {
+			err := operate(client, r.Operation, atomic.AddInt64(&index, 7919))
+			lock.Lock()
+			latencies = append(latencies, time.Since(began))
 			if err != nil {
-				failure.Store(err.Error())
-				return
+				failure = err
 			}
-			atomic.AddInt64(&ended, 1)
+			lock.Unlock()
 		}
 	}
-	workers.Add(inFlight)
-	for i := 0; i < inFlight; i++ {
+	workers.Add(r.InFlight)
+	for i := 0; i < r.InFlight; i++ {
 		go work(clients[i%len(clients)])
 	}
 	workers.Wait()
-	if message, failed := failure.Load().(string); failed {
-		return message
-	}
-	return strconv.FormatInt(ended, 10)
+	perSecond := float64(len(latencies)) / time.Since(start).Seconds()
+	sort.Slice(latencies, func(a, b int) bool { return latencies[a] < latencies[b] })
+	ms := func(percent int) float64 { return latencies[len(latencies)*percent/100].Seconds() * 1000 }
+	return map[string]any{"operations": len(latencies), "perSecond": perSecond, "p50Ms": ms(50), "p99Ms": ms(99)}, failure
 }
 
 func main() {
-	all := connect(os.Args[1:])
+	all := connect(os.Args[2:])
 	leader := make([]*clientv3.Client, connections)
 	for i := range leader {
-		leader[i] = connect(os.Args[1:2])
+		leader[i] = connect(os.Args[2:3])
 	}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
-		go func(words []string) {
-			if words[1] == "put" {
-				fmt.Println(words[0], put(all, words[2]))
-				return
+		var r request
+		if err := json.Unmarshal(input.Bytes(), &r); err != nil {
+			panic(err)
+		}
+		go func() {
+			reply := map[string]any{"id": r.Id}
+			var err error
+			if r.Key != "" {
+				err = put(all, r.Key)
+			} else {
+				reply["result"], err = load(leader, r)
 			}
-			inFlight, _ := strconv.Atoi(words[3])
-			seconds, _ := strconv.ParseFloat(words[4], 64)
-			fmt.Println(words[0], load(leader, words[2], inFlight, seconds))
-		}(strings.Fields(input.Text()))
+			if err != nil {
+				reply["error"] = err.Error()
+			}
+			json.NewEncoder(os.Stdout).Encode(reply)
+		}()
 	}
 }

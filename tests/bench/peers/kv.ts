@@ -1,45 +1,123 @@
-/** kv: one data node and its standbys. Masters and ZooKeeper are not on the path of reads and writes. */
+/** kv in the shapes that are compared. The master and ZooKeeper are not on the path of reads and writes. */
 
+import type { Client } from "../../../core/client/api.ts";
 import { connect } from "../../../core/client/connect.ts";
+import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { javaCommand } from "../../../scripts/zk_server.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
-import { Ensemble } from "../../e2e/harness/zookeepers.ts";
-import { loadOf, type Peer, type RunningPeer, VALUE } from "./peer.ts";
+import type { Network } from "../../e2e/harness/network.ts";
+import { KvProcess } from "../../e2e/harness/process.ts";
+import { Ensemble, ZooKeepers } from "../../e2e/harness/zookeepers.ts";
+import { portOf } from "../../e2e/redis/programs.ts";
+import { KEYS, loadOf, type Peer, type RunningPeer, VALUE } from "./peer.ts";
 
-export function kv(copies: number): Peer {
+/** Every node has a replica of every slot, so there are at most three. */
+export interface Shape {
+  readonly data: number;
+  readonly standbys: number;
+  /** Where the Redis front end runs: in the first data node, or as `kv redis`. */
+  readonly frontEnd?: "node" | "apart";
+  /** Another version of kv, for the servers. */
+  readonly program?: string;
+}
+
+/** The servers of a cluster. */
+export interface KvServers extends Pick<RunningPeer, "processes" | "redisPort"> {
+  readonly cluster: Cluster;
+  loggedBytes(): Promise<number>;
+}
+
+export function kv(name: string, title: string, shape: Shape): Peer {
   return {
-    name: `kv${copies}`,
+    name,
     async prepare(directory, tls) {
       await javaCommand(directory);
-      return { title: `kv, ${copies} replicas`, start: (directory) => start(directory, copies, tls) };
+      return {
+        title,
+        isCompiledLate: true,
+        start: (parts, directory) => start(parts, directory, shape, tls),
+      };
     },
   };
 }
 
-async function start(directory: string, copies: number, tls?: string): Promise<RunningPeer> {
-  await using parts = new AsyncDisposableStack();
-  const ensemble = parts.use(await Ensemble.start(directory, 3, tls));
-  const flags = tls === undefined ? [] : ["--tls", tls];
-  const servers = { data: 1, standbys: copies - 1, masterFlags: flags, nodeFlags: flags };
-  const options = { zk: ensemble.addresses, directory, ...servers };
-  const cluster = parts.use(await Cluster.start(options));
-  const observer = parts.use(openObserver(cluster.masterAddresses, tls));
-  await inSync(observer, cluster.nodes, copies);
-  const client = parts.adopt(
-    connect(cluster.masterAddresses.join(), { tls: tls ?? "off" }),
-    (client) => client.close(),
+/** Resolves when all replicas are in sync. With a network each server has a host of its own. */
+export async function startKv(
+  parts: AsyncDisposableStack,
+  directory: string,
+  { frontEnd, ...shape }: Shape,
+  { tls, network }: { readonly tls?: string | undefined; readonly network?: Network | undefined } = {},
+): Promise<KvServers> {
+  const { addresses: zk } = parts.use(
+    await (network ? ZooKeepers.start(network, directory, 1) : Ensemble.start(directory, 1, tls)),
   );
-  const put = (key: string) => client.put(key, VALUE);
-  const owner = cluster.dataNodes[0]!.process;
-  const followers = cluster.standbys.map(({ process }) => process.pid);
-  const running = parts.move();
+  const masterFlags = tls === undefined ? [] : ["--tls", tls];
+  const nodeFlags = tls === undefined ? ["--http", "127.0.0.1:"] : [...masterFlags];
+  if (frontEnd === "node") nodeFlags.push("--redis", "127.0.0.1:");
+  const options = { zk, directory, masters: 1, masterFlags, nodeFlags, ...shape, ...network && { network } };
+  const cluster = parts.use(await Cluster.start(options));
+  const { masterAddresses } = cluster;
+  using observer = openObserver(masterAddresses, tls);
+  await inSync(observer, cluster.nodes, cluster.nodes.length);
+  const nodes = cluster.nodes.map(({ process }) => process);
+  const apart = frontEnd === "apart"
+    ? parts.use(new KvProcess(["redis", "--listen", "127.0.0.1:", "--addr", masterAddresses.join()], shape))
+    : undefined;
   return {
-    processes: { client: [Deno.pid], owner: [owner.pid], "each follower": followers },
-    load: loadOf({ put, get: (key) => client.get(key), add: () => client.add("number") }),
+    cluster,
+    processes: {
+      "front end": apart ? [apart.pid] : [],
+      "owner": nodes.slice(0, shape.data).map(({ pid }) => pid),
+      "each follower": nodes.slice(shape.data).map(({ pid }) => pid),
+    },
+    ...frontEnd && { redisPort: Number(portOf(await (apart ?? nodes[0]!).ready("redis"))) },
+    loggedBytes: () => tls === undefined ? loggedBy(nodes[0]!) : Promise.resolve(NaN),
+  };
+}
+
+async function loggedBy(node: KvProcess): Promise<number> {
+  const [url] = await node.errorLine(/http:\/\/127\.0\.0\.1:\d+\//);
+  const metrics = await (await fetch(`${url}metrics`)).text();
+  return Number(/^kv_log_written_bytes_total\S* (\S+)$/m.exec(metrics)![1]);
+}
+
+async function start(
+  parts: AsyncDisposableStack,
+  directory: string,
+  { frontEnd, ...shape }: Shape,
+  tls?: string,
+): Promise<RunningPeer> {
+  const served = { ...shape, ...frontEnd && tls === undefined && { frontEnd } };
+  const { cluster, ...servers } = await startKv(parts, directory, served, { tls });
+  const client = connect(cluster.masterAddresses.join(), { tls: tls ?? "off" });
+  parts.defer(() => client.close());
+  const put = (key: string) => client.put(key, VALUE);
+  const load = loadOf({
     put,
-    killOwner: () => owner.kill(),
-    [Symbol.asyncDispose]: () => running.disposeAsync(),
+    get: (key) => client.get(key).then((found) => found ?? Promise.reject(new Error(`kv has no ${key}`))),
+    add: () => client.add("number"),
+    swap: await swapper(client),
+  });
+  return { ...servers, own: { load, put, killOwner: () => cluster.dataNodes[0]!.process.kill() } };
+}
+
+/** Swaps the values of a key and of a random key of another node. */
+async function swapper(client: Client): Promise<(key: string) => Promise<void>> {
+  const { slots, settings } = await client.ring();
+  const ownerOf = (key: string) =>
+    slots[slotOf(fnv1a32(new TextEncoder().encode(key)), settings.msn)]!.owner!.id;
+  const first = ownerOf(KEYS[0]!);
+  const ofFirst = new Set(KEYS.filter((key) => ownerOf(key) === first));
+  const [near, far] = [[...ofFirst], KEYS.filter((key) => !ofFirst.has(key))];
+  return (key) => {
+    const others = ofFirst.has(key) ? far : near;
+    const other = others[Math.floor(Math.random() * others.length)]!;
+    return client.transact(async (tx) => {
+      const [a, b] = await Promise.all([tx.get(key), tx.get(other)]);
+      tx.put(key, b!.value);
+      tx.put(other, a!.value);
+    });
   };
 }

@@ -1,64 +1,104 @@
 /** The interface of the compared stores, and helpers to start them. */
 
 import { eventually } from "../../e2e/harness/process.ts";
-import { measure } from "../load.ts";
+import { usedUs } from "../cpu_time.ts";
+import { type Figures, measureWarm } from "../load.ts";
+import type { Program } from "../program.ts";
 
 /** Keys of 16 bytes that all loads go through, and their values of 100. */
 export const KEYS = Array.from({ length: 10_000 }, (_, i) => `key-${String(i).padStart(12, "0")}`);
 export const VALUE = "v".repeat(100);
 
-/** "add" increments one shared counter. */
-export type Operation = "put" | "get" | "add";
+/** "add" increments one shared counter. "swap" reads two keys and writes both, in one transaction. */
+export type Operation = "put" | "get" | "add" | "swap";
+
+/** The servers that an operation passes. */
+export const ROLES = ["front end", "owner", "each follower"] as const;
 
 export interface Peer {
   /** As `--only` names it. */
   readonly name: string;
   /**
-   * Rejects with installation advice if a prerequisite is missing. May keep files in the directory. `tls`: a
-   * certificate directory, to enable TLS.
+   * Rejects with installation advice if a prerequisite is missing; an optional store returns that advice. May keep
+   * files in the directory. `tls`: a certificate directory, to enable TLS.
    */
-  prepare(directory: string, tls?: string): Promise<PreparedPeer>;
+  prepare(directory: string, tls?: string): Promise<PreparedPeer | string>;
 }
 
 export interface PreparedPeer {
   /** The heading of its column. */
   readonly title: string;
-  /** Starts it in an empty directory. Resolves when all replicas are in sync. */
-  start(directory: string): Promise<RunningPeer>;
+  /** Whether it is slow until V8 has compiled its code. */
+  readonly isCompiledLate?: boolean;
+  /** Starts it in an empty directory; `parts` ends it. Resolves when all replicas are in sync. */
+  start(parts: AsyncDisposableStack, directory: string): Promise<RunningPeer>;
 }
 
-/** The servers and the client of a peer. Disposing of it ends all of them. */
-export interface RunningPeer extends AsyncDisposable {
+export interface RunningPeer {
   /** Process IDs, by role. */
-  readonly processes: { readonly [part in "client" | "owner" | "each follower"]: readonly number[] };
-  /**
-   * Keeps `inFlight` operations running for `seconds`, after a warm-up. Calls `warm` between the two. Returns the
-   * number of completed operations.
-   */
-  load(operation: Operation, inFlight: number, seconds: number, warm: () => void): Promise<number>;
+  readonly processes: { readonly [role in typeof ROLES[number]]?: readonly number[] };
+  /** Where it speaks Redis, on loopback. */
+  readonly redisPort?: number;
+  /** Whether only `WAIT 1` tells that the replica has a write. */
+  readonly needsWait?: boolean;
+  readonly own?: OwnClient;
+  /** The bytes that one replica has logged so far; NaN if it does not tell. */
+  readonly loggedBytes?: () => Promise<number>;
+}
+
+/** The client that suits a store best. */
+export interface OwnClient {
+  /** Keeps `inFlight` operations running. */
+  load(operation: Operation, inFlight: number): Load;
   /** Writes one key. Rejects while no server can do it. */
-  put(key: string): Promise<unknown>;
+  readonly put: (key: string) => Promise<unknown>;
   /** Ends the owner as `kill -9` does. */
   killOwner(): Promise<void>;
 }
 
-/** The load of a client that runs in this process. */
+export type Run = Omit<Figures, "maxMs">;
+
+/** A workload on a store. Between its runs it is idle. */
+export interface Load extends AsyncDisposable {
+  /** Work before each run that is not measured. */
+  prepare?(seconds: number): Promise<void>;
+  /** Rejects if any operation fails. */
+  run(seconds: number): Promise<Run>;
+  /** The client's CPU time so far. */
+  clientUs(): number;
+}
+
+/** The loads of a client that runs in this process. */
 export function loadOf(
-  operations: Record<Operation, (key: string) => Promise<unknown>>,
-): RunningPeer["load"] {
-  return async (operation, inFlight, seconds, warm) => {
-    const operate = operations[operation];
+  operations: Partial<Record<Operation, (key: string) => Promise<unknown>>>,
+): OwnClient["load"] {
+  return (operation, inFlight) => {
+    const operate = operations[operation]!;
+    let at = 0;
     // A prime stride spreads consecutive operations over the keys.
-    const next = (index: number) => operate(KEYS[(index * 7919) % KEYS.length]!);
-    return (await measure(inFlight, seconds, next, warm)).operations;
+    const next = () => operate(KEYS[at = (at + 7919) % KEYS.length]!);
+    return {
+      run: (seconds) => measureWarm(inFlight, seconds, next),
+      clientUs: () => usedUs([{ pid: Deno.pid }])[0]!,
+      [Symbol.asyncDispose]: () => Promise.resolve(),
+    };
+  };
+}
+
+/** The load of a program that takes `seconds` as its request. Disposal ends the program. */
+export function loadBy(program: Program): Load {
+  return {
+    run: (seconds) => program.ask({ seconds }),
+    clientUs: () => usedUs([program])[0]!,
+    [Symbol.asyncDispose]: () => program[Symbol.asyncDispose](),
   };
 }
 
 /** Returns the version of a program, or rejects with how to install it. */
 export async function versionOf(program: string, debianPackage: string): Promise<string> {
   try {
-    const { stdout } = await new Deno.Command(program, { args: ["--version"] }).output();
-    return /\d+\.\d+\.\d+/.exec(new TextDecoder().decode(stdout))![0];
+    const { stdout, stderr } = await new Deno.Command(program, { args: ["--version"] }).output();
+    return /\d+\.\d+\.\d+/.exec(new TextDecoder().decode(stdout.length > 0 ? stdout : stderr))![0];
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
     throw new Error(`${program} is missing. Debian, Ubuntu: apt-get install ${debianPackage}`);
@@ -88,6 +128,6 @@ export async function killServer(server: Deno.ChildProcess): Promise<void> {
 }
 
 /** Waits until a write succeeds. */
-export async function writable(put: RunningPeer["put"]): Promise<void> {
+export async function writable(put: OwnClient["put"]): Promise<void> {
   await eventually("a write succeeds", () => put(KEYS[0]!).then(() => true));
 }

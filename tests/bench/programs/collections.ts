@@ -4,7 +4,7 @@ import { keyOf } from "../../../core/keyspace/tree/member_map.ts";
 import { Connection } from "../../differential/resp.ts";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { usedUs } from "../cpu_time.ts";
-import { kvStore, type RunningStore } from "../queues/stores.ts";
+import { type KvServers, startKv } from "../peers/kv.ts";
 import { markdownTable, rounded } from "../report.ts";
 
 const SMALL = 1000;
@@ -63,8 +63,8 @@ async function fill(connection: Connection, size: number): Promise<void> {
 }
 
 /** CPU time and log bytes per command. */
-async function measure(store: RunningStore, connection: Connection, next: () => Command[], seconds: number) {
-  const cpuUs = () => usedUs([{ pid: store.pids[0]! }])[0]!;
+async function measure(store: KvServers, connection: Connection, next: () => Command[], seconds: number) {
+  const cpuUs = () => usedUs([{ pid: store.processes.owner![0]! }])[0]!;
   const pipelines = async (ms: number) => {
     let sent = 0;
     for (const untilMs = performance.now() + ms; performance.now() < untilMs; sent += PIPELINE) {
@@ -89,8 +89,8 @@ async function measure(store: RunningStore, connection: Connection, next: () => 
 export async function measureCollections(large: number, seconds: number): Promise<void> {
   await using parts = new AsyncDisposableStack();
   const { path } = parts.use(await TempDirectory.make("."));
-  const store = await (await kvStore(1)).start(parts, path);
-  using connection = await Connection.open((store.connection as { port: number }).port);
+  const store = await startKv(parts, path, { data: 1, standbys: 1, frontEnd: "apart" });
+  using connection = await Connection.open(store.redisPort!);
   const results = new Map(Object.keys(USES).map((name) => [name, [] as { us: number; bytes: number }[]]));
   const sizes = [SMALL, large];
   let serial = 0;

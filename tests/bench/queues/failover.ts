@@ -149,7 +149,7 @@ export async function compareFailovers(
   ended: Promise<never>,
 ): Promise<void> {
   const bullMq = await fetchBullMq();
-  const stores = [await kvStore(1), await redisStore()];
+  const stores = [await kvStore(), await redisStore()];
   const noNetwork = whyNoNetwork();
   const network = noNetwork === undefined ? await enterNetwork() : undefined;
   const failures = network === undefined ? [KILL] : [KILL, CUT_AND_KILL];

@@ -12,11 +12,13 @@ export async function fetchBullMq(): Promise<string> {
   return JSON.parse(await Deno.readTextFile(CONFIG)).imports.bullmq.split("@")[1];
 }
 
-/** The program gets its options as JSON in its only argument. */
-export function startProgram(file: string, options: object): KvProcess {
+/** Deno's arguments to run a program. It gets its options as JSON in its only argument. */
+export function denoArgsOf(file: string, options: object): string[] {
   const permissions = ["--allow-net", "--allow-env", "--allow-read", "--allow-sys"];
   const program = [`${import.meta.dirname!}/${file}`, JSON.stringify(options)];
-  return new KvProcess(["run", "--quiet", "--config", CONFIG, ...permissions, ...program], {
-    program: Deno.execPath(),
-  });
+  return ["run", "--quiet", "--config", CONFIG, ...permissions, ...program];
+}
+
+export function startProgram(file: string, options: object): KvProcess {
+  return new KvProcess(denoArgsOf(file, options), { program: Deno.execPath() });
 }

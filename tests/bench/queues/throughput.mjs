@@ -1,44 +1,57 @@
 /**
- * Sends jobs that do nothing through BullMQ with its default options, as fast as they complete. Prints `warm` after the
- * warm-up, and then `result` with the number of completed jobs and the seconds.
+ * Sends jobs that do nothing through BullMQ with its default options, as fast as they complete. It speaks the protocol of
+ * program.ts: a request gives the `seconds` of a run. A job's latency lasts from `add` to its completion.
  */
 
 import process from "node:process";
-import { setTimeout as sleep } from "node:timers/promises";
+import { createInterface } from "node:readline";
 import { Queue, Worker } from "bullmq";
 
-const { connection, seconds, concurrency } = JSON.parse(process.argv[2]);
+const { connection, concurrency } = JSON.parse(process.argv[2]);
 /** Producers wait at this backlog. Otherwise they would outrun the worker, and its share would be measured. */
 const BACKLOG_MAX = 8 * concurrency;
-/** V8 has compiled the code of all processes by then. A slow machine stops warming up after six times `seconds`. */
-const WARM_JOBS = 5000;
-const data = { text: "x".repeat(100) };
+const text = "x".repeat(100);
 
-const queue = new Queue("bench", { connection });
-const worker = new Worker("bench", () => Promise.resolve(), { connection, concurrency });
+const name = `bench-${concurrency}`;
+const queue = new Queue(name, { connection });
+const worker = new Worker(name, () => Promise.resolve(), { connection, concurrency });
 const waiting = [];
-let [added, completed] = [0, 0];
-worker.on("completed", () => (completed++, waiting.shift()?.()));
-for (const part of [queue, worker]) {
-  part.on("error", (error) => {
-    console.error(error);
+const completion = () => new Promise((resolve) => waiting.push(resolve));
+let added = 0;
+let latencies = [];
+worker.on("completed", ({ data }) => {
+  latencies.push(performance.now() - data.addedMs);
+  waiting.shift()?.();
+});
+for (const [part, event] of [[queue, "error"], [worker, "error"], [worker, "failed"]]) {
+  part.on(event, (...details) => {
+    console.error(details.find((each) => each instanceof Error));
     process.exit(1);
   });
 }
 
-async function produce() {
-  for (;;) {
-    if (added++ - completed >= BACKLOG_MAX) await new Promise((resolve) => waiting.push(resolve));
-    await queue.add("job", data);
+async function produce(untilMs) {
+  while (performance.now() < untilMs) {
+    if (added++ - latencies.length >= BACKLOG_MAX) await completion();
+    await queue.add("job", { text, addedMs: performance.now() });
   }
 }
 
+/** Ends with an empty queue, so that every job is both added and run within the measured time. */
+async function run(seconds) {
+  [added, latencies] = [0, []];
+  const startMs = performance.now();
+  await Promise.all(Array.from({ length: concurrency }, () => produce(startMs + seconds * 1000)));
+  while (latencies.length < added) await completion();
+  const perSecond = added / (performance.now() - startMs) * 1000;
+  latencies.sort((a, b) => a - b);
+  const ms = (share) => latencies[Math.floor(added * share)];
+  return { operations: added, perSecond, p50Ms: ms(0.5), p99Ms: ms(0.99) };
+}
+
 await worker.waitUntilReady();
-for (let i = 0; i < concurrency; i++) produce();
-const warmByMs = performance.now() + 6 * seconds * 1000;
-while (completed === 0 || completed < WARM_JOBS && performance.now() < warmByMs) await sleep(10);
-const [before, startMs] = [completed, performance.now()];
-console.log("warm");
-await sleep(seconds * 1000);
-console.log(`result ${completed - before} ${(performance.now() - startMs) / 1000}`);
+for await (const line of createInterface({ input: process.stdin })) {
+  const { id, seconds } = JSON.parse(line);
+  console.log(JSON.stringify({ id, result: await run(seconds) }));
+}
 process.exit(0);

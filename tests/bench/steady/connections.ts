@@ -2,6 +2,7 @@
 
 import { startCluster } from "../cluster.ts";
 import { usedUs } from "../cpu_time.ts";
+import { buildGo } from "../program.ts";
 import { Cluster } from "../../e2e/harness/cluster.ts";
 import { inSync } from "../../e2e/harness/health.ts";
 import { openObserver } from "../../e2e/harness/load.ts";
@@ -13,8 +14,6 @@ import { kv } from "../../../core/rpc/messages.ts";
 import { Operation, OperationBatch, OperationKind } from "../../../proto/gen/kv/v1/kv.ts";
 import { messageWith } from "../../unit/rpc/messages.ts";
 
-/** Where Debian installs the sources of Go libraries. */
-const GO_PATH = "/usr/share/gocode";
 /** All connect within this time. */
 const OPEN_SECONDS = 10;
 /** How long the servers' CPU time is measured with idle clients. */
@@ -41,7 +40,12 @@ export interface ConnectionFigures {
  */
 export async function measureConnections(clients = 5000): Promise<ConnectionFigures> {
   await using directory = await TempDirectory.make();
-  const program = await buildClients(directory.path);
+  const program = await buildGo(
+    "steady/connections.go",
+    directory.path,
+    "golang-golang-x-net-dev",
+    "golang-google-protobuf-dev",
+  );
   await using ensemble = await Ensemble.start(directory.path, 1);
   const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, standbys: 1 };
   await using cluster = await Cluster.start(options);
@@ -98,20 +102,6 @@ function clientLine(ring: Ring, name: string): string {
   };
   const get = message(OperationKind.GET, new Uint8Array(0));
   return `${addressOf(ring, owner!)} ${get} ${message(OperationKind.PUT, new Uint8Array(100))}`;
-}
-
-async function buildClients(directory: string): Promise<string> {
-  const program = `${directory}/connections`;
-  const args = ["build", "-o", program, `${import.meta.dirname}/connections.go`];
-  const env = { GO111MODULE: "off", GOPATH: GO_PATH };
-  const { success, stderr } = await new Deno.Command("go", { args, env }).output();
-  if (success) return program;
-  const packages = "golang-go golang-golang-x-net-dev golang-google-protobuf-dev";
-  throw new Error(
-    `the clients cannot be built. Debian, Ubuntu: apt-get install ${packages}. ${
-      new TextDecoder().decode(stderr)
-    }`,
-  );
 }
 
 /** Figures of `connections.go`. */

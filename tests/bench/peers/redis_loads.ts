@@ -1,0 +1,105 @@
+/** Loads that speak Redis: by redis-benchmark, by resp.go, and by BullMQ. */
+
+import { Connection } from "../../differential/resp.ts";
+import { childrenUsedUs } from "../cpu_time.ts";
+import { Program } from "../program.ts";
+import { denoArgsOf } from "../queues/programs.ts";
+import { KEYS, type Load, loadBy, type Run, type RunningPeer, VALUE } from "./peer.ts";
+
+export const CONNECTIONS = 50;
+/** Both clients replace it with a random number of 12 digits. */
+export const RANDOM = "__rand_int__";
+/** One of KEYS, if the numbers are below their count. */
+export const RANDOM_KEY = `key-${RANDOM}`;
+
+const SENT_AT_ONCE = 100;
+/** The operations of the first run of a load that must know their number beforehand. */
+const FIRST_COUNT = 10_000;
+
+/** As `settings` in resp.go. */
+export interface Commands {
+  readonly command: readonly string[];
+  readonly reply: string;
+  readonly range?: number;
+  readonly pipeline?: number;
+  readonly connections?: number;
+}
+
+type Server = Pick<RunningPeer, "redisPort" | "needsWait">;
+
+/** Sends commands that prepare a load, and returns the text of each reply. Rejects at an error. */
+export async function prepareWith({ redisPort }: Server, commands: readonly string[][]): Promise<string[]> {
+  using connection = await Connection.open(redisPort!);
+  const texts: string[] = [];
+  for (let at = 0; at < commands.length; at += SENT_AT_ONCE) {
+    for (const { mark, text } of await connection.send(commands.slice(at, at + SENT_AT_ONCE))) {
+      if (mark === "-") throw new Error(`${commands[0]![0]} failed: ${text}`);
+      texts.push(text ?? "");
+    }
+  }
+  return texts;
+}
+
+function startClient(
+  client: string,
+  { redisPort: port, needsWait: wait }: Server,
+  commands: Commands,
+): Program {
+  const settings = { port, wait, connections: CONNECTIONS, pipeline: 1, range: KEYS.length, ...commands };
+  return new Program(client, [JSON.stringify(settings)]);
+}
+
+/** `client` is the built resp.go. */
+export function commandLoad(client: string, server: Server, commands: Commands): Load {
+  return loadBy(startClient(client, server, commands));
+}
+
+/** Pops from a list, which it fills before each run. A run ends early rather than find the list empty. */
+export function popLoad(client: string, server: Server): Load {
+  const program = startClient(client, server, { command: ["LPOP", "stock"], reply: `$${VALUE.length}\r\n` });
+  const push = ["RPUSH", "stock", ...Array<string>(SENT_AT_ONCE).fill(VALUE)];
+  let [length, perSecond] = [0, FIRST_COUNT];
+  return {
+    ...loadBy(program),
+    async prepare(seconds) {
+      const pushes = Math.max(1, Math.ceil((1.2 * perSecond * seconds - length) / SENT_AT_ONCE));
+      length = Number((await prepareWith(server, Array(pushes).fill(push))).at(-1));
+    },
+    async run(seconds) {
+      const run = await program.ask<Run>({ seconds, limit: length });
+      [length, perSecond] = [length - run.operations, run.perSecond];
+      return run;
+    },
+  };
+}
+
+/** GET by redis-benchmark. It exits at an error, but accepts a missing key, so the keys are written and read first. */
+export async function getLoad(server: Server, pipeline: number): Promise<Load> {
+  await prepareWith(server, KEYS.map((key) => ["SET", key, VALUE]));
+  const values = await prepareWith(server, KEYS.map((key) => ["GET", key]));
+  if (values.some((value) => value !== VALUE)) throw new Error("GET does not return what SET wrote");
+  let perSecond = FIRST_COUNT;
+  return {
+    async run(seconds) {
+      const operations = Math.ceil(perSecond * seconds / CONNECTIONS / pipeline) * CONNECTIONS * pipeline;
+      const flags = { p: server.redisPort, c: CONNECTIONS, P: pipeline, r: KEYS.length, n: operations };
+      const args = Object.entries(flags).flatMap(([name, value]) => [`-${name}`, `${value}`]);
+      const command = new Deno.Command("redis-benchmark", { args: [...args, "--csv", "GET", RANDOM_KEY] });
+      const { success, stdout, stderr } = await command.output();
+      if (!success) throw new Error(`redis-benchmark failed: ${new TextDecoder().decode(stderr)}`);
+      const [names, cells] = new TextDecoder().decode(stdout).trim().split("\n").slice(-2)
+        .map((line): string[] => JSON.parse(`[${line}]`));
+      const figure = (name: string) => Number(cells![names!.indexOf(name)]);
+      perSecond = figure("rps");
+      return { operations, perSecond, p50Ms: figure("p50_latency_ms"), p99Ms: figure("p99_latency_ms") };
+    },
+    clientUs: childrenUsedUs,
+    [Symbol.asyncDispose]: () => Promise.resolve(),
+  };
+}
+
+/** As many producers as jobs that the worker runs at once. BullMQ sends no WAIT. */
+export function queueLoad({ redisPort: port }: Server, concurrency: number): Load {
+  const options = { connection: { host: "127.0.0.1", port }, concurrency };
+  return loadBy(new Program(Deno.execPath(), denoArgsOf("throughput.mjs", options)));
+}
