@@ -218,6 +218,8 @@ export class MachineDisk implements DiskTrouble {
   /** The number of changes until the power fails in the middle of one. */
   #changesLeft = Infinity;
   #syncFailures = 0;
+  /** The fsyncs of files and directories so far. */
+  syncs = 0;
   /** Set by the machine: ends its process, and calls {@link lose}. */
   powerFailed: () => void = () => {};
 
@@ -362,6 +364,10 @@ export class MachineDisk implements DiskTrouble {
   removed(path: string): void {
     if (path.includes("/log/")) this.count("log segment released");
     if (path.includes("/files/")) this.count("data file replaced");
+  }
+
+  synced(): void {
+    this.syncs++;
   }
 
   #succeed(next: SimDisk): void {

@@ -1,5 +1,6 @@
 /** A minimal RESP2 client on the byte-stream port. Real libraries would use the real network and clock. */
 
+import { Buffer } from "node:buffer";
 import { errorOfReply, type Redis } from "../../../commands/bench/transactions/redis.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
@@ -25,11 +26,16 @@ export class RedisClient implements Redis {
   }
 
   send(...words: string[]): Promise<unknown> {
-    const reply = Promise.withResolvers<unknown>();
-    this.#waiting.push(reply);
+    return this.pipeline([words])[0]!;
+  }
+
+  /** Sends the commands in one write. */
+  pipeline(commands: readonly string[][]): Promise<unknown>[] {
+    const replies = commands.map(() => Promise.withResolvers<unknown>());
+    this.#waiting.push(...replies);
     if (this.#isClosed) this.close();
-    else this.#stream.write(encodeReply(words, 2));
-    return reply.promise;
+    else this.#stream.write(Buffer.concat(commands.map((words) => encodeReply(words, 2))));
+    return replies.map(({ promise }) => promise);
   }
 
   close(): void {

@@ -14,6 +14,7 @@ export interface DiskTrouble {
   /** Reports a change, for the counters. */
   renamed(to: string): void;
   removed(path: string): void;
+  synced(): void;
 }
 
 /** Thrown by a call during which the power failed. The process that catches it is already dead. */
@@ -74,10 +75,12 @@ export class CrashingDisk implements Disk {
 
   async syncDirectory(path: string): Promise<void> {
     await this.changing(() => this.disk.syncDirectory(path));
+    this.trouble.synced();
   }
 
   syncDirectoryNow(path: string): void {
     this.changing(() => this.disk.syncDirectoryNow(path));
+    this.trouble.synced();
   }
 
   lock(directory: string, warn: (message: string) => void): Cancel {
@@ -132,10 +135,12 @@ class CrashingFile implements DiskFile {
 
   async sync(): Promise<void> {
     await this.disk.reading(() => this.file.sync());
+    this.disk.trouble.synced();
   }
 
   syncNow(): void {
     this.disk.changing(() => this.file.syncNow());
+    this.disk.trouble.synced();
     this.disk.process.block(this.disk.trouble.syncNowMs());
   }
 

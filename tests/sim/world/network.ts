@@ -65,6 +65,8 @@ export interface Sent {
   readonly reply: boolean;
   /** Has the type that the method says. The reply of a call may also be an error. */
   readonly message: unknown;
+  /** Its encoded size, without the transport's framing. */
+  readonly bytes: number;
 }
 
 /** A server as the network knows it. */

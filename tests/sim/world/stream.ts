@@ -89,8 +89,10 @@ export class SimStream implements Link {
     return {
       send: (message) => {
         const [to, reply] = [this.#other(from).process.name, from === this.server];
-        this.network.onMessage?.({ from: from.process.name, to, path: this.path, reply, message });
-        const more = this.#send(from, encode(message));
+        const encoded = encode(message);
+        const sent = { from: from.process.name, to, path: this.path, reply, message, bytes: encoded.length };
+        this.network.onMessage?.(sent);
+        const more = this.#send(from, encoded);
         if (once) end();
         return more;
       },

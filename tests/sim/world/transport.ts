@@ -118,7 +118,7 @@ export class SimTransport implements Transport {
     const bytes = method.encodeRequest(request);
     const { path } = method;
     const [from, other] = [this.process.name, this.network.servers.get(to)?.process.name ?? to];
-    this.network.onMessage?.({ from, to: other, path, reply: false, message: request });
+    this.network.onMessage?.({ from, to: other, path, reply: false, message: request, bytes: bytes.length });
     return new Promise<Uint8Array>((resolve, reject) => {
       const call = new Call(this.network, this.process, { resolve, reject, always: () => cancelTimer() });
       const cancelTimer = this.network.scheduler.after(
@@ -131,7 +131,7 @@ export class SimTransport implements Transport {
       this.#start(call, to, method.path, bytes);
     }).then((reply) => {
       const message = method.decodeReply(reply);
-      this.network.onMessage?.({ from: other, to: from, path, reply: true, message });
+      this.network.onMessage?.({ from: other, to: from, path, reply: true, message, bytes: reply.length });
       return message;
     });
   }

@@ -1,0 +1,76 @@
+/** `deno task sim:scale`: what an operation costs the busiest server, in clusters of several sizes. */
+
+import { parseArgs } from "@std/cli";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { Fleet } from "./fleet.ts";
+import { isIdle, type LoadName, LOADS } from "./loads.ts";
+import { busiest, type Counts, divided, mean, measure, type Measurement } from "./meter.ts";
+
+const USAGE =
+  `Usage: deno task sim:scale [--nodes 3,12,48] [--standbys 0] [--only NAME,...] [--no-rebalance] [--methods]
+  --only          these workloads
+  --no-rebalance  leave the slots where they are after the nodes have joined
+  --methods       also the mean data node's messages and bytes for each method
+Counts are per second while idle. Otherwise they are per operation of one data node's share of the load.`;
+
+const [IDLE_MS, LOAD_MS] = [3000, 1000];
+
+function usage(problem: string): never {
+  console.error(`${problem}\n${USAGE}`);
+  Deno.exit(2);
+}
+
+function countOf(text: string, least: number): number {
+  const count = Number(text);
+  return Number.isInteger(count) && count >= least && count <= 137
+    ? count
+    : usage(`${text} is not a number of nodes from ${least} to 137`);
+}
+
+function text({ messages, bytes, syncs }: Counts): string {
+  return `${messages.toFixed(1).padStart(7)}${bytes.toFixed().padStart(7)}${syncs.toFixed(2).padStart(6)}`;
+}
+
+function print(name: LoadName, found: Measurement, showsMethods: boolean): void {
+  const { operations, dataNodes, standbys, master, byMethod } = found;
+  const unit = operations === 0 ? IDLE_MS / 1000 : operations / dataNodes.length;
+  const servers = [
+    busiest(dataNodes),
+    mean(dataNodes),
+    master,
+    ...standbys.length > 0 ? [busiest(standbys)] : [],
+  ];
+  const head = `${name.padEnd(17)}${String(dataNodes.length).padStart(5)}${String(operations).padStart(11)}`;
+  console.log([head, ...servers.map((counts) => text(divided(counts, unit)))].join(" |"));
+  for (const [path, counts] of showsMethods ? byMethod : []) {
+    console.log(`  ${path.padEnd(53)} |${text(divided(counts, unit * dataNodes.length)).slice(0, -6)}`);
+  }
+}
+
+const flags = parseArgs(Deno.args, {
+  string: ["nodes", "standbys", "only"],
+  boolean: ["no-rebalance", "methods"],
+  unknown: (argument) => usage(`unknown argument ${argument}`),
+});
+const sizes = String(flags.nodes ?? "3,12,48").split(",").map((each) => countOf(each, 1));
+const standbys = countOf(String(flags.standbys ?? 0), 0);
+const all = Object.keys(LOADS) as LoadName[];
+const only = flags.only === undefined ? all : String(flags.only).split(",");
+const names = all.filter((name) => only.includes(name));
+if (names.length < only.length) usage(`the workloads are: ${all.join(", ")}`);
+
+Error.stackTraceLimit = 0;
+const columns = ["busiest data node", "mean data node", "master", ...standbys > 0 ? ["busiest standby"] : []];
+console.log(["".padEnd(33), ...columns.map((column) => column.padStart(20))].join(" |"));
+console.log(["workload         nodes operations", ...columns.map(() => "   msgs  bytes syncs")].join(" |"));
+for (const dataNodes of sizes) {
+  await resetScripting();
+  const fleet = await Fleet.start({ dataNodes, standbys, isRebalanced: flags["no-rebalance"] !== true });
+  for (const name of names) {
+    print(
+      name,
+      await measure(fleet, name, isIdle(name) ? IDLE_MS : LOAD_MS),
+      flags.methods === true,
+    );
+  }
+}
