@@ -1,8 +1,15 @@
 /** A cluster in one child process, with a data directory of its own, for benchmarks. */
 
+const REDIS_READY = /^ready redis \S+:(\d+)\n/m;
+
+/** The arguments for a master and one data node, with its Redis front end. */
+export const ONE_NODE = ["up", "--masters", "1", "--data", "1", "--standbys", "0"];
+
 export interface BenchCluster extends AsyncDisposable {
   /** Address of the master. */
   readonly master: string;
+  /** NaN with `--redis off`. */
+  readonly redisPort: number;
   readonly pid: number;
   readonly directory: string;
   /** From the start of the process until it was ready. */
@@ -27,9 +34,10 @@ export async function startCluster(args: readonly string[], left?: string): Prom
     stderr: "inherit",
   }).spawn();
   const lines = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
+  const hasRedis = !args.join(" ").includes("--redis off");
   let seen = "";
   let master: string | undefined;
-  while (master === undefined || !/^ready data /m.test(seen)) {
+  while (master === undefined || !/^ready data /m.test(seen) || hasRedis && !REDIS_READY.test(seen)) {
     const { value, done } = await lines.read();
     if (done) throw new Error(`scripts/kv ${args.join(" ")} ended before it was ready: ${seen}`);
     seen += value;
@@ -44,6 +52,7 @@ export async function startCluster(args: readonly string[], left?: string): Prom
   };
   return {
     master,
+    redisPort: Number(REDIS_READY.exec(seen)?.[1]),
     pid: child.pid,
     directory,
     startMs: performance.now() - startedMs,

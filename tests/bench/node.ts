@@ -11,10 +11,9 @@ import type { Client } from "../../core/client/api.ts";
 import { createClient } from "../../core/client/client.ts";
 import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
-import { type BenchCluster, startCluster } from "./cluster.ts";
+import { type BenchCluster, ONE_NODE, startCluster } from "./cluster.ts";
 import { usedUs } from "./cpu_time.ts";
 
-const ARGS = ["up", "--masters", "1", "--data", "1", "--standbys", "0"];
 const IN_FLIGHT = 256;
 const TIMEOUT_MS = 60_000;
 
@@ -70,7 +69,7 @@ const FIRST_CALLS: Record<string, (client: Client) => Promise<unknown>> = {
 
 /** Restarts the node, and times one call as soon as it serves gets. */
 async function firstCall(name: string, directory: string): Promise<void> {
-  const cluster = await startCluster(ARGS, directory);
+  const cluster = await startCluster(ONE_NODE, directory);
   const startCpuMs = usedUs([cluster])[0]! / 1000;
   await load(cluster, 1, async (client) => {
     await get(client, 0);
@@ -86,21 +85,21 @@ async function firstCall(name: string, directory: string): Promise<void> {
   await cluster.end();
 }
 
-await using first = await startCluster(ARGS);
+await using first = await startCluster(ONE_NODE);
 show("empty", first);
 await load(first, keyCount, fill);
 show(`${keyCount} keys put`, first);
 await load(first, keyCount / 2, get);
 show(`${keyCount / 2} gets`, first);
 await first.end();
-const second = await startCluster(ARGS, first.directory);
+const second = await startCluster(ONE_NODE, first.directory);
 show("stopped and started", second);
 await load(second, keyCount / 2, put);
 show(`${keyCount / 2} puts`, second);
 await load(second, keyCount / 2, get);
 show(`${keyCount / 2} gets`, second);
 await second.end("SIGKILL");
-const third = await startCluster(ARGS, first.directory);
+const third = await startCluster(ONE_NODE, first.directory);
 show("killed and started", third);
 await third.end();
 for (const name of Object.keys(FIRST_CALLS)) await firstCall(name, first.directory);

@@ -7,7 +7,7 @@
 
 import { parseArgs } from "@std/cli";
 import { kv } from "../../core/rpc/messages.ts";
-import { startCluster } from "./cluster.ts";
+import { ONE_NODE, startCluster } from "./cluster.ts";
 import { startEcho } from "./grpc_echo.ts";
 import { Workload } from "./workload.ts";
 
@@ -16,7 +16,7 @@ const ROUNDS = 3;
 const REPLY_BYTES = 106;
 
 const seconds = Number(parseArgs(Deno.args, { string: ["seconds"] }).seconds ?? 4);
-await using cluster = await startCluster(["up", "--masters", "1", "--data", "1", "--standbys", "0"]);
+await using cluster = await startCluster(ONE_NODE);
 using workload = new Workload([cluster.master], seconds);
 await workload.fill();
 await workload.putsAndGets();

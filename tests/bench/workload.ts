@@ -11,7 +11,7 @@ import { usedLine, usedUs, type Watched } from "./cpu_time.ts";
 const KEYS = 100_000;
 const FILLED_AT_ONCE = 1000;
 const encoder = new TextEncoder();
-const keyOf = (index: number) => encoder.encode(`key-${String(index).padStart(12, "0")}`);
+export const keyOf = (index: number) => encoder.encode(`key-${String(index).padStart(12, "0")}`);
 const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
 const value = new Uint8Array(100).fill(0x76);
 

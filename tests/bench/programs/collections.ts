@@ -42,13 +42,21 @@ const USES: Readonly<Record<string, Use>> = {
   "XADD MAXLEN ~": (member, _at, size) => [["xadd", "stream", "maxlen", "~", `${size}`, "*", "f", member]],
 };
 
+let serial = 0;
+
+/** By the name of each use: a function that returns its next commands, for collections of this size. */
+export function usesAt(size: number): [string, () => Command[]][] {
+  const any = () => Math.floor(Math.random() * size);
+  return Object.entries(USES).map(([name, use]) => [name, () => use(memberOf(any()), any(), size, ++serial)]);
+}
+
 async function send(connection: Connection, commands: readonly Command[]): Promise<void> {
   const error = (await connection.send(commands)).find(({ mark }) => mark === "-");
   if (error !== undefined) throw new Error(`${commands[0]![0]} failed: ${error.text}`);
 }
 
 /** Members come in runs of similar hashes, and in random order within a run. That touches few pages, and splits them as usual. */
-async function fill(connection: Connection, size: number): Promise<void> {
+export async function fill(connection: Connection, size: number): Promise<void> {
   const runs = Array.from({ length: Math.ceil(size / FILLED_AT_ONCE) }, (): string[] => []);
   for (let n = 0; n < size; n++) {
     const key = keyOf(memberOf(n));
@@ -62,9 +70,14 @@ async function fill(connection: Connection, size: number): Promise<void> {
   }
 }
 
-/** CPU time and log bytes per command. */
-async function measure(store: KvServers, connection: Connection, next: () => Command[], seconds: number) {
-  const cpuUs = () => usedUs([{ pid: store.processes.owner![0]! }])[0]!;
+/** The owner's CPU time per command, over `seconds`, after a warm-up of half as long. */
+export async function cpuPerCommand(
+  owner: { readonly pid: number },
+  connection: Connection,
+  next: () => Command[],
+  seconds: number,
+): Promise<number> {
+  const cpuUs = () => usedUs([owner])[0]!;
   const pipelines = async (ms: number) => {
     let sent = 0;
     for (const untilMs = performance.now() + ms; performance.now() < untilMs; sent += PIPELINE) {
@@ -74,10 +87,15 @@ async function measure(store: KvServers, connection: Connection, next: () => Com
     }
     return sent;
   };
-  await pipelines(seconds * 200);
+  await pipelines(seconds * 500);
   const usBefore = cpuUs();
-  const sent = await pipelines(seconds * 400);
-  const us = (cpuUs() - usBefore) / sent;
+  const sent = await pipelines(seconds * 1000);
+  return (cpuUs() - usBefore) / sent;
+}
+
+/** CPU time and log bytes per command. */
+async function measure(store: KvServers, connection: Connection, next: () => Command[], seconds: number) {
+  const us = await cpuPerCommand({ pid: store.processes.owner![0]! }, connection, next, 0.4 * seconds);
   const bytesBefore = await store.loggedBytes();
   for (let count = 0; count < SINGLE_COMMANDS;) {
     for (const command of next()) await send(connection, [command]).then(() => count++);
@@ -93,15 +111,11 @@ export async function measureCollections(large: number, seconds: number): Promis
   using connection = await Connection.open(store.redisPort!);
   const results = new Map(Object.keys(USES).map((name) => [name, [] as { us: number; bytes: number }[]]));
   const sizes = [SMALL, large];
-  let serial = 0;
   // The first pass only lets V8 compile the code. Otherwise the small collections would pay for that.
   for (const size of [SMALL, ...sizes]) {
     await fill(connection, size);
-    const any = () => Math.floor(Math.random() * size);
-    for (const [name, use] of Object.entries(USES)) {
-      results.get(name)!.push(
-        await measure(store, connection, () => use(memberOf(any()), any(), size, ++serial), seconds),
-      );
+    for (const [name, next] of usesAt(size)) {
+      results.get(name)!.push(await measure(store, connection, next, seconds));
     }
   }
   const head = ["CPU time (us)", "log bytes"].flatMap((what) =>
