@@ -24,6 +24,7 @@ import type { Certificates } from "../core/platform/certificates.ts";
 import type { Config } from "../core/platform/config.ts";
 import { KvError } from "../core/platform/errors.ts";
 import type { Address, World } from "../core/platform/ports.ts";
+import type { ServerTransport } from "../core/rpc/transport.ts";
 
 export const masterCommand: Command = {
   summary: "run a master",
@@ -115,7 +116,7 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
     await directories.join(await zookeeper(context.config, world));
     await node.start();
     if (redis === undefined) return;
-    await redis.open([node.address]);
+    await redis.open([node.address], new Map([[node.address, world.transport]]));
     io.out(`ready redis ${redis.address}\n`);
   });
 }
@@ -145,6 +146,7 @@ function withRedis(node: Server, redis: RedisPort): Server {
 }
 
 interface ServerWorld extends World {
+  readonly transport: ServerTransport;
   /** Undefined: no TLS. */
   readonly certificates: Certificates | undefined;
 }

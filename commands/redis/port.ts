@@ -8,17 +8,22 @@ import { type Certificates, certificatesIn } from "../../core/platform/certifica
 import type { Config } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
-import type { Address } from "../../core/platform/ports.ts";
+import type { Address, Transport } from "../../core/platform/ports.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { DEFAULT_USER } from "../../core/redis/accounts.ts";
 import type { FrontEnd } from "../../core/redis/front_end.ts";
 import { startFrontEnd } from "../../core/redis/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
+import { redis } from "../../core/rpc/server_messages.ts";
 import { tcpSockets } from "../../core/rpc/sockets.ts";
+import type { ServerTransport } from "../../core/rpc/transport.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
 const READY_TIMEOUT_MS = 200;
+
+/** The transports of the nodes that run in this process, by their addresses in the ring. */
+type LocalNodes = ReadonlyMap<Address, ServerTransport>;
 
 export interface PortOptions {
   readonly address: Address;
@@ -66,9 +71,9 @@ export class RedisPort {
   }
 
   /** Listens, as a client of the cluster that these servers belong to. */
-  async open(servers: readonly Address[]): Promise<void> {
+  async open(servers: readonly Address[], local: LocalNodes = new Map()): Promise<void> {
     if (this.#isStopped) return;
-    this.#listening = await (this.#frontEnd = this.#start(servers));
+    this.#listening = await (this.#frontEnd = this.#start(servers, local));
   }
 
   metrics(): Metric[] {
@@ -107,7 +112,7 @@ export class RedisPort {
     this.certificates?.close();
   }
 
-  async #start(masters: readonly Address[]): Promise<FrontEnd> {
+  async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
     const { config: { timeoutMs, pingPeriodMs, redisOrder }, mayMove } = this.options;
     const { certificates } = this, world = this.#world, sockets = this.#sockets;
     const { host, port: first } = splitAddress(this.address);
@@ -132,7 +137,11 @@ export class RedisPort {
       hasUsers: certificates !== undefined,
       password: this.#password,
       transportOf: (token) =>
-        clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
+        withShortcut(
+          clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
+          local,
+          token,
+        ),
       process: {
         id: process.pid,
         version: VERSION,
@@ -141,4 +150,15 @@ export class RedisPort {
       },
     });
   }
+}
+
+/** Commands for a node of this process need no socket and no encoding. */
+function withShortcut(transport: Transport, local: LocalNodes, token: string | undefined): Transport {
+  return {
+    ...transport,
+    stream(to, method, replies) {
+      const node = method.path === redis.run.path ? local.get(to) : undefined;
+      return node?.localStream(method, replies, token) ?? transport.stream(to, method, replies);
+    },
+  };
 }

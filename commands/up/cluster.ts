@@ -14,6 +14,7 @@ import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Address, type Cancel, DiskError } from "../../core/platform/ports.ts";
 import type { Ring } from "../../core/ring/ring.ts";
+import type { ServerTransport } from "../../core/rpc/transport.ts";
 import { environment } from "../../core/platform/system.ts";
 
 export interface Plan {
@@ -241,6 +242,8 @@ export class Started {
   readonly #stops: (() => Promise<void>)[] = [];
   /** The servers that run in this process. */
   readonly servers: Monitored[] = [];
+  /** The transports of the nodes among them, by address. */
+  readonly nodes = new Map<Address, ServerTransport>();
   stopping = false;
 
   /** Registers how to stop a part. During shutdown, it is stopped at once. */

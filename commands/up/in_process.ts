@@ -34,6 +34,7 @@ export async function startInProcess(plan: Plan, started: Started): Promise<Addr
     const server = new DataNode({ world, coordinator, config: plan.config, address: "127.0.0.1:0", ...node });
     announceNode(server, plan.io);
     await start(server, started);
+    started.nodes.set(server.address, world.transport);
   });
   // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
   started.add(async () => void await Promise.all(masters.map((master) => master.stop())));

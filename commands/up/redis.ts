@@ -39,7 +39,7 @@ export async function openRedis(
   const { RedisPort } = await import("../redis/port.ts");
   const port = new RedisPort({ ...place, config });
   started.add(() => port.close());
-  await port.open(masters);
+  await port.open(masters, started.nodes);
   started.servers.push(port.source);
   io.out(`ready redis ${port.address}\n`);
   return redisCliLine(port.address, config.tls);

@@ -12,7 +12,7 @@ import {
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { joinAddress } from "../platform/address.ts";
-import { assert } from "../platform/assert.ts";
+import { assert, known } from "../platform/assert.ts";
 import { identityOf } from "../platform/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import {
@@ -21,9 +21,11 @@ import {
   type Call,
   type Caller,
   type Cancel,
+  type Incoming,
   type Listener,
   MEMBER,
   type Method,
+  type Outgoing,
   type Peer,
   type Services,
   type StreamHandler,
@@ -35,6 +37,7 @@ import { DirectServer } from "./direct_server.ts";
 import { asKvError, PlainStatus, Status, unknownMethod } from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
 import { http2Entrance } from "./http2_server.ts";
+import { LocalStream } from "./local_stream.ts";
 import { asBuffer, asBytes, encodeMessage, kv } from "./messages.ts";
 import { channelOptions, SLOW_KEEPALIVE, type TransportOptions } from "./options.ts";
 import {
@@ -45,6 +48,7 @@ import {
   ServerStream,
   statusOf,
   type StreamCall,
+  type StreamHooks,
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
 
@@ -85,7 +89,9 @@ export class RpcServer implements Services {
   readonly #streams = new Map<{ cancel(error: Error): void }, () => void>();
   /** By path: starts a direct stream. */
   readonly #direct = new Map<string, (wire: ServerWire, origin: Origin) => void>();
-  readonly #streamingPaths = new Set<string>();
+  /** By path. */
+  readonly #streamHandlers = new Map<string, unknown>();
+  #localStreams = 0;
   /** Calls and streams whose reply has not been sent completely. */
   #openCalls = 0;
   /** Called when #openCalls falls to 0. */
@@ -128,38 +134,29 @@ export class RpcServer implements Services {
   }
 
   stream<Q, A>(method: Method<Q, A>, handler: StreamHandler<Q, A>): void {
-    const begin = (wire: ServerWire, { connection, peer }: Origin) => {
-      let release: Cancel | undefined;
-      const stream = new ServerStream(wire, method, {
-        failed: (error) => this.#logIfUnexpected(method.path, error),
-        closed: () => {
-          this.#streams.delete(stream);
-          release?.();
-        },
-      });
-      try {
-        if (this.#stopping) throw stopping();
-        const caller = this.#admit(peer, method.path);
-        release = this.#admission.admitStream(connection, peer?.isMember === false);
-        this.#streams.set(stream, () => {
-          if (this.#admit(peer, method.path) === caller) return;
-          throw new UnreachableError("the user's rights have changed");
-        });
-        stream.start(handler, caller);
-      } catch (error) {
-        stream.cancel(asKvError(error));
-      }
-    };
+    const begin = (wire: ServerWire, origin: Origin) =>
+      void this.#begin(method, handler, origin, (hooks) => new ServerStream(wire, method, hooks));
     const byGrpc = (call: StreamCall) => {
       if (call.cancelled) return;
       call.once(ENDED, this.#opened());
       begin(grpcWire(call), { connection: call.getPeer(), peer: this.#peerOf(call) });
     };
-    this.#streamingPaths.add(method.path);
+    this.#streamHandlers.set(method.path, handler);
     this.#register(method.path, byGrpc, method.requestStream ? "bidi" : "serverStream");
     this.#direct.set(method.path, (wire, origin) => {
       begin(method.requestStream ? wire : expectOneRequest(wire), origin);
     });
+  }
+
+  /** Opens a stream for a client in this process, which has the token and no certificate. */
+  localStream<Q, A>(method: Method<Q, A>, replies: Incoming<A>, token: string | undefined): Outgoing<Q> {
+    const handler = known(this.#streamHandlers.get(method.path), "the method is bound") as StreamHandler<
+      Q,
+      A
+    >;
+    const peer = this.options.certificates && { isMember: false, user: undefined, token };
+    const origin = { connection: `local stream ${++this.#localStreams}`, peer };
+    return this.#begin(method, handler, origin, (hooks) => new LocalStream<Q, A>(replies, hooks)).client;
   }
 
   /** Call this after all methods are bound. */
@@ -167,12 +164,42 @@ export class RpcServer implements Services {
     const connections = await acceptConnections(address, {
       grpc: http2Entrance(this.#grpc, this.options.clock, {
         isUser: (header) => this.#isUser(header),
-        isStreaming: (path) => this.#streamingPaths.has(path),
+        isStreaming: (path) => this.#streamHandlers.has(path),
       }),
       direct: (socket) => this.#serveDirect(socket),
     }, this.options);
     let closing: Promise<void> | undefined;
     return { address: connections.address, close: () => closing ??= this.#close(connections) };
+  }
+
+  /** Starts the stream, or cancels it if its caller is refused. */
+  #begin<Q, A, S extends Pick<ServerStream<Q, A>, "start" | "cancel">>(
+    method: Method<Q, A>,
+    handler: StreamHandler<Q, A>,
+    { connection, peer }: Origin,
+    create: (hooks: StreamHooks) => S,
+  ): S {
+    let release: Cancel | undefined;
+    const stream = create({
+      failed: (error) => this.#logIfUnexpected(method.path, error),
+      closed: () => {
+        this.#streams.delete(stream);
+        release?.();
+      },
+    });
+    try {
+      if (this.#stopping) throw stopping();
+      const caller = this.#admit(peer, method.path);
+      release = this.#admission.admitStream(connection, peer?.isMember === false);
+      this.#streams.set(stream, () => {
+        if (this.#admit(peer, method.path) === caller) return;
+        throw new UnreachableError("the user's rights have changed");
+      });
+      stream.start(handler, caller);
+    } catch (error) {
+      stream.cancel(asKvError(error));
+    }
+    return stream;
   }
 
   /** Returns the function to call once when the reply is sent or the call is cancelled. */

@@ -60,6 +60,13 @@ export function expectOneRequest(wire: ServerWire): ServerWire {
   };
 }
 
+/** What a stream tells its server. */
+export interface StreamHooks {
+  /** Its handler has thrown. */
+  failed(error: unknown): void;
+  closed(): void;
+}
+
 /** The server's end of a stream. It is open until the handler's `closed` is called. */
 export class ServerStream<Q, A> implements Replies<A> {
   #incoming: Incoming<Q> | undefined;
@@ -71,7 +78,7 @@ export class ServerStream<Q, A> implements Replies<A> {
   constructor(
     private readonly wire: ServerWire,
     private readonly method: Method<Q, A>,
-    private readonly server: { failed(error: unknown): void; closed(): void },
+    private readonly server: StreamHooks,
   ) {}
 
   start(handler: StreamHandler<Q, A>, caller: Caller): void {

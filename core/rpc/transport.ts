@@ -1,5 +1,6 @@
 /** The transport of a server process: it makes calls, and it listens. */
 
+import { known } from "../platform/assert.ts";
 import type { Transport } from "../platform/ports.ts";
 import { clientTransport } from "./client.ts";
 import type { Keepalive, TransportOptions } from "./options.ts";
@@ -8,15 +9,25 @@ import { RpcServer } from "./server.ts";
 /** A server notices within 3 s that another one has gone silent. */
 const SERVER_KEEPALIVE: Keepalive = { periodMs: 2000, timeoutMs: 1000 };
 
+/** A transport whose server can also be reached from within its process. */
+export interface ServerTransport extends Transport {
+  /** Only after `listen` has resolved. */
+  readonly localStream: RpcServer["localStream"];
+}
+
 /** gRPC and direct streams, with TLS if there are certificates. */
-export function grpcTransport(options: TransportOptions): Transport {
+export function grpcTransport(options: TransportOptions): ServerTransport {
+  let listening: RpcServer | undefined;
   return {
     ...clientTransport({ keepalive: SERVER_KEEPALIVE, ...options }),
     async listen(address, bind, access) {
       options.certificates?.checkServer();
       const server = new RpcServer(options, access);
       bind(server);
-      return await server.listen(address);
+      const listener = await server.listen(address);
+      listening = server;
+      return listener;
     },
+    localStream: (...args) => known(listening, "the transport listens").localStream(...args),
   };
 }
