@@ -3,6 +3,8 @@
  * so this codec allocates no object per field and no buffer per small message.
  */
 
+import { readBinary, writeBinary } from "../core/platform/bytes.ts";
+
 /** The default of every `bytes` field. It can be shared, because an empty array cannot change. */
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -96,6 +98,15 @@ export class Writer {
     this.#reserve(VARINT_BYTES_MAX + value.length);
     const at = putVarint(this.#bytes, this.#at, value.length);
     this.#bytes.set(value, at);
+    this.#at = at + value.length;
+    return this;
+  }
+
+  /** Writes a `bytes` field from a string with one character per byte. */
+  binary(value: string): this {
+    this.#reserve(VARINT_BYTES_MAX + value.length);
+    const at = putVarint(this.#bytes, this.#at, value.length);
+    writeBinary(value, this.#bytes, at);
     this.#at = at + value.length;
     return this;
   }
@@ -269,6 +280,12 @@ export class Reader {
     if (length === 0) return EMPTY_BYTES;
     const from = this.#take(length);
     return this.buf.subarray(from, from + length);
+  }
+
+  /** Reads a `bytes` field as a string with one character per byte. */
+  binary(): string {
+    const from = this.#take(this.uint32());
+    return readBinary(this.buf, from, this.pos);
   }
 
   string(): string {

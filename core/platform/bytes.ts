@@ -25,9 +25,8 @@ export function writeBinary(text: string, into: Uint8Array, at: number): void {
   for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
 }
 
-/** The bytes of a binary string. */
+/** The bytes of a binary string. Deno's `Buffer.from` is slower at any length. */
 export function bytesFromBinary(text: string): Uint8Array {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
   const bytes = newBytes(text.length);
   writeBinary(text, bytes, 0);
   return bytes;

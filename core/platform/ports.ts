@@ -23,6 +23,8 @@ export interface Clock {
   wallMs(): number;
   /** Calls `fire` once, no earlier than `delayMs` from now. */
   after(delayMs: number, fire: () => void): Cancel;
+  /** Calls `fire` at the end of this turn of the event loop, when all sockets that were ready have been read. */
+  afterTurn(fire: () => void): void;
   /** Calls `fire` every `periodMs` until cancelled. */
   every(periodMs: number, fire: () => void): Cancel;
   /** Resolves after `delayMs`. */

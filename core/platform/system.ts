@@ -62,6 +62,7 @@ function clockWith(setTimer: Clock["after"]): Clock {
     monotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
     after,
+    afterTurn: (fire) => void setImmediate(fire),
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
     every(periodMs, fire) {
       const added = { periodMs, fire, expiresAtMs: nextDueMs(periodMs, performance.now()) };

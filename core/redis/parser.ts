@@ -54,13 +54,13 @@ export class RequestParser {
   feed(chunk: Uint8Array): void {
     const unparsed = this.#end - this.#at;
     if (unparsed === 0) {
-      [this.#input, this.#at, this.#end] = [chunk, 0, chunk.length];
+      this.#replaceInput(chunk, chunk.length);
       return;
     }
     if (this.#end + chunk.length > this.#input.length) {
       const grown = new Uint8Array(2 * unparsed + chunk.length);
       grown.set(this.#input.subarray(this.#at, this.#end));
-      [this.#input, this.#at, this.#end] = [grown, 0, unparsed];
+      this.#replaceInput(grown, unparsed);
     }
     this.#input.set(chunk, this.#end);
     this.#end += chunk.length;
@@ -73,8 +73,14 @@ export class RequestParser {
    */
   next(isAuthenticated: boolean): Request | undefined {
     const request = this.#parse(isAuthenticated);
-    if (this.#at === this.#end) [this.#input, this.#at, this.#end] = [EMPTY, 0, 0];
+    if (this.#at === this.#end) this.#replaceInput(EMPTY, 0);
     return request;
+  }
+
+  #replaceInput(input: Uint8Array, end: number): void {
+    this.#input = input;
+    this.#at = 0;
+    this.#end = end;
   }
 
   #parse(isAuthenticated: boolean): Request | undefined {
@@ -95,7 +101,8 @@ export class RequestParser {
       if (!this.#readBulk()) return undefined;
     }
     const request = { args: this.#words, bytes: this.#requestBytes };
-    [this.#words, this.#requestBytes] = [[], 0];
+    this.#words = [];
+    this.#requestBytes = 0;
     return request;
   }
 
@@ -107,7 +114,10 @@ export class RequestParser {
     if (!isAuthenticated && count > UNAUTHENTICATED_WORDS_MAX) {
       throw new ProtocolError("unauthenticated multibulk length");
     }
-    if (count > 0) [this.#missing, this.#requestBytes] = [count, lineEnd + 2 - this.#at];
+    if (count > 0) {
+      this.#missing = count;
+      this.#requestBytes = lineEnd + 2 - this.#at;
+    }
     this.#at = lineEnd + 2;
     return true;
   }

@@ -45,6 +45,9 @@ export interface AppenderParts {
   readonly clientsMax: number;
 }
 
+/** A record before it is appended. */
+type Draft = { -readonly [Field in keyof LogRecord]: LogRecord[Field] };
+
 /** The slot's owner, as far as appending needs it. */
 interface Owner {
   readonly slot: number;
@@ -108,9 +111,9 @@ export class Appender {
     mayUseReserve: boolean,
     stamp?: Stamp,
   ): number {
-    const head = this.#head(RecordKind.Many, stamp);
-    const effects = effectsAt(head.lsn);
-    const record = { ...head, value: encodeEffects(effects, mayUseReserve) };
+    const record = this.#head(RecordKind.Many, stamp);
+    const effects = effectsAt(record.lsn);
+    record.value = encodeEffects(effects, mayUseReserve);
     this.#engine.append(record);
     this.pending.add(record, record.lsn, undefined, undefined, effects);
     return record.lsn;
@@ -130,9 +133,8 @@ export class Appender {
     else this.pending.join(known(this.pending.newest, "an uncommitted record"), waiter);
   }
 
-  row(space: number, key: string): AppendedRow {
+  row(space: number, key: string, hash: number = fnv1a32Binary(key)): AppendedRow {
     const { slot } = this.owner;
-    const hash = fnv1a32Binary(key);
     const last = this.pending.lastOfRow(space, key, hash);
     if (last !== undefined) {
       const { lsn } = last;
@@ -259,22 +261,18 @@ export class Appender {
   }
 
   /** The next record, without content. Making space for its client may append a record before it. */
-  #head(kind: number, stamp?: Stamp): LogRecord {
+  #head(kind: number, stamp?: Stamp): Draft {
     const { slot, epoch } = this.owner;
     if (stamp !== undefined && stamp.identity.clientId !== "") {
       this.#retries.forgetIdle(stamp.identity.clientId, epoch);
     }
-    const record = bareRecord(kind, slot, epoch, this.owner.nextWriteLsn);
+    const record: Draft = bareRecord(kind, slot, epoch, this.owner.nextWriteLsn);
     if (stamp === undefined) return record;
-    const { identity, requestHash, outcome } = stamp;
-    const { clientId, sequence } = identity;
-    return {
-      ...record,
-      clientId,
-      sequence,
-      lowestUnfinished: this.#retries.lowestKept(identity),
-      outcome,
-      requestHash,
-    };
+    record.clientId = stamp.identity.clientId;
+    record.sequence = stamp.identity.sequence;
+    record.lowestUnfinished = this.#retries.lowestKept(stamp.identity);
+    record.outcome = stamp.outcome;
+    record.requestHash = stamp.requestHash;
+    return record;
   }
 }

@@ -115,7 +115,7 @@ export class PendingRecords {
       otherKey: undefined,
       exists: appended.kind === RecordKind.Put,
       expiresAtMs,
-      effects: effects && new Map(effects.map((effect) => [rowName(effect.space, effect.key), effect])),
+      effects: effects && byName(effects),
       outcome,
       version,
       reply,
@@ -229,6 +229,12 @@ export class PendingRecords {
     // Most clients write again soon, and a new map per write would cost more than the write.
     if (writes.size === 0 && byWriteId.size > IDLE_CLIENTS_MAX) byWriteId.delete(record.clientId);
   }
+}
+
+function byName(effects: readonly Effect[]): Map<RowName, Effect> {
+  const named = new Map<RowName, Effect>();
+  for (const effect of effects) named.set(rowName(effect.space, effect.key), effect);
+  return named;
 }
 
 /** About what a record, or a further waiter, takes besides key and value. */

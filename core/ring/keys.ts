@@ -16,10 +16,10 @@ export function fnv1a32(bytes: Uint8Array): number {
   return hash >>> 0;
 }
 
-/** Like {@link fnv1a32}, for a binary string with one character per byte. */
-export function fnv1a32Binary(text: string): number {
+/** Like {@link fnv1a32}, for a binary string with one character per byte, from the index `from` on. */
+export function fnv1a32Binary(text: string, from = 0): number {
   let hash = OFFSET_BASIS;
-  for (let i = 0; i < text.length; i++) {
+  for (let i = from; i < text.length; i++) {
     hash = Math.imul(hash ^ text.charCodeAt(i), PRIME);
   }
   return hash >>> 0;

@@ -21,12 +21,14 @@ export interface Atomic {
   readonly stay: boolean;
   /** If it is alone in its batch, it may pause between its steps. Otherwise a long command is not done. */
   readonly isLong?: boolean | undefined;
-  /**
-   * Returns its result for the client. It may be called several times; see {@link Context}.
-   *
-   * @param touched the keys that this call has accessed so far
-   */
-  run(context: Context, touched: () => IteratorObject<RowName>): Uint8Array | Steps<Uint8Array>;
+  /** Returns its result for the client. It may be called several times; see {@link Context}. */
+  run(context: Context, touched: Touched): Uint8Array | Steps<Uint8Array>;
+}
+
+/** The keys that the running command has accessed so far. */
+export interface Touched {
+  /** Whether there is no other one. */
+  isAtMost(key: RowName): boolean;
 }
 
 /**

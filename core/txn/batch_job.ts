@@ -35,6 +35,8 @@ const GRANTS_MS = 500;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
 
+const NO_EFFECTS: ReadonlyMap<number, Effect[]> = new Map();
+
 /** What a job needs of its slot. */
 export interface JobParts extends SlotParts {
   readonly access: KeyAccess;
@@ -43,7 +45,7 @@ export interface JobParts extends SlotParts {
 
 /** The batch has the age of its oldest command: commands of one batch must not wait for each other through other slots. */
 export class BatchJob implements Waiting {
-  readonly pinned = new Set<string>();
+  pinned: Set<string> | undefined;
   readonly priority: number;
   readonly #ages: readonly number[];
   readonly #drawn: number[][] = [];
@@ -63,10 +65,11 @@ export class BatchJob implements Waiting {
     private readonly parts: JobParts,
     private readonly batch: Batch,
     private readonly waiter: BatchWaiter,
+    nowMs: number,
   ) {
     this.#ages = batch.commands.map(({ age }) => parts.ages.of(age));
     this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
-    this.#arrivedMs = this.#activeMs = parts.clock.monotonicMs();
+    this.#arrivedMs = this.#activeMs = nowMs;
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
   }
 
@@ -166,15 +169,16 @@ export class BatchJob implements Waiting {
   /** Logs the run, if it has effects, and replies. Returns false if it must be run again. */
   #finish(run: Run, isStuck: boolean, nowMs: number): boolean {
     const { batch, parts: { owner, access, waiters, engine, pace } } = this;
-    const effects = run.rows.overlay.bySlot();
     // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
     if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
-    if (effects.get(batch.slot)?.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
     const outcome = this.#outcomeOf(run.results);
-    if (run.hasEffects) this.#log(run, effects, outcome);
-    // An earlier attempt may still arrive, and must find this result.
-    else if (batch.kind === "transaction" && batch.identity.retry && this.#isRepeatable(run.results)) {
+    if (run.hasEffects) {
+      const { own, foreign = NO_EFFECTS } = run.rows.overlay.split(batch.slot);
+      if (own.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
+      this.#log(run, own, foreign, outcome);
+    } else if (batch.kind === "transaction" && batch.identity.retry && this.#isRepeatable(run.results)) {
+      // An earlier attempt may still arrive, and must find this result.
       this.#note(outcome, run.results);
     } else {
       const reply = () => this.#reply(outcome, run.results);
@@ -200,28 +204,28 @@ export class BatchJob implements Waiting {
   }
 
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
-  #log(run: Run, effects: Map<number, Effect[]>, outcome: number): void {
+  #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
     const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
-    const own = effects.get(batch.slot) ?? [];
-    effects.delete(batch.slot);
     if (batch.kind === "write") own.push(this.#replyRow(run.results));
     if (run.published.length > 0) own.push(messagesRow(this.parts, run.published));
     const all = (
       number: number,
-    ) => [...own, ...holder.outboxEffects({ epoch: owner.epoch, number }, effects)];
+    ) => own.concat(holder.outboxEffects({ epoch: owner.epoch, number }, foreign));
     const isRefused = batch.kind === "transaction" && !this.#isRepeatable(run.results);
     const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
-    const lsn = owner.appender.appendEffects(all, !run.rows.grows, stamp);
-    holder.logged({ epoch: owner.epoch, number: lsn }, effects);
+    const lsn = owner.appender.appendEffects(all, !run.rows.overlay.grows, stamp);
+    holder.logged({ epoch: owner.epoch, number: lsn }, foreign);
     const appendedMs = clock.monotonicMs();
+    // The run itself is not kept until the commit.
+    const { messages, results, isReadOnly } = run;
     const done = () => {
       pace.committed(clock.monotonicMs() - appendedMs);
-      for (const send of run.messages) send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
-      this.#reply(outcome, run.results);
+      for (const send of messages) send(subscribers(), { slot: batch.slot, epoch: owner.epoch, lsn });
+      this.#reply(outcome, results);
     };
     owner.appender.whenCommitted(lsn, {
       done,
-      failed: (error) => this.fail(run.isReadOnly ? notDone(error) : error),
+      failed: (error) => this.fail(isReadOnly ? notDone(error) : error),
     });
   }
 
@@ -240,7 +244,8 @@ export class BatchJob implements Waiting {
     const { identity, kind } = this.batch;
     // One reply row per client is enough only because a front end finishes each batch before it sends the next.
     const lowestUnfinished = kind === "transaction" ? identity.lowestUnfinished : identity.sequence;
-    return { identity: { ...identity, lowestUnfinished }, requestHash: this.#hash, outcome };
+    const { clientId, sequence, retry } = identity;
+    return { identity: { clientId, sequence, lowestUnfinished, retry }, requestHash: this.#hash, outcome };
   }
 
   #replyRow(results: readonly CommandResult[]): Effect {

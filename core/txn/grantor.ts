@@ -78,6 +78,7 @@ export class Grantor {
 
   /** A delegation of the key in the appended or the committed state. While there is one, only its holder may use the key. */
   delegationOf(key: RowName): Delegation | undefined {
+    if (this.#delegations.size === 0) return undefined;
     return this.#overlapping(key).findLast((delegation) => !this.hasEnded(delegation));
   }
 

@@ -18,7 +18,7 @@ export function spaceOf(name: Name): number {
 
 /** The slot of a key, or the home of a group. */
 export function slotOfName(name: Name, msn: number): number {
-  return slotOf(fnv1a32Binary(name.slice(1)), msn);
+  return slotOf(fnv1a32Binary(name, 1), msn);
 }
 
 /** Identifies a group's keys in one slot. It equals no name. */

@@ -1,65 +1,98 @@
 /** The rows that one run has written, private until the run appends them as a record. */
 
-import { type Effect, rowName } from "../keyspace/rows.ts";
+import { type Effect, Space } from "../keyspace/rows.ts";
 import { bytesOf } from "./slot.ts";
 
-interface Written {
+/** A row that the run has written, or has read and may write. */
+interface Cell {
   readonly slot: number;
-  readonly effect: Effect;
+  readonly space: number;
+  /** Undefined: it is unchanged. */
+  effect: Effect | undefined;
+  /** The size of the row below the overlay, if that has been read. */
+  storedBytes: number;
+  /** The next cell with the same key. */
+  readonly other: Cell | undefined;
 }
 
 /** One command can be rolled back: the one since the last {@link Overlay.savepoint}. */
 export class Overlay {
-  /** About what the rows take in a record. */
+  /** The number of written rows, and about what they take in a record. */
+  size = 0;
   bytes = 0;
-  readonly #rows = new Map<string, Written>();
-  #undo: (readonly [id: string, before: Written | undefined])[] = [];
+  /** By the key alone, which spares building and hashing a name at each access. */
+  #cells: Map<string, Cell> | undefined;
+  /** The cells with an effect, in the order of their first writes. */
+  readonly #written: Cell[] = [];
+  readonly #undo: { readonly cell: Cell; readonly before: Effect | undefined }[] = [];
+  #savedSize = 0;
   #savedBytes = 0;
 
-  get size(): number {
-    return this.#rows.size;
+  /** Whether the writes take more space than the rows that they replace. If not, they may use the disk's reserve. */
+  get grows(): boolean {
+    let growth = 0;
+    for (const { space, effect, storedBytes } of this.#written) {
+      if (space !== Space.Garbage) growth += sizeOf(effect!.row) - storedBytes;
+    }
+    return growth > 0;
   }
 
   get(slot: number, space: number, key: string): Effect | undefined {
-    return this.#rows.size === 0 ? undefined : this.#rows.get(idOf(slot, space, key))?.effect;
+    return this.size === 0 ? undefined : this.#find(slot, space, key)?.effect;
   }
 
   set(slot: number, effect: Effect): void {
-    const id = idOf(slot, effect.space, effect.key);
-    const before = this.#rows.get(id);
-    this.#undo.push([id, before]);
-    this.#rows.set(id, { slot, effect });
-    this.bytes += bytesOf(effect) - (before === undefined ? 0 : bytesOf(before.effect));
+    const cell = this.#cellOf(slot, effect.space, effect.key), before = cell.effect;
+    this.#undo.push({ cell, before });
+    if (before === undefined) this.size = this.#written.push(cell);
+    cell.effect = effect;
+    this.bytes += bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
+  }
+
+  /** The run has read this row from below the overlay. */
+  noteStored(slot: number, space: number, key: string, row: Effect["row"]): void {
+    if (row !== undefined) this.#cellOf(slot, space, key).storedBytes = sizeOf(row);
   }
 
   savepoint(): void {
-    this.#undo = [];
+    if (this.#undo.length > 0) this.#undo.length = 0;
+    this.#savedSize = this.size;
     this.#savedBytes = this.bytes;
   }
 
   rollBack(): void {
-    for (const [id, before] of this.#undo.reverse()) {
-      if (before === undefined) this.#rows.delete(id);
-      else this.#rows.set(id, before);
-    }
-    this.#undo = [];
+    for (const { cell, before } of this.#undo.splice(0).reverse()) cell.effect = before;
+    this.size = this.#written.length = this.#savedSize;
     this.bytes = this.#savedBytes;
   }
 
-  /** The net effects, on all slots. */
-  effects(): Iterable<Effect> {
-    return this.#rows.values().map(({ effect }) => effect);
+  /** The net effects on this slot, and those on the others. */
+  split(here: number): { own: Effect[]; foreign: Map<number, Effect[]> | undefined } {
+    const own: Effect[] = [];
+    let foreign: Map<number, Effect[]> | undefined;
+    for (const { slot, effect } of this.#written) {
+      if (slot === here) own.push(effect!);
+      else ((foreign ??= new Map()).get(slot) ?? foreign.set(slot, []).get(slot)!).push(effect!);
+    }
+    return { own, foreign };
   }
 
-  bySlot(): Map<number, Effect[]> {
-    const bySlot = new Map<number, Effect[]>();
-    for (const { slot, effect } of this.#rows.values()) {
-      (bySlot.get(slot) ?? bySlot.set(slot, []).get(slot)!).push(effect);
-    }
-    return bySlot;
+  #find(slot: number, space: number, key: string): Cell | undefined {
+    let cell = this.#cells?.get(key);
+    while (cell !== undefined && (cell.slot !== slot || cell.space !== space)) cell = cell.other;
+    return cell;
+  }
+
+  #cellOf(slot: number, space: number, key: string): Cell {
+    const known = this.#find(slot, space, key);
+    if (known !== undefined) return known;
+    const cells = this.#cells ??= new Map<string, Cell>();
+    const cell = { slot, space, effect: undefined, storedBytes: 0, other: cells.get(key) };
+    cells.set(key, cell);
+    return cell;
   }
 }
 
-function idOf(slot: number, space: number, key: string): string {
-  return String.fromCharCode(slot) + rowName(space, key);
+function sizeOf(row: Effect["row"]): number {
+  return row === undefined ? 0 : 1 + row.value.length;
 }

@@ -40,7 +40,7 @@ export function ageOf(priority: number): number {
 export interface Pinner {
   readonly priority: number;
   /** Kept by {@link Pins}. */
-  readonly pinned: Set<string>;
+  pinned?: Set<string> | undefined;
 }
 
 /** The pins at one slot, on its own keys and on those of other slots. They affect progress only, never safety. */
@@ -50,25 +50,27 @@ export class Pins {
 
   /** @param slot that of the key */
   add(pinner: Pinner, key: RowName, slot: number): void {
-    if (pinner.pinned.has(key)) return;
+    const pinned = pinner.pinned ??= new Set();
+    if (pinned.has(key)) return;
     const group = groupOf(key);
     for (const id of group === undefined ? [key] : [key, partOf(group, slot)]) {
       (this.#pinners.get(id) ?? this.#pinners.set(id, new Set()).get(id)!).add(pinner);
-      pinner.pinned.add(id);
+      pinned.add(id);
     }
   }
 
   release(pinner: Pinner): void {
-    for (const id of pinner.pinned) {
+    for (const id of pinner.pinned ?? []) {
       const pinners = this.#pinners.get(id)!;
       pinners.delete(pinner);
       if (pinners.size === 0) this.#pinners.delete(id);
     }
-    pinner.pinned.clear();
+    pinner.pinned = undefined;
   }
 
   /** Whether a pin that wins against `priority` lies on a key of this name in this slot. */
   defends(name: Name, slot: number, priority: number): boolean {
+    if (this.#pinners.size === 0) return false;
     for (const pinner of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
       if (pinner.priority < priority) return true;
     }

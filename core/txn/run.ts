@@ -119,13 +119,14 @@ export class Run implements RunHooks {
 
   *#executeAll(): Steps<void> {
     /** A command that is not done holds back the later ones of its connection. */
-    const heldBack = new Set<number>();
-    for (const [i, command] of this.batch.commands.entries()) {
-      const mustWait = heldBack.has(command.connection) || this.#units > BATCH_UNITS;
+    let heldBack: Set<number> | undefined;
+    for (let i = 0; i < this.batch.commands.length; i++) {
+      const command = this.batch.commands[i]!;
+      const mustWait = heldBack?.has(command.connection) || this.#units > BATCH_UNITS;
       const result = mustWait ? {} : yield* this.#attempt(command, this.drawn[i] ??= []);
       if ("result" in result) this.results.push(result);
       else {
-        heldBack.add(command.connection);
+        (heldBack ??= new Set()).add(command.connection);
         const notDone = { age: this.ages[i]!, needsScript: false, ...result };
         this.results.push({ result: { $case: "notDone", notDone } });
       }
@@ -166,14 +167,17 @@ export class Run implements RunHooks {
     const slot = command.stay ? undefined : this.#betterSlot(command);
     if (slot !== undefined) return { slot };
     const { rows, messages } = this;
-    const [messageCount, isFirst] = [messages.length, this.#replyBytes === 0 && !this.hasEffects];
-    const [publishedCount, publishedBytes] = [this.published.length, this.#publishedBytes];
-    [this.#command, this.#declared, this.#drawn, this.#draws] = [command, undefined, drawn, 0];
+    const messageCount = messages.length, isFirst = this.#replyBytes === 0 && !this.hasEffects;
+    const publishedCount = this.published.length, publishedBytes = this.#publishedBytes;
+    this.#command = command;
+    this.#declared = undefined;
+    this.#drawn = drawn;
+    this.#draws = 0;
     this.#commandStart = this.#stepStart = this.#units;
     rows.next();
     let outcome: Uint8Array | Abort;
     try {
-      const result = command.run(this.#context, () => rows.claims.keys());
+      const result = command.run(this.#context, rows);
       outcome = isSteps(result) ? yield* this.#inSlices(result) : result;
     } catch (error) {
       // The storage has failed, which concerns the whole batch.
@@ -269,7 +273,7 @@ export class Run implements RunHooks {
     if (keys.length === 0) return undefined;
     const group = groupOf(keys[0]!);
     if (group !== undefined && holder.isHot(group)) return undefined;
-    let [lowest, hasAny] = [Infinity, false];
+    let lowest = Infinity, hasAny = false;
     for (const key of keys) {
       const slot = slotOfName(key, msn);
       const delegation = slot === here ? grantor.delegationOf(key) : undefined;

@@ -18,6 +18,7 @@ import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
+import type { Touched } from "./batch.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
@@ -36,6 +37,15 @@ export const MISSED = new Abort("a row is missing");
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
 
+/** A claim of the running command. */
+interface KeyClaim extends Claim {
+  readonly space: number;
+  /** The key without its space, and its hash. */
+  readonly bareKey: string;
+  readonly hash: number;
+  holds: boolean;
+}
+
 /** What the rows need of their run. */
 export interface RunHooks {
   readonly caller: Caller;
@@ -52,17 +62,18 @@ export interface RunHooks {
 }
 
 /** Rows are stored with expiry times by their slot's clock, and shown to commands in Unix time. */
-export class RunRows implements Rows {
+export class RunRows implements Rows, Touched {
   readonly overlay = new Overlay();
   /** Of the current command. While there are any, it is a trial. */
   misses: Miss[] = [];
   /** The keys that the current command has touched. */
-  claims = new Map<RowName, Claim & { readonly holds: boolean }>();
+  claims = new Map<RowName, KeyClaim>();
   /** The newest uncommitted record that the run has read. */
   pendingLsn = 0;
-  /** The sizes of the rows that were read from below the overlay. */
-  readonly #storedBytes = new Map<RowName, number>();
-  readonly #clocks = new Map<number, ClockReading>();
+  /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
+  #last: KeyClaim | undefined;
+  #lastStored: AppendedRow | undefined;
+  #clocks: Map<number, ClockReading> | undefined;
 
   constructor(
     private readonly parts: SlotParts,
@@ -70,22 +81,16 @@ export class RunRows implements Rows {
     private readonly run: RunHooks,
   ) {}
 
-  /** Whether the run's writes take more space than the rows that they replace. If not, they may use the disk's reserve. */
-  get grows(): boolean {
-    let growth = 0;
-    for (const { space, key, row } of this.overlay.effects()) {
-      if (space === Space.Garbage) continue;
-      growth += (row === undefined ? 0 : 1 + row.value.length) -
-        (this.#storedBytes.get(rowName(space, key)) ?? 0);
-    }
-    return growth > 0;
-  }
-
   /** Starts the next command. */
   next(): void {
-    this.misses = [];
-    this.claims = new Map();
+    if (this.misses.length > 0) this.misses = [];
+    if (this.claims.size > 0) this.claims = new Map();
+    this.#last = this.#lastStored = undefined;
     this.overlay.savepoint();
+  }
+
+  isAtMost(key: RowName): boolean {
+    return this.claims.size === (this.claims.has(key) ? 1 : 0);
   }
 
   read(space: number, key: string): Row | undefined {
@@ -138,20 +143,20 @@ export class RunRows implements Rows {
 
   clock(space: number, key: string): ClockReading {
     const slot = this.#slotOf(key);
-    const known = this.#clocks.get(slot);
+    const readings = this.#clocks ??= new Map<number, ClockReading>(), known = readings.get(slot);
     if (known !== undefined) return known;
     const { clock, owner, ownership: { clocks } } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
       const offsetMs = clocks.offsetMs(owner.slot);
       const latestMs = Math.ceil(clocks.expiryAfter(owner.slot, 0) - offsetMs);
       const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs };
-      if (slot === owner.slot) this.#clocks.set(slot, reading);
+      if (slot === owner.slot) readings.set(slot, reading);
       return reading;
     }
     const readClock = () => this.access.holder.of(slot).clock(clock.monotonicMs(), this.run.beganMs);
     const holds = this.#claim(space, key, false).holds;
     const reading = holds ? readClock() : undefined;
-    if (reading !== undefined) return this.#clocks.set(slot, reading).get(slot)!;
+    if (reading !== undefined) return readings.set(slot, reading).get(slot)!;
     if (holds) this.misses.push(this.#clockMiss(slot));
     // Any time will do for a trial.
     return { earliestMs: clock.wallMs(), latestMs: clock.wallMs() };
@@ -191,8 +196,8 @@ export class RunRows implements Rows {
 
   /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */
   clockMisses(): Miss[] {
-    const others = this.#clocks.keys().filter((slot) => slot !== this.parts.owner.slot);
-    return [...others.map((slot) => this.#clockMiss(slot))];
+    const others = [...this.#clocks?.keys() ?? []].filter((slot) => slot !== this.parts.owner.slot);
+    return others.map((slot) => this.#clockMiss(slot));
   }
 
   #clockMiss(slot: number): Miss {
@@ -206,7 +211,7 @@ export class RunRows implements Rows {
     const written = this.overlay.get(claim.slot, space, key);
     const found = written !== undefined
       ? { row: written.row, changedLsn: Infinity, pendingLsn: 0 }
-      : (claim.holds ? this.#stored(claim, space, key) : undefined) ?? ABSENT;
+      : (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key) : undefined) ?? ABSENT;
     const { row } = found;
     if (row === undefined || row.expiresAtMs === 0) return found;
     const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
@@ -228,7 +233,7 @@ export class RunRows implements Rows {
 
   /** A row below the overlay; undefined if it is a miss. */
   #stored(
-    claim: Claim,
+    claim: KeyClaim,
     space: number,
     key: string,
     upcoming?: () => Iterable<string>,
@@ -247,16 +252,16 @@ export class RunRows implements Rows {
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
-    this.#storedBytes.set(rowName(space, key), found.row === undefined ? 0 : 1 + bytes);
+    if (!this.run.isReadOnly) this.overlay.noteStored(claim.slot, space, key, found.row);
     return found;
   }
 
-  #isReadable(claim: Claim, space: number, key: string): boolean {
+  #isReadable(claim: KeyClaim, space: number, key: string): boolean {
     return this.access.acquire(claim, this.run.priority) && this.#tryRead(claim, space, key) !== undefined;
   }
 
   #tryRead(
-    claim: Claim,
+    claim: KeyClaim,
     space: number,
     key: string,
     upcoming?: () => Iterable<string>,
@@ -265,21 +270,36 @@ export class RunRows implements Rows {
     if (claim.slot !== owner.slot) {
       return this.access.holder.of(claim.slot).rows.read(space, key, claim.key, upcoming);
     }
-    return isFileFree(engine, key, "read") ? owner.appender.row(space, key) : undefined;
+    const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
+    return isFileFree(engine, key, "read") ? owner.appender.row(space, key, hash) : undefined;
   }
 
   /** Checks the user's right, and whether this slot may use the key. */
-  #claim(space: number, key: string, writes: boolean): Claim & { readonly holds: boolean } {
-    const name = rowName(space, key);
-    const known = this.claims.get(name);
+  #claim(space: number, key: string, writes: boolean): KeyClaim {
+    const last = this.#last, isLast = last?.bareKey === key && last.space === space;
+    const name = isLast ? last.key : rowName(space, key);
+    const known = isLast ? last : this.claims.get(name);
+    if (!isLast) {
+      this.#last = known;
+      this.#lastStored = undefined;
+    }
     if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
     this.#checkRight(space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
-    const slot = this.#slotOf(key);
-    const claim = { key: name, slot, name: this.run.nameFor(name), writes, holds: false };
+    const hash = known?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
+    const claim = {
+      key: name,
+      slot,
+      name: this.run.nameFor(name),
+      writes,
+      space,
+      bareKey: key,
+      hash,
+      holds: false,
+    };
     claim.holds = this.access.acquire(claim, this.run.priority);
-    this.claims.set(name, claim);
+    this.claims.set(name, this.#last = claim);
     if (claim.holds) return claim;
     const isResolved = writes
       ? () => this.access.acquire(claim, this.run.priority)
@@ -335,7 +355,7 @@ export class RunRows implements Rows {
   }
 
   #slotOf(key: string): number {
-    return slotOf(fnv1a32Binary(key), this.parts.config.msn);
+    return this.#last?.bareKey === key ? this.#last.slot : slotOf(fnv1a32Binary(key), this.parts.config.msn);
   }
 }
 

@@ -73,9 +73,9 @@ export class SlotTransactions {
     if (batch.kind !== "reserve") {
       for (const { age } of batch.commands) if (age > 0 && waiters.size > 0) waiters.endReservations(age);
     }
-    const job = new BatchJob(this.#parts, batch, waiter);
+    const nowMs = clock.monotonicMs(), job = new BatchJob(this.#parts, batch, waiter, nowMs);
     try {
-      if (!job.poll(clock.monotonicMs())) waiters.add(job);
+      if (!job.poll(nowMs)) waiters.add(job);
     } catch (error) {
       job.fail(error as Error);
     }
@@ -106,7 +106,6 @@ export class SlotTransactions {
     };
     const waiting: Waiting = {
       priority,
-      pinned: new Set(),
       poll,
       fail: (error) => waiter.failed(error as KvError),
     };
@@ -143,7 +142,7 @@ export class SlotTransactions {
       for (const delegation of away) grantor.recall(delegation, priority);
       return false;
     };
-    waiters.add({ priority, pinned: new Set(), poll, fail: reject });
+    waiters.add({ priority, poll, fail: reject });
     this.#wake();
     return promise;
   }

@@ -35,7 +35,7 @@ export class Waiters {
     renew: () => void,
   ): void {
     const poll = (nowMs: number) => nowMs >= untilMs || (renew(), false);
-    const reservation: Waiting = { priority, pinned: new Set(), isReservation: true, poll, fail: () => {} };
+    const reservation: Waiting = { priority, isReservation: true, poll, fail: () => {} };
     for (const { key, slot } of keys) this.pins.add(reservation, key, slot);
     this.add(reservation);
   }

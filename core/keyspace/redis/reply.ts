@@ -1,6 +1,6 @@
 /** The replies of Redis commands as values, and their encoding in RESP2 and RESP3. */
 
-import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { bytesFromBinary, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { type Context, Refusal, REPLY_BYTES_MAX } from "../context.ts";
 import type { Steps } from "../steps.ts";
 
@@ -22,6 +22,7 @@ export type Tagged =
 const [PART_ITEMS, PART_BYTES] = [1024, 64 << 10];
 
 export const OK: Reply = { type: "status", text: "OK" };
+const OK_BYTES = bytesFromBinary("+OK\r\n");
 export const NULL_ARRAY: Reply = { type: "null-array" };
 
 /** Thrown by a command for an error reply. Effects before it stay, as in Redis, so validate first. */
@@ -35,17 +36,27 @@ export class CommandError extends Error {
 
 /** The reply in the protocol's bytes. */
 export function encodeReply(reply: Reply, protocol: Protocol): Uint8Array {
-  return bytesFromBinary(textOf(reply, protocol));
+  if (reply === OK) return OK_BYTES;
+  if (!(reply instanceof Uint8Array)) return bytesFromBinary(textOf(reply, protocol));
+  const head = `$${reply.length}\r\n`, bytes = newBytes(head.length + reply.length + 2);
+  writeBinary(head, bytes, 0);
+  bytes.set(reply, head.length);
+  writeBinary("\r\n", bytes, head.length + reply.length);
+  return bytes;
 }
 
-/** Likewise, for a reply of any size. It is refused as soon as it exceeds `bytesMax`. */
+/** Whether the reply contains other replies. */
+export function isAggregate(reply: Reply): boolean {
+  return itemsOf(reply) !== undefined;
+}
+
+/** Like {@link encodeReply}, for an aggregate of any size. It is refused as soon as it exceeds `bytesMax`. */
 export function* encodeInSteps(
   reply: Reply,
   protocol: Protocol,
   context: Pick<Context, "spend">,
   bytesMax: number,
 ): Steps<Uint8Array> {
-  if (itemsOf(reply) === undefined) return encodeReply(reply, protocol);
   const [parts, open]: [Uint8Array[], Iterator<Reply>[]] = [[], [[reply].values()]];
   let [text, count, bytes] = ["", 0, 0];
   while (open.length > 0) {

@@ -4,8 +4,8 @@ import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { type Context, REPLY_BYTES_MAX } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import { type Args, Blocked, hasArity, type Session } from "./command.ts";
-import { CommandError, encodeInSteps, type Protocol, type Reply } from "./reply.ts";
-import { REDIS_COMMANDS } from "./table.ts";
+import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
+import { commandNamed } from "./table.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The session of one run. */
@@ -15,14 +15,23 @@ export function openSession(
   protocol: Protocol,
   scripts: readonly string[] = [],
 ): Session {
+  // Spelled out: a spread would cost more than a GET.
   const session: Session = {
-    ...context,
+    rows: context.rows,
+    limits: context.limits,
+    nowMs: context.nowMs,
+    random: context.random,
+    spend: context.spend,
+    spent: context.spent,
+    publish: context.publish,
+    notify: context.notify,
+    retryAfter: context.retryAfter,
     db,
     protocol,
     isInScript: false,
     scripts,
     isWoken: false,
-    commandNamed: (name) => REDIS_COMMANDS.get(name.toLowerCase()),
+    commandNamed,
     call(args) {
       const reply = dispatch(session, args);
       return reply instanceof Blocked ? reply.nestedReply : reply;
@@ -70,7 +79,7 @@ export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args
   const protocol = unit.protocol === 3 ? 3 : 2;
   const session = openSession(context, unit.db, protocol, unit.scripts.map((text) => readBinary(text)));
   session.isWoken = unit.awaited !== undefined;
-  const completion: Completion = { replies: [], aborted: false, blocked: undefined };
+  const completion: Completion = { replies: [], aborted: false, blocked: undefined, confined: undefined };
   // All are read, so that one trial run finds all that are missing.
   const unchanged = unit.watched.map(({ db, key, position }) =>
     rows.isUnchangedSince(db, readBinary(key), position)
@@ -93,7 +102,9 @@ export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args
       };
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
-    const encoded = yield* encodeInSteps(sent, protocol, context, REPLY_BYTES_MAX - replyBytes);
+    const encoded = isAggregate(sent)
+      ? yield* encodeInSteps(sent, protocol, context, REPLY_BYTES_MAX - replyBytes)
+      : encodeReply(sent, protocol);
     completion.replies.push(encoded);
     replyBytes += encoded.length;
   }

@@ -61,3 +61,13 @@ const FAMILIES: readonly (readonly RedisCommand[])[] = [
 export const REDIS_COMMANDS: ReadonlyMap<string, RedisCommand> = new Map(
   FAMILIES.flat().map((command) => [command.name, command]),
 );
+
+/** Clients send names in one case, which spares `toLowerCase` and the hashing of its result. */
+const BY_SPELLING: ReadonlyMap<string, RedisCommand> = new Map(
+  [...REDIS_COMMANDS].flatMap(([name, command]) => [[name, command], [name.toUpperCase(), command]]),
+);
+
+/** The row of a command, by its name in any case. */
+export function commandNamed(name = ""): RedisCommand | undefined {
+  return BY_SPELLING.get(name) ?? BY_SPELLING.get(name.toLowerCase());
+}

@@ -3,7 +3,7 @@
 import { readBinary } from "../../platform/bytes.ts";
 import { DATABASES, type RowName, rowName } from "../rows.ts";
 import { type Args, keysOf } from "./command.ts";
-import { REDIS_COMMANDS } from "./table.ts";
+import { commandNamed } from "./table.ts";
 import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The largest unit, with its scripts: 3 MiB of arguments and their framing. It fits into one message. */
@@ -15,12 +15,12 @@ export const UNITS_MAX = 256;
 export function declaredKeys(db: number, calls: readonly Args[], watched: readonly KeyPosition[]): RowName[] {
   const keys: RowName[] = [];
   for (const args of calls) {
-    const name = args[0]?.toLowerCase() ?? "";
-    if (name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES) {
+    const command = commandNamed(args[0]);
+    if (command === undefined) continue;
+    if (command.name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES) {
       db = Number(args[1]);
     }
-    const command = REDIS_COMMANDS.get(name);
-    if (command !== undefined) { for (const key of keysOf(command, args)) keys.push(rowName(db, key)); }
+    for (const key of keysOf(command, args)) keys.push(rowName(db, key));
   }
   for (const { db, key } of watched) keys.push(rowName(db, readBinary(key)));
   return keys.length > 1 ? [...new Set(keys)] : keys;

@@ -3,12 +3,13 @@
 import type { Context, Rows } from "../../keyspace/context.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
-import { REDIS_COMMANDS } from "../../keyspace/redis/table.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys } from "../../keyspace/redis/unit.ts";
-import { DATABASES, rowName, RowType } from "../../keyspace/rows.ts";
+import { DATABASES, type RowName, rowName, RowType } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Atomic } from "../../txn/batch.ts";
+import type { Atomic, Touched } from "../../txn/batch.ts";
 import { type BlockedOn, Completion, KeyPositions, type RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The type that a blocking command waits for, by its group. */
@@ -18,25 +19,45 @@ const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
   ["stream", RowType.Stream],
 ]);
 
-/** @throws KvError `invalid` */
-export function atomicOf(unit: RedisUnit): Atomic {
-  const { db, protocol, multi, watched, connection, age, stay, awaited, isLong = false } = unit;
-  const calls = unit.calls.map(({ args }) => args.map((arg) => readBinary(arg)));
-  for (const each of [unit, ...watched]) checkDatabase(each.db);
-  if (protocol !== 2 && protocol !== 3) throw new KvError("invalid", `there is no RESP version ${protocol}`);
-  if (!multi && calls.length > 1) throw new KvError("invalid", "only a MULTI can have several calls");
-  const keys = declaredKeys(db, calls, watched);
-  const locate = ({ rows }: Context) => {
-    const found = watched.map(({ db, key }) => ({ db, key, position: rows.position(db, readBinary(key)) }));
-    return KeyPositions.encode({ keys: found }).finish();
-  };
-  const run: Atomic["run"] = function* (context, touched) {
-    const rows = awaited === undefined ? undefined : withoutOtherTypes(context.rows, calls[0] ?? [], awaited);
+/** A unit as a command. It is a class, because V8 gives each closure of a generator a prototype and a shape of its own. */
+export class UnitCommand implements Atomic {
+  readonly keys: readonly RowName[];
+  readonly connection: number;
+  readonly age: number;
+  readonly stay: boolean;
+  readonly isLong: boolean;
+  readonly #calls: readonly Args[];
+
+  /** @throws KvError `invalid` */
+  constructor(private readonly unit: RedisUnit) {
+    const { db, protocol, multi, watched, calls } = unit;
+    checkDatabase(db);
+    for (const each of watched) checkDatabase(each.db);
+    if (protocol !== 2 && protocol !== 3) {
+      throw new KvError("invalid", `there is no RESP version ${protocol}`);
+    }
+    if (!multi && calls.length > 1) throw new KvError("invalid", "only a MULTI can have several calls");
+    this.#calls = calls.map(({ args }) => args);
+    this.keys = declaredKeys(db, this.#calls, watched);
+    this.connection = unit.connection;
+    this.age = unit.age;
+    this.stay = unit.stay;
+    this.isLong = unit.isLong ?? false;
+  }
+
+  *run(context: Context, touched: Touched): Steps<Uint8Array> {
+    const { unit, keys } = this, calls = this.#calls;
+    if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
+    const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const completion = yield* runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
-    if (keys.length === 1 && touched().every((key) => key === keys[0])) completion.confined = true;
+    if (keys.length === 1 && touched.isAtMost(keys[0]!)) completion.confined = true;
     return Completion.encode(completion).finish();
-  };
-  return { keys, connection, age, stay, isLong, run: multi || calls.length > 0 ? run : locate };
+  }
+}
+
+function positionsOf(rows: Rows, watched: RedisUnit["watched"]): Uint8Array {
+  const keys = watched.map(({ db, key }) => ({ db, key, position: rows.position(db, readBinary(key)) }));
+  return KeyPositions.encode({ keys }).finish();
 }
 
 /** @throws KvError `invalid` for the spaces that no request may name */
@@ -46,7 +67,7 @@ export function checkDatabase(db: number): void {
 
 /** A blocked client stays blocked when one of its keys gets another type, as in Redis. Only a consumer group is told. */
 function withoutOtherTypes(rows: Rows, [name = ""]: Args, { keys }: BlockedOn): Rows | undefined {
-  const command = REDIS_COMMANDS.get(name.toLowerCase());
+  const command = commandNamed(name);
   const type = AWAITED_TYPES.get(command?.group ?? "");
   if (type === undefined || command?.name === "xreadgroup") return undefined;
   const awaited = new Set(keys.map(({ db, key }) => rowName(db, readBinary(key))));

@@ -13,7 +13,7 @@ import type { Batch, BatchReply } from "../../txn/batch.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import type { OperationMetrics } from "../operation_metrics.ts";
 import type { WriteIdValidator } from "../write_ids.ts";
-import { atomicOf, checkDatabase } from "./atomic.ts";
+import { checkDatabase, UnitCommand } from "./atomic.ts";
 import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
@@ -220,9 +220,12 @@ export class RedisStream implements Incoming<RedisRequests> {
       const fault = this.parts.validator.fault(identity);
       if (fault !== undefined) throw fault;
     }
-    const [{ caller }, commands, isAbandoned] = [this.#audience, units.map(atomicOf), () => this.#isClosed];
+    const { caller } = this, commands = units.map((unit) => new UnitCommand(unit));
+    const isAbandoned = this.#isAbandoned;
     return { kind, slot, caller, commands, identity, requestHash, untilMs: Infinity, isAbandoned };
   }
+
+  readonly #isAbandoned = (): boolean => this.#isClosed;
 
   #reply(id: number, { outcome, results }: BatchReply): void {
     if (outcome === Outcome.NotDone) return this.#outbox.add(id, { $case: "neverRuns", neverRuns: true });
@@ -238,7 +241,7 @@ export class RedisStream implements Incoming<RedisRequests> {
   /** A unit that is not done is counted when it runs. */
   #count({ kind, commands }: Batch, reply: BatchReply | KvError, cameAtMs: number): void {
     const { metrics, clock } = this.parts;
-    const [access, nowMs] = [kind === "read" ? "read" : "write", clock.monotonicMs()] as const;
+    const access = kind === "read" ? "read" : "write", nowMs = clock.monotonicMs();
     if (reply instanceof KvError) {
       const error = errorToDetail(reply);
       return commands.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));

@@ -5,7 +5,7 @@
 
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
-import { REDIS_COMMANDS } from "../../keyspace/redis/table.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
 import { type RowName, rowName } from "../../keyspace/rows.ts";
 import { copyOf, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -266,7 +266,7 @@ export class Blocking {
 
 /** All pops of one type find the same keys empty, and so do all consumers of one group of a stream. */
 function kindOf(args: Args): string {
-  const { name, group } = REDIS_COMMANDS.get(args[0]!.toLowerCase()) ?? {};
+  const { name, group } = commandNamed(args[0]) ?? {};
   if (group === "list" || group === "sorted-set") return group;
   return JSON.stringify(name === "xreadgroup" && args[1]?.toLowerCase() === "group" ? args[2] : args);
 }

@@ -34,6 +34,8 @@ export class Line {
   jobs: Job[] = [];
   /** When its oldest job last completed. The jobs behind it have been making progress until then. */
   progressMs = 0;
+  /** The next flush will look at it. */
+  isAwake = false;
   timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
 
   /** @param wake has the dispatcher look at this line again */
@@ -76,7 +78,7 @@ export class Dispatcher {
   readonly #stalled: (Set<Line> | undefined)[] = [];
   /** The lines that have jobs. */
   readonly #active = new Set<Line>();
-  #awake = new Set<Line>();
+  #awake: Line[] = [];
   #lines = 0;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
@@ -118,23 +120,28 @@ export class Dispatcher {
   }
 
   #wake(line: Line): void {
-    if (this.#awake.size === 0) queueMicrotask(() => this.#flush());
-    this.#awake.add(line);
+    if (line.isAwake) return;
+    line.isAwake = true;
+    if (this.#awake.push(line) === 1) this.ports.clock.afterTurn(this.#flush);
   }
 
-  #flush(): void {
+  /** The commands of all connections that were read in this turn share messages and commits. */
+  readonly #flush = (): void => {
     const lines = this.#awake;
-    this.#awake = new Set();
+    this.#awake = [];
+    for (const line of lines) line.isAwake = false;
     const round = new Round(this.ports.clock.monotonicMs());
     for (const line of lines) if (!this.#isClosed) this.#pass(line, round);
     for (const batch of round.batches) if (!this.#isClosed) this.#send(batch);
-  }
+  };
 
   /** Puts the line's jobs that may go now into batches. */
   #pass(line: Line, round: Round): void {
     const jobs = line.jobs = line.jobs.filter(({ state }) => state !== "over");
     if (jobs.length === 0) return void this.#active.delete(line);
-    const count = Math.min(jobs.length, WINDOW);
+    let count = Math.min(jobs.length, WINDOW);
+    // Jobs in flight matter only to those behind them.
+    while (count > 0 && jobs[count - 1]!.state !== "queued") count--;
     const earlier = count > 1 ? new Precedence<Batch>(this.order) : undefined;
     for (let i = 0; i < count && !earlier?.holdsAll; i++) {
       const job = jobs[i]!;
@@ -246,12 +253,12 @@ export class Dispatcher {
     if (settled instanceof KvError) this.#failed(batch, settled, nowMs);
     else {
       /** The owner holds back a connection's jobs behind one that is not done. */
-      const heldBack = new Set<Line>();
-      for (const [i, { job, line }] of batch.entries.entries()) {
-        const { result } = settled[i]!;
+      let heldBack: Set<Line> | undefined;
+      for (let i = 0; i < settled.length; i++) {
+        const { result } = settled[i]!, { job, line } = batch.entries[i]!;
         if (result?.$case !== "notDone") continue;
-        this.#notDone(job, result.notDone, heldBack.has(line), nowMs);
-        heldBack.add(line);
+        this.#notDone(job, result.notDone, heldBack?.has(line) === true, nowMs);
+        (heldBack ??= new Set()).add(line);
         this.#wake(line);
       }
     }
@@ -259,7 +266,8 @@ export class Dispatcher {
       for (const line of this.#stalled[batch.slot] ?? []) this.#wake(line);
       this.#stalled[batch.slot] = undefined;
     }
-    for (const [i, { job, line }] of batch.entries.entries()) {
+    for (let i = 0; i < batch.entries.length; i++) {
+      const { job, line } = batch.entries[i]!;
       this.#wake(line);
       if (settled instanceof KvError || job.state !== "sent") continue;
       const { result } = settled[i]!;

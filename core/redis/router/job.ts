@@ -2,7 +2,7 @@
 
 import { mayWrite } from "../../keyspace/redis/command.ts";
 import type { CommandError } from "../../keyspace/redis/reply.ts";
-import { REDIS_COMMANDS } from "../../keyspace/redis/table.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys } from "../../keyspace/redis/unit.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
@@ -22,6 +22,8 @@ const SIGNALING_GROUPS: ReadonlySet<string> = new Set([
   "scripting",
 ]);
 const DELETES: ReadonlySet<string> = new Set(["del", "unlink", "getdel", "hdel"]);
+/** Shared by all messages, and never changed. */
+const NONE: never[] = [];
 
 /** Gets the bytes that the owner returned for the unit. */
 export type OnResult = (result: Uint8Array | CommandError) => void;
@@ -40,6 +42,8 @@ export class Job {
   state: "queued" | "sent" | "over" = "queued";
   patience: AdaptiveTimeout = "limited";
   readonly keys: readonly RowName[];
+  /** The same without their databases. */
+  readonly bareKeys: readonly string[];
   readonly writes: boolean;
   /** Other clients act on it, so they must also see the connection's earlier writes. */
   readonly signals: boolean;
@@ -54,6 +58,8 @@ export class Job {
   /** By the monotonic clock. */
   queuedMs = 0;
   notBeforeMs = 0;
+  /** The lowest slot of its keys, once the number of slots is known. */
+  home: number | undefined;
   /** Where an owner has sent it. */
   slot: number | undefined;
   redirects = 0;
@@ -78,26 +84,34 @@ export class Job {
   #done: OnResult | undefined;
 
   constructor(readonly unit: Unit, done: OnResult) {
-    const { calls, db, multi, watched = [] } = unit;
-    const commands = calls.map(([name = ""]) => REDIS_COMMANDS.get(name.toLowerCase()));
-    const { name = "", group = "" } = commands[0] ?? {};
+    const { calls, db, multi, watched = NONE } = unit;
+    const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
+    let writes = false, isScripted = false, readsByPattern = false;
+    for (const args of calls) {
+      for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;
+      const command = args === calls[0] ? first : commandNamed(args[0]);
+      if (command === undefined) continue;
+      writes ||= mayWrite(command);
+      isScripted ||= command.group === "scripting";
+      readsByPattern ||= command.readsByPattern === true;
+    }
+    for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
     this.#done = done;
     this.keys = declaredKeys(db, calls, watched);
-    this.writes = commands.some((command) => command !== undefined && mayWrite(command));
-    this.isScripted = commands.some((command) => command?.group === "scripting");
-    this.readsByPattern = commands.some((command) => command?.readsByPattern);
-    this.signals = this.writes && (multi || SIGNALING_GROUPS.has(group) || DELETES.has(name));
+    this.bareKeys = this.keys.map((key) => key.slice(1));
+    this.writes = writes;
+    this.isScripted = isScripted;
+    this.readsByPattern = readsByPattern;
+    this.signals = writes && (multi || SIGNALING_GROUPS.has(first?.group ?? "") || DELETES.has(name));
     this.subject = calls[0]?.[1] ?? name;
-    this.name = multi ? "multi" : this.isScripted ? `${name} ${this.subject}` : name;
-    for (const args of calls) for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;
-    for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
+    this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;
   }
 
   /** At least the size of its next attempt. */
   get bytes(): number {
     let bytes = this.#bytes;
     if (this.sendsScripts) { for (const text of this.unit.scripts ?? []) bytes += text.length + FIELD_BYTES; }
-    for (const { key } of this.awaited?.keys ?? []) bytes += key.length + 4 * FIELD_BYTES;
+    for (const { key } of this.awaited?.keys ?? NONE) bytes += key.length + 4 * FIELD_BYTES;
     return bytes;
   }
 
@@ -107,14 +121,14 @@ export class Job {
   }
 
   attempt(connection: number): RedisUnit {
-    const { calls, multi, db, protocol, watched = [], scripts = [] } = this.unit;
+    const { calls, multi, db, protocol, watched, scripts } = this.unit;
     return {
-      calls: calls.map((args) => ({ args: args.map(bytesFromBinary) })),
+      calls: calls.map((args) => ({ args })),
       multi,
       db,
       protocol,
-      watched: [...watched],
-      scripts: this.sendsScripts ? scripts.map(bytesFromBinary) : [],
+      watched: watched === undefined ? NONE : [...watched],
+      scripts: this.sendsScripts ? (scripts ?? []).map(bytesFromBinary) : NONE,
       connection,
       age: this.age,
       stay: this.stay,

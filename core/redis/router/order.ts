@@ -40,7 +40,7 @@ export class Precedence<B> {
   of(job: Job, isWide: boolean): Place<B> {
     if (this.order === "strict" || job.writes && isWide) return this.#all;
     let place = job.writes ? this.#wide : isWide ? this.#writes : this.#wideWrites;
-    for (const key of job.keys) place = join(place, this.#byKey.get(key.slice(1)));
+    for (const key of job.bareKeys) place = join(place, this.#byKey.get(key));
     if (!job.signals) return place;
     for (const [name, other] of this.#writesByName) if (name !== job.name) place = join(place, other);
     return place;
@@ -48,7 +48,7 @@ export class Precedence<B> {
 
   add(job: Job, isWide: boolean, place: B | typeof HELD): void {
     this.#all = join(this.#all, place);
-    for (const key of job.keys) this.#byKey.set(key.slice(1), join(this.#byKey.get(key.slice(1)), place));
+    for (const key of job.bareKeys) this.#byKey.set(key, join(this.#byKey.get(key), place));
     if (isWide) this.#wide = join(this.#wide, place);
     if (!job.writes) return;
     this.#writes = join(this.#writes, place);

@@ -2,7 +2,7 @@
 
 import type { ClientOptions } from "../../client/api.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
-import { REDIS_COMMANDS } from "../../keyspace/redis/table.ts";
+import { commandNamed } from "../../keyspace/redis/table.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -127,7 +127,7 @@ class RouterLane implements Lane {
 
   run(unit: Unit, done: Done<Completion>): void {
     const { blocking, routes } = this.router;
-    if (!unit.multi && REDIS_COMMANDS.get(unit.calls[0]![0]!.toLowerCase())?.flags.includes("blocking")) {
+    if (!unit.multi && commandNamed(unit.calls[0]![0])?.flags.includes("blocking")) {
       this.#blocker = blocking.start(this.#line, unit, done);
       return;
     }

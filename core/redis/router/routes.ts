@@ -50,11 +50,13 @@ export class Routes {
   }
 
   /** The lowest slot of its keys, so that jobs on the same keys meet. */
-  #homeOf({ keys, subject }: Job): number | undefined {
-    let home = this.links.slotOf(keys[0]?.slice(1) ?? subject);
+  #homeOf(job: Job): number | undefined {
+    if (job.home !== undefined) return job.home;
+    const { bareKeys: keys, subject } = job;
+    let home = this.links.slotOf(keys[0] ?? subject);
     if (home === undefined) return undefined;
-    for (let i = 1; i < keys.length; i++) home = Math.min(home, this.links.slotOf(keys[i]!.slice(1))!);
-    return home;
+    for (let i = 1; i < keys.length; i++) home = Math.min(home, this.links.slotOf(keys[i]!)!);
+    return job.home = home;
   }
 }
 

@@ -22,7 +22,7 @@ export type Settled = readonly CommandResult[] | KvError;
 export class SlotWriter {
   #clientId: Uint8Array;
   #sequence = 0;
-  #flight: { readonly batch: RedisBatch; readonly count: number; done(settled: Settled): void } | undefined;
+  #flight: { readonly batch: RedisBatch; done(settled: Settled): void } | undefined;
   #failures = 0;
   /** Defined while the next inquiry waits for its backoff. */
   #cancelBackoff: Cancel | undefined;
@@ -49,7 +49,7 @@ export class SlotWriter {
       sequence: ++this.#sequence,
       requestHash: 1 + this.ports.random.below(2 ** 30),
     };
-    this.#flight = { batch: { ...batch, kind: BatchKind.INQUIRY, units: [] }, count: units.length, done };
+    this.#flight = { batch, done };
     this.#failures = 0;
     link.request(
       { $case: "batch", batch },
@@ -78,14 +78,15 @@ export class SlotWriter {
     const link = batch && this.links.ready(this.slot, this.#inquire);
     if (batch === undefined || link === undefined) return;
     const replied = (response: Response | KvError) => this.#replied(link, response, true);
-    link.request({ $case: "batch", batch }, INQUIRY_BYTES, this.slot, replied);
+    const inquiry = { ...batch, kind: BatchKind.INQUIRY, units: [] };
+    link.request({ $case: "batch", batch: inquiry }, INQUIRY_BYTES, this.slot, replied);
   };
 
   #replied(link: Link, response: Response | KvError, isInquiry: boolean): void {
     if (this.#flight === undefined) return;
     if (!(response instanceof KvError)) {
       const results = response.$case === "results" ? response.results.results : [];
-      if (results.length === this.#flight.count) return this.#settle(results);
+      if (results.length === this.#flight.batch.units.length) return this.#settle(results);
       return this.#settle(
         response.$case === "neverRuns"
           ? new KvError("unavailable", "the connection to the slot's owner was lost")

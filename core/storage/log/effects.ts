@@ -2,7 +2,7 @@
 
 import { DATABASES, type Effect, RowType } from "../../keyspace/rows.ts";
 import { assert } from "../../platform/assert.ts";
-import { readBinary, writeBinary } from "../../platform/bytes.ts";
+import { newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import { bufferOf, type LogRecord, Outcome, RecordKind } from "./record.ts";
 
@@ -42,7 +42,7 @@ export function effectBytes({ key, row }: Effect): number {
 
 /** Encodes the value of a `Many` record. No two effects may name the same row. */
 export function encodeEffects(effects: readonly Effect[], mayUseReserve: boolean): Uint8Array {
-  const { bytes, view } = bufferOf(new Uint8Array(effects.reduce((sum, each) => sum + effectBytes(each), 1)));
+  const { bytes, view } = bufferOf(newBytes(effects.reduce((sum, each) => sum + effectBytes(each), 1)));
   bytes[0] = Number(mayUseReserve);
   let at = 1;
   for (const { space, key, row, expired } of effects) {

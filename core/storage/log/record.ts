@@ -80,9 +80,10 @@ export const Outcome = {
 } as const;
 export type Outcome = typeof Outcome[keyof typeof Outcome];
 
+const NO_VALUE = new Uint8Array(0);
+
 /** A record with only its kind and position set. Spread it, and override the other fields. */
 export function bareRecord(kind: number, slot: number, epoch: number, lsn: number): LogRecord {
-  const value = new Uint8Array(0);
   return {
     kind,
     slot,
@@ -90,7 +91,7 @@ export function bareRecord(kind: number, slot: number, epoch: number, lsn: numbe
     lsn,
     key: "",
     hash: 0,
-    value,
+    value: NO_VALUE,
     clientId: "",
     sequence: 0,
     lowestUnfinished: 0,

@@ -50,7 +50,7 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "a command overtakes an earlier one on its key",
     "redis/router/order.ts",
-    "place = join(place, this.#byKey.get(key.slice(1)));",
+    "place = join(place, this.#byKey.get(key));",
     ";",
     "a read sees a later write of its connection",
   ],

@@ -287,7 +287,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "a command overtakes one of its connection that is not done",
     file: "core/txn/run.ts",
-    find: "heldBack.add(command.connection);",
+    find: "(heldBack ??= new Set()).add(command.connection);",
     replace: "",
     why: "a pipeline runs out of order",
     test: "tests/unit/txn/delegation_test.ts",

@@ -104,6 +104,10 @@ export class SimClock implements Clock {
     return () => cancel();
   }
 
+  afterTurn(fire: () => void): void {
+    this.process.scheduler.at(this.#trueMs(), fire, this.process, "timer");
+  }
+
   every(periodMs: number, fire: () => void): Cancel {
     let cancelled = false;
     let cancel: Cancel = () => {};

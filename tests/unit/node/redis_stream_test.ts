@@ -34,7 +34,7 @@ const ANN = new UserRights({
 });
 
 const UNIT: RedisUnit = {
-  calls: [{ args: [bytes("get"), bytes("k")] }],
+  calls: [{ args: ["get", "k"] }],
   multi: false,
   db: 0,
   protocol: 2,

@@ -38,6 +38,10 @@ export class TestClock implements Clock {
     return () => void (this.#timers = this.#timers.filter((each) => each !== timer));
   }
 
+  afterTurn(fire: () => void): void {
+    this.after(0, fire);
+  }
+
   every(_periodMs?: number, _fire?: () => void): Cancel {
     throw new Error("the storage has no periodic work");
   }

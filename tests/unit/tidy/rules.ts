@@ -61,7 +61,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/rpc": ["core/platform", "proto"],
   "core/ring": ["core/platform", "proto"],
   "core/platform": [],
-  "proto": [],
+  "proto": ["core/platform"],
 };
 
 /** Only these files may use the real world. All other logic of `core` gets it through the ports. */

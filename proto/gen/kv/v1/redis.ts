@@ -182,7 +182,7 @@ export interface RedisUnit {
 }
 
 export interface RedisCall {
-  args: Uint8Array[];
+  args: readonly string[];
 }
 
 /** A key, and a position in the log of its slot. */
@@ -1294,7 +1294,7 @@ function createBaseRedisCall(): RedisCall {
 export const RedisCall = {
   encode(message: RedisCall, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     for (const v of message.args) {
-      writer.uint32(10).bytes(v!);
+      writer.uint32(10).binary(v!);
     }
     return writer;
   },
@@ -1311,7 +1311,7 @@ export const RedisCall = {
             break;
           }
 
-          message.args.push(reader.bytes());
+          (message.args as string[]).push(reader.binary());
           continue;
       }
       reader.skip(tag);
