@@ -23,7 +23,6 @@ export interface CApi {
   readonly luaopen_string: OnState<number>;
   readonly luaopen_table: OnState<number>;
 
-  readonly lua_gettop: OnState<number>;
   readonly lua_settop: AtIndex;
   readonly lua_insert: AtIndex;
   readonly lua_replace: AtIndex;
@@ -42,11 +41,7 @@ export interface CApi {
   readonly luaL_checklstring: Call<[L: number, index: number, length: number], number>;
   readonly luaL_checktype: Call<[L: number, index: number, type: number]>;
 
-  readonly lua_pushnil: OnState;
-  readonly lua_pushboolean: Call<[L: number, value: number]>;
-  readonly lua_pushnumber: Call<[L: number, value: number]>;
   readonly lua_pushlstring: Call<[L: number, pointer: number, length: number]>;
-  readonly lua_pushlightuserdata: Call<[L: number, pointer: number]>;
   readonly lua_pushcclosure: Call<[L: number, fn: number, upvalues: number]>;
   readonly lua_getupvalue: Call<[L: number, index: number, n: number], number>;
 

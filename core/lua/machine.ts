@@ -75,10 +75,11 @@ interface Installed {
 }
 
 export class Machine {
-  /** Replaced after a trap, like the two views of its memory. */
+  /** Replaced after a trap, like the views of its memory. */
   c!: CApi;
   bytes!: Buffer;
   words!: Int32Array;
+  doubles!: Float64Array;
   /** The address of a buffer for arguments and results of C functions, above the C stack. */
   readonly scratch: number;
   /** The state in which no Lua state exists yet. */
@@ -94,6 +95,8 @@ export class Machine {
   readonly #heapStart: number;
   /** The index of the word in which `sbrk` keeps the end of the heap. It never decreases within a run. */
   readonly #heapEndWord: number;
+  /** Of the present instance, by pointer. Asking its table is slow. */
+  readonly #functions = new Map<number, (...args: number[]) => number>();
   #fuel!: WebAssembly.Global;
   /** Defined during a run. */
   #spend: ((units: number) => void) | undefined;
@@ -187,7 +190,12 @@ export class Machine {
 
   /** The function behind a C function pointer. */
   functionAt(pointer: number): (...args: number[]) => number {
-    return this.c.__indirect_function_table.get(pointer) as (...args: number[]) => number;
+    let fn = this.#functions.get(pointer);
+    if (fn === undefined) {
+      fn = this.c.__indirect_function_table.get(pointer) as (...args: number[]) => number;
+      this.#functions.set(pointer, fn);
+    }
+    return fn;
   }
 
   #add(installed: Installed): number {
@@ -222,6 +230,8 @@ export class Machine {
     memory.grow(Math.ceil((end - memory.buffer.byteLength) / PAGE_BYTES));
     this.bytes = Buffer.from(memory.buffer);
     this.words = new Int32Array(memory.buffer);
+    this.doubles = new Float64Array(memory.buffer);
+    this.#functions.clear();
     for (const fn of this.#hostFunctions) this.#install(fn);
   }
 

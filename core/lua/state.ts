@@ -1,7 +1,11 @@
-/** A Lua state: the stack operations of the C API, with binary strings, and with their work accounted for. */
+/**
+ * A Lua state: the stack operations of the C API, with binary strings, and with their work accounted for. The frequent ones
+ * that allocate nothing work on the stack's memory, because a call into WebAssembly costs several times as much.
+ */
 
 import { writeBinary } from "../platform/bytes.ts";
 import { type Machine, outOfMemory, SCRATCH_BYTES } from "./machine.ts";
+import { Texts, TString } from "./texts.ts";
 
 /** The results of `lua_type`. */
 export const Type = {
@@ -41,9 +45,12 @@ const CALL_UNITS = 0.1;
 const STRING_UNITS = 0.1;
 /** It also bounds the strings that a script makes JavaScript hold. */
 const STRING_BYTES_PER_UNIT = 256;
-const SHORT_STRING_MAX = 48;
-/** The scratch buffer: the length of a result, a `lua_Debug`, a C string, and the bytes of a string that is pushed. */
-const Scratch = { Length: 0, Debug: 16, CString: 256, String: 1024 } as const;
+/** The words of a `lua_State` that point above the top value, and at the running function's first one. */
+const State = { TopWord: 2, BaseWord: 3 } as const;
+/** A `TValue` is a double, a boolean or a pointer, and then its type. */
+const Value = { Bytes: 16, TypeWord: 2 } as const;
+/** The scratch buffer: a `lua_Debug`, a C string, and the bytes of a string that is pushed. */
+const Scratch = { Debug: 0, CString: 256, String: 1024 } as const;
 /** Offsets in a `lua_Debug`. */
 const Debug = { Source: 16, Line: 20 } as const;
 const BINARY_CHUNK_MARK = "\x1b";
@@ -52,6 +59,7 @@ export class Lua {
   /** The running coroutine. */
   L = 0;
   readonly #pointers = new Map<HostFunction, number>();
+  readonly #texts = new Texts();
 
   constructor(readonly machine: Machine) {}
 
@@ -61,15 +69,42 @@ export class Lua {
   }
 
   get top(): number {
-    return this.machine.c.lua_gettop(this.L);
+    const { words } = this.machine, state = this.L >> 2;
+    return (words[state + State.TopWord]! - words[state + State.BaseWord]!) / Value.Bytes;
   }
 
   set top(index: number) {
-    this.machine.c.lua_settop(this.L, index);
+    const surplus = this.top - index;
+    if (surplus >= 0) this.pop(surplus);
+    else this.machine.c.lua_settop(this.L, index);
   }
 
   pop(count = 1): void {
-    this.top = -count - 1;
+    this.machine.words[(this.L >> 2) + State.TopWord]! -= count * Value.Bytes;
+  }
+
+  /** The first word of the value at this index; 0 for a pseudo-index, or one above the top. */
+  #wordOf(index: number): number {
+    const { words } = this.machine, state = this.L >> 2;
+    const top = words[state + State.TopWord]!;
+    if (index < 0) return index > REGISTRY ? top + index * Value.Bytes >> 2 : 0;
+    const address = words[state + State.BaseWord]! + (index - 1) * Value.Bytes;
+    return address < top ? address >> 2 : 0;
+  }
+
+  /** Likewise, and 0 too for a value of another type. */
+  #wordIf(index: number, type: number): number {
+    const word = this.#wordOf(index);
+    return word !== 0 && this.machine.words[word + Value.TypeWord] === type ? word : 0;
+  }
+
+  /** Pushes a value of this type, and returns its first word, for the caller to set. */
+  #push(type: number): number {
+    const { words } = this.machine, topWord = (this.L >> 2) + State.TopWord;
+    const word = words[topWord]! >> 2;
+    words[topWord]! += Value.Bytes;
+    words[word + Value.TypeWord] = type;
+    return word;
   }
 
   /** Moves the top value to this index, and shifts the others up. */
@@ -88,7 +123,8 @@ export class Lua {
   }
 
   type(index: number): number {
-    return this.machine.c.lua_type(this.L, index);
+    const word = this.#wordOf(index);
+    return word === 0 ? this.machine.c.lua_type(this.L, index) : this.machine.words[word + Value.TypeWord]!;
   }
 
   typeName(index: number): string {
@@ -110,7 +146,8 @@ export class Lua {
 
   /** 0 unless it is numeric. */
   toNumber(index: number): number {
-    return this.machine.c.lua_tonumber(this.L, index);
+    const word = this.#wordIf(index, Type.Number);
+    return word === 0 ? this.machine.c.lua_tonumber(this.L, index) : this.machine.doubles[word >> 1]!;
   }
 
   /** The address of a table, function or userdata; otherwise 0. */
@@ -120,7 +157,7 @@ export class Lua {
 
   /** Undefined unless it is a string or a number. A number becomes a string on the stack too. */
   toText(index: number): string | undefined {
-    const pointer = this.machine.c.lua_tolstring(this.L, index, this.machine.scratch + Scratch.Length);
+    const pointer = this.#bytesAt(index) || this.machine.c.lua_tolstring(this.L, index, 0);
     return pointer === 0 ? undefined : this.#textAt(pointer);
   }
 
@@ -140,33 +177,31 @@ export class Lua {
   }
 
   checkText(index: number): string {
-    return this.#textAt(
-      this.machine.c.luaL_checklstring(this.L, index, this.machine.scratch + Scratch.Length),
-    );
+    return this.#textAt(this.#bytesAt(index) || this.machine.c.luaL_checklstring(this.L, index, 0));
   }
 
   /** A view of a string argument, valid while it is on the stack. The caller accounts for reading it. */
   checkBytes(index: number): Uint8Array {
-    const { c, bytes, words, scratch } = this.machine;
-    const pointer = c.luaL_checklstring(this.L, index, scratch + Scratch.Length);
-    return new Uint8Array(bytes.buffer, pointer, words[(scratch + Scratch.Length) / 4]);
+    const { c, bytes, words } = this.machine;
+    const pointer = c.luaL_checklstring(this.L, index, 0);
+    return new Uint8Array(bytes.buffer, pointer, words[(pointer - TString.Bytes >> 2) + TString.LengthWord]);
   }
 
   pushNil(): void {
-    this.machine.c.lua_pushnil(this.L);
+    this.#push(Type.Nil);
   }
 
   /** Pushes the light userdata NULL. */
   pushNull(): void {
-    this.machine.c.lua_pushlightuserdata(this.L, 0);
+    this.machine.words[this.#push(Type.LightUserdata)] = 0;
   }
 
   pushBoolean(value: boolean): void {
-    this.machine.c.lua_pushboolean(this.L, Number(value));
+    this.machine.words[this.#push(Type.Boolean)] = value ? 1 : 0;
   }
 
   pushNumber(value: number): void {
-    this.machine.c.lua_pushnumber(this.L, value);
+    this.machine.doubles[this.#push(Type.Number) >> 1] = value;
   }
 
   pushString(value: string | Uint8Array): void {
@@ -262,14 +297,7 @@ export class Lua {
     const { c } = this.machine;
     this.getField(-1, name);
     const pointer = c.lua_tocfunction(this.L, -1);
-    let instance = c;
-    let native = this.machine.functionAt(pointer);
-    const original = () => {
-      if (instance !== this.machine.c) {
-        [instance, native] = [this.machine.c, this.machine.functionAt(pointer)];
-      }
-      return native(this.L);
-    };
+    const original = () => this.machine.functionAt(pointer)(this.L);
     this.pushFunction((lua) => wrapper(lua, original), c.lua_getupvalue(this.L, -1, 1) === 0 ? 0 : 1);
     this.setField(-3, name);
     this.pop();
@@ -324,11 +352,17 @@ export class Lua {
     };
   }
 
+  /** The address of a string's bytes, if {@link #wordOf} finds a string; otherwise 0. */
+  #bytesAt(index: number): number {
+    const word = this.#wordIf(index, Type.String);
+    return word === 0 ? 0 : this.machine.words[word]! + TString.Bytes;
+  }
+
   #textAt(pointer: number): string {
-    const { bytes, words, scratch } = this.machine;
-    const length = words[(scratch + Scratch.Length) / 4]!;
+    const { bytes, words } = this.machine, header = pointer - TString.Bytes >> 2;
+    const length = words[header + TString.LengthWord]!;
     this.charge(STRING_UNITS + length / STRING_BYTES_PER_UNIT);
-    return bytes.toString("latin1", pointer, pointer + length);
+    return this.#texts.read(bytes, pointer, length, words[header + TString.HashWord]!);
   }
 
   #copyIn(value: string | Uint8Array): number {
@@ -336,9 +370,8 @@ export class Lua {
     this.charge(STRING_UNITS + value.length / STRING_BYTES_PER_UNIT);
     const fits = value.length <= SCRATCH_BYTES - Scratch.String;
     const pointer = fits ? scratch + Scratch.String : c.malloc(value.length) || outOfMemory();
-    if (typeof value !== "string") bytes.set(value, pointer);
-    else if (value.length <= SHORT_STRING_MAX) writeBinary(value, bytes, pointer);
-    else bytes.write(value, pointer, "latin1");
+    if (typeof value === "string") writeBinary(value, bytes, pointer);
+    else bytes.set(value, pointer);
     return pointer;
   }
 

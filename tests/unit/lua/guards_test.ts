@@ -185,7 +185,7 @@ Deno.test("lua: a trap ends the run, and images work in the next instance", asyn
   );
   const before = engine.run(image, host, ({ machine }) => machine.c);
   assertThrows(
-    () => engine.run(image, host, ({ machine }) => machine.c.lua_gettop(-64)),
+    () => engine.run(image, host, ({ machine }) => machine.c.lua_type(-64, 1)),
     LuaLimitError,
     "crashed",
   );
