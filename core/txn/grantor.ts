@@ -13,6 +13,7 @@ import {
   NO_MARK,
   type SlotParts,
   STUCK_MS,
+  timesOf,
   toForeignRow,
 } from "./slot.ts";
 import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
@@ -150,13 +151,8 @@ export class Grantor {
     const reply = () => {
       if (appendedMs !== undefined) pace.committed(clock.monotonicMs() - appendedMs);
       this.#dropEnded();
-      const { clocks } = this.parts.ownership;
       const { slot } = owner;
-      const times = {
-        nowMs: clocks.now(slot),
-        dueMs: clocks.expiryAfter(slot, 0),
-        offsetMs: clocks.offsetMs(slot),
-      };
+      const times = timesOf(this.parts, slot);
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
         this.#rivals(readBinary(name), holder).some(isOverdue)
       );

@@ -3,7 +3,7 @@
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
-import { Holding } from "./holding.ts";
+import { CLOCK_AGE_MS_MAX, Holding } from "./holding.ts";
 import type { Name } from "./names.ts";
 import { compareMarks, fromForeignRow, NO_MARK, type SlotParts, toForeignRow } from "./slot.ts";
 import { type Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
@@ -14,6 +14,10 @@ const TRIM_MS = 100;
 const TRIMMED_MAX = 1024;
 /** A group stays hot for this long after a script has touched one of its undeclared keys. */
 const HOT_MS = 10_000;
+/** A busy group writes to all slots, and each write-back is a record. So many start per tick, and so many after a rest. */
+const WRITE_BACKS = { perTick: 2, burst: 16 };
+/** When so many rows get a TTL while one reading of a clock lasts, all readings are renewed ahead of need. */
+const MANY_TTLS = 25;
 
 /** Effects by the slot of their rows. */
 export type EffectsBySlot = ReadonlyMap<number, readonly Effect[]>;
@@ -27,6 +31,10 @@ export class Holder {
   #deliveredSinceMs = 0;
   /** Groups that this slot is the home of, and asks for as a whole; until when. */
   readonly #hotGroups = new Map<Name, number>();
+  /** How many deferred write-backs may start now. */
+  #credit = WRITE_BACKS.burst;
+  /** The foreign rows that were written with a TTL, in the present period and in the one before. */
+  #ttls = { sinceMs: 0, count: 0, before: 0 };
 
   constructor(private readonly parts: SlotParts) {
     const { engine, owner: { slot } } = parts;
@@ -96,7 +104,10 @@ export class Holder {
         this.#deliveredSinceMs = this.parts.clock.monotonicMs();
       }
     };
-    for (const [grantor, effects] of foreign) this.of(grantor).wrote({ position, effects, delivered });
+    for (const [grantor, effects] of foreign) {
+      this.of(grantor).wrote({ position, effects, delivered });
+      for (const { row } of effects) if (row !== undefined && row.expiresAtMs !== 0) this.#ttls.count++;
+    }
   }
 
   tick(nowMs: number): void {
@@ -104,8 +115,28 @@ export class Holder {
       if (holding.isIdle) this.#holdings.delete(grantor);
       else holding.tick(nowMs);
     }
+    if (this.#holdings.size > 0) this.#tickGroups(nowMs);
     for (const [group, untilMs] of this.#hotGroups) if (untilMs <= nowMs) this.#hotGroups.delete(group);
     if (this.#delivered.length > 0 && nowMs - this.#deliveredSinceMs >= TRIM_MS) this.#trim();
+  }
+
+  /** Gives the rows that have waited longest their turn. A stale clock would make a whole batch run again. */
+  #tickGroups(nowMs: number): void {
+    if (nowMs - this.#ttls.sinceMs >= CLOCK_AGE_MS_MAX) {
+      this.#ttls = { sinceMs: nowMs, count: 0, before: this.#ttls.count };
+    }
+    const waiting: Holding[] = [];
+    for (const holding of this.#holdings.values()) {
+      if (this.#ttls.before >= MANY_TTLS) holding.keepClockFresh(nowMs);
+      if (holding.waitingSinceMs < Infinity) waiting.push(holding);
+    }
+    this.#credit = Math.min(WRITE_BACKS.burst, this.#credit + WRITE_BACKS.perTick);
+    // A backup refuses writes until all rows are home.
+    if (waiting.length > this.#credit && this.parts.owner.writeRefusal() === undefined) {
+      waiting.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs).length = this.#credit;
+    }
+    this.#credit = Math.max(0, this.#credit - waiting.length);
+    for (const holding of waiting) holding.hurry();
   }
 
   #trim(): void {

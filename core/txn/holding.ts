@@ -1,12 +1,22 @@
 /** What a holder has from one grantor: names, rows that it has yet to write back, and the exchanges that carry both. */
 
 import type { ClockReading } from "../keyspace/context.ts";
+import { groupOf } from "../keyspace/groups.ts";
 import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { CLOCK_DRIFT } from "../platform/timing.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { isGroup, type Name, overlapping } from "./names.ts";
-import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "./slot.ts";
+import {
+  bytesOf,
+  compareMarks,
+  NO_MARK,
+  type SlotParts,
+  type SlotTimes,
+  STUCK_MS,
+  timesOf,
+  toForeignRow,
+} from "./slot.ts";
 import type { Exchange, ExchangeReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 /** An exchange without a reply is sent again after the first time, then twice as late each time. */
@@ -22,7 +32,11 @@ const BACKLOG_BYTES_MAX = 1 << 20;
 /** The names held of one grantor, and asked of it. */
 export const NAME_BYTES_MAX = 256 << 10;
 /** A reading of the grantor's clock is used for this long. Its error grows by 20 % of its age. */
-const CLOCK_AGE_MS_MAX = 250;
+export const CLOCK_AGE_MS_MAX = 250;
+/** The rows of a group wait for their turn to be written back for at most this long, and up to this size. */
+const DEFERRED = { ms: 500, bytes: BACKLOG_BYTES_MAX / 4 };
+/** So many awaited keys are remembered. */
+const AWAITED_MAX = 64;
 
 /** The effects of one record of the holder on one grantor's rows. */
 export interface Unsent {
@@ -37,6 +51,12 @@ interface Use {
   atMs: number;
   /** The oldest recall that a pin has held off. */
   recall?: number;
+}
+
+/** The grantor's clock was read between `sentMs` and `atMs`, by this node's monotonic clock. */
+interface Reading extends SlotTimes {
+  readonly sentMs: number;
+  readonly atMs: number;
 }
 
 interface InFlight {
@@ -59,6 +79,10 @@ export class Holding {
   /** In the order of their positions. */
   #unsent: Unsent[] = [];
   #unsentBytes = 0;
+  /** Since when committed rows have waited for an exchange. Infinity: none do. */
+  #waitingSinceMs = Infinity;
+  /** Keys that a client may be blocked on at the grantor, until their next write. Only a hint. */
+  readonly #awaited = new Set<RowName>();
   #inFlight: InFlight | undefined;
   /** See `Exchange.base`. */
   #base = NO_MARK;
@@ -70,6 +94,8 @@ export class Holding {
   #askAtMs = 0;
   /** The last reply, and when it came. */
   #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
+  /** From the last reply, or a later one if this node owns the grantor. */
+  #reading: Reading | undefined;
 
   constructor(private readonly parts: SlotParts, readonly grantor: number) {
     this.rows = new ForeignRows(parts, grantor);
@@ -92,16 +118,24 @@ export class Holding {
 
   /** Whether the key may be read and written here. */
   has(key: RowName): boolean {
-    return overlapping(this.#inUse, key).length > 0;
+    return this.#groupUse(key) !== undefined || this.#inUse.has(key);
   }
 
   /** A command has run with this key. */
   used(key: RowName, nowMs: number): void {
-    for (const name of overlapping(this.#inUse, key)) {
-      const use = this.#inUse.get(name)!;
-      use.count++;
-      use.atMs = nowMs;
-    }
+    countUse(this.#groupUse(key), nowMs);
+    countUse(this.#inUse.get(key), nowMs);
+  }
+
+  #groupUse(key: RowName): Use | undefined {
+    const group = groupOf(key);
+    return group === undefined ? undefined : this.#inUse.get(group);
+  }
+
+  /** A client may block on this key. Its wait fires at the grantor, so the key's next write goes there as soon as it commits. */
+  awaits(key: RowName): void {
+    if (!this.#hasGroup || this.#awaited.add(key).size <= AWAITED_MAX) return;
+    this.#awaited.delete(this.#awaited.values().next().value!);
   }
 
   ask(name: Name, priority: number): void {
@@ -119,25 +153,43 @@ export class Holding {
    * @param beganMs when the run began. A long run must not lose a reading by its own duration.
    */
   clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
-    if (this.#reply === undefined || beganMs - this.#reply.atMs > this.parts.pace.stretch(CLOCK_AGE_MS_MAX)) {
+    const ageMs = beganMs - (this.#reading?.atMs ?? -Infinity);
+    if (ageMs > this.parts.pace.stretch(CLOCK_AGE_MS_MAX) && !this.#readLocalClock(nowMs)) {
       return void this.hurry();
     }
     return this.clockBounds(nowMs);
   }
 
+  /** Fetches a new reading of the clock of a group's grantor before the last one is too old. */
+  keepClockFresh(nowMs: number): void {
+    const isAging = nowMs - (this.#reading?.atMs ?? nowMs) > 0.7 * CLOCK_AGE_MS_MAX;
+    if (isAging && this.#hasGroup && !this.#readLocalClock(nowMs)) this.hurry();
+  }
+
+  /** Returns whether this node serves the grantor, and has taken a new reading. */
+  #readLocalClock(nowMs: number): boolean {
+    const { ownership, clock } = this.parts;
+    if (this.#reading === undefined || ownership.owners.get(this.grantor)?.canServe !== true) return false;
+    const times = timesOf(this.parts, this.grantor);
+    // The run may have converted an expiry time with the old offset already.
+    if (times.offsetMs !== this.#reading.offsetMs) return false;
+    this.#reading = { ...times, sentMs: nowMs, atMs: clock.monotonicMs() };
+    return true;
+  }
+
   /** Likewise, however old the last reading is. The bounds are then far apart. */
   clockBounds(nowMs: number): ClockReading | undefined {
-    if (this.#reply === undefined) return undefined;
-    const { message, atMs } = this.#reply;
+    const reading = this.#reading;
+    if (reading === undefined) return undefined;
     return {
-      earliestMs: Math.floor(message.nowMs - message.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - atMs)),
-      latestMs: Math.ceil(message.dueMs - message.offsetMs + (1 + CLOCK_DRIFT) * (nowMs - message.sentMs)),
+      earliestMs: Math.floor(reading.nowMs - reading.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - reading.atMs)),
+      latestMs: Math.ceil(reading.dueMs - reading.offsetMs + (1 + CLOCK_DRIFT) * (nowMs - reading.sentMs)),
     };
   }
 
   /** The grantor's slot clock less Unix time. */
   get offsetMs(): number {
-    return this.#reply?.message.offsetMs ?? 0;
+    return this.#reading?.offsetMs ?? 0;
   }
 
   /** A record with these effects has been appended. */
@@ -148,6 +200,14 @@ export class Holding {
       this.parts.longRuns.changed(rowName(effect.space, effect.key), this.grantor);
     }
     this.rows.wrote(record.effects, record.position.number);
+    if (this.#awaited.size > 0) this.#hurryIfAwaited(record);
+  }
+
+  #hurryIfAwaited({ effects, position }: Unsent): void {
+    const { owner, wake } = this.parts;
+    const awaited = effects.filter(({ space, key }) => this.#awaited.delete(rowName(space, key)));
+    const done = () => (this.#isWanted = true, wake());
+    if (awaited.length > 0) owner.appender.whenCommitted(position.number, { done, failed: () => {} });
   }
 
   /** The holder's log has lost its records from `fromLsn` on. None of them has been sent. */
@@ -183,7 +243,12 @@ export class Holding {
       .length > 0;
   }
 
-  /** Returns idle names, and writes committed rows back. Called periodically, so that hot rows share an exchange. */
+  /** Since when rows of a group have waited for their turn to be written back. Infinity: none do. */
+  get waitingSinceMs(): number {
+    return this.#isWanted ? Infinity : this.#waitingSinceMs;
+  }
+
+  /** Returns idle names, and writes committed rows back unless they can wait. Called periodically, so that hot rows share an exchange. */
   tick(nowMs: number): void {
     const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
     for (const [name, { count, atMs }] of this.#inUse) {
@@ -196,7 +261,11 @@ export class Holding {
         : this.parts.pace.stretch(IDLE_MS.unused);
       if (isCrowded || nowMs - atMs >= idleMs) this.#leaveUnlessPinned(name, Infinity);
     }
-    if (this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) this.hurry();
+    if (this.#inFlight === undefined && this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) {
+      this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
+      const canWait = nowMs - this.#waitingSinceMs < DEFERRED.ms && this.#unsentBytes < DEFERRED.bytes;
+      if (!canWait || !this.#hasGroup) this.hurry();
+    }
     // A holder that keeps a recalled name for an older command shows that it is alive.
     if (this.#hasRecalls && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;
@@ -208,12 +277,13 @@ export class Holding {
   /** Starts an exchange if one is due and none is in flight. */
   flush(nowMs: number): void {
     if (this.#hasRecalls) this.#obeyRecalls();
-    if (this.#inFlight !== undefined) return;
+    if (this.#inFlight !== undefined || !this.#isWanted && this.#leaving.size + this.#asks.size === 0) return;
     const staying = [...this.#leaving].filter(([, lsn]) => !this.#isCommitted(lsn)).map(([name]) => name);
     const isDue = this.#isWanted || staying.length < this.#leaving.size;
     const asks = isDue || nowMs >= this.#askAtMs ? this.#takeAsks() : [];
     if (!isDue && asks.length === 0) return;
     this.#isWanted = false;
+    this.#waitingSinceMs = Infinity;
     const { records, more } = this.#committedRecords();
     const exchange: Exchange = {
       id: { epoch: this.parts.owner.epoch, number: this.parts.nextExchange() },
@@ -237,6 +307,8 @@ export class Holding {
     if (compareMarks(id, inFlight.exchange.id) !== 0) return;
     this.#inFlight = undefined;
     this.#reply = { message, atMs: nowMs };
+    const { dueMs, offsetMs, sentMs } = message;
+    this.#reading = { nowMs: message.nowMs, dueMs, offsetMs, sentMs, atMs: nowMs };
     this.#base = grant.id ?? NO_MARK;
     this.rows.grantorReached(position);
     if (grant.lost) return this.#lose();
@@ -323,7 +395,7 @@ export class Holding {
   #takeAsks(): Exchange["asks"] {
     if (this.#asks.size === 0) return [];
     const asks: Exchange["asks"] = [];
-    let bytes = this.#nameBytes() - [...this.#asks.keys()].reduce((sum, { length }) => sum + length, 0);
+    let bytes = this.#nameBytes() - bytesOfNames(this.#asks);
     for (const [name, priority] of [...this.#asks].sort(([, a], [, b]) => a - b)) {
       if (this.#inUse.has(name)) this.#asks.delete(name);
       else if (
@@ -336,11 +408,12 @@ export class Holding {
   }
 
   #nameBytes(): number {
-    let bytes = 0;
-    for (const names of [this.#inUse, this.#leaving, this.#asks]) {
-      for (const { length } of names.keys()) bytes += length;
-    }
-    return bytes;
+    return bytesOfNames(this.#inUse) + bytesOfNames(this.#leaving) + bytesOfNames(this.#asks);
+  }
+
+  get #hasGroup(): boolean {
+    for (const name of this.#inUse.keys()) if (isGroup(name)) return true;
+    return false;
   }
 
   /** Whole committed records. A row that several of them wrote goes with the last one only. */
@@ -350,9 +423,10 @@ export class Holding {
     const taken = committed.filter(({ effects }, i) =>
       (bytes += effects.reduce((sum, effect) => sum + bytesOf(effect), 0)) <= EXCHANGE_BYTES || i === 0
     );
-    const last = new Map(
-      taken.flatMap(({ effects }) => effects.map((each) => [rowName(each.space, each.key), each])),
-    );
+    const last = new Map<RowName, Effect>();
+    for (const { effects } of taken) {
+      for (const each of effects) last.set(rowName(each.space, each.key), each);
+    }
     const records = taken.map(({ position, effects }) => {
       const net = effects.filter((effect) => last.get(rowName(effect.space, effect.key)) === effect);
       return { position, rows: net.map((effect) => toForeignRow(effect, this.grantor)) };
@@ -365,4 +439,16 @@ export class Holding {
     const exchange = { ...inFlight.exchange, sentMs: nowMs };
     this.parts.send(this.parts.owner.slot, this.grantor, { $case: "exchange", exchange });
   }
+}
+
+function countUse(use: Use | undefined, nowMs: number): void {
+  if (use === undefined) return;
+  use.count++;
+  use.atMs = nowMs;
+}
+
+function bytesOfNames(names: ReadonlyMap<Name, unknown>): number {
+  let bytes = 0;
+  if (names.size > 0) { for (const { length } of names.keys()) bytes += length; }
+  return bytes;
 }

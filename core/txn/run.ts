@@ -82,6 +82,8 @@ export class Run implements RunHooks {
   #declared: ReadonlySet<RowName> | undefined;
   #drawn: number[] = [];
   #draws = 0;
+  /** A group whose home is here, and which this run has found the caller entitled to. */
+  #heated: Name | undefined;
   readonly #context: Context;
 
   /**
@@ -149,6 +151,7 @@ export class Run implements RunHooks {
     const group = groupOf(key);
     if (group === undefined) return key;
     const { keys, stay } = this.#command!;
+    if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
     const isDeclared = (this.#declared ??= new Set(keys)).has(key);
     if (isDeclared && this.access.holder.isHot(group)) return group;
     if (keys[0] === undefined || isDeclared || groupOf(keys[0]) !== group) return key;
@@ -159,7 +162,7 @@ export class Run implements RunHooks {
     if (home !== owner.slot && (!stay || this.beganMs !== undefined)) throw new Redirect(home);
     if (home !== owner.slot) return key;
     this.access.holder.heat(group, clock.monotonicMs());
-    return group;
+    return this.#heated = group;
   }
 
   /** Runs one command. Unless it is done, it leaves no effect. */

@@ -184,7 +184,11 @@ export class RunRows implements Rows, Touched {
     const { owner } = this.parts;
     const slot = this.#slotOf(key);
     if (!isValid(key)) return 0;
-    if (slot !== owner.slot) return this.access.holder.of(slot).rows.grantorLsn;
+    if (slot !== owner.slot) {
+      const holding = this.access.holder.of(slot);
+      holding.awaits(rowName(space, key));
+      return holding.rows.grantorLsn;
+    }
     if (changedLsn < Infinity) return Math.max(changedLsn, owner.committedLsn);
     // This run has expired it. Only in a run that cannot write it again may the position include the run's own record.
     return this.run.isReadOnly ? owner.nextWriteLsn : owner.committedLsn;

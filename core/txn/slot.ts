@@ -12,14 +12,14 @@ import type { Subscribers } from "./batch.ts";
 import type { Pace } from "./pace.ts";
 import type { LongRuns, Turns } from "./long_runs.ts";
 import type { Ages, Pins } from "./pins.ts";
-import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+import type { ExchangeReply, ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
 export type MessageBody = NonNullable<SlotMessage["body"]>;
 
 /** The same for all slots of a node. */
 export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly engine: Engine;
-  readonly ownership: Pick<Ownership, "ring" | "clocks">;
+  readonly ownership: Pick<Ownership, "ring" | "clocks" | "owners">;
   readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax">;
   readonly ages: Ages;
   readonly pace: Pace;
@@ -61,6 +61,14 @@ export function isFileFree(engine: Engine, key: string, access: "read" | "write"
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();
   return true;
+}
+
+/** A reading of the clock of a slot that this node owns. */
+export type SlotTimes = Pick<ExchangeReply, "nowMs" | "dueMs" | "offsetMs">;
+
+/** What a holder needs to know of its grantor's clock. */
+export function timesOf({ ownership: { clocks } }: NodeParts, slot: number): SlotTimes {
+  return { nowMs: clocks.now(slot), dueMs: clocks.expiryAfter(slot, 0), offsetMs: clocks.offsetMs(slot) };
 }
 
 /** An effect as it is stored in the outbox, and sent. */

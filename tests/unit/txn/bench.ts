@@ -98,7 +98,7 @@ export class Node {
         turns: new Turns(clock),
         random: seeded(1),
         log: (_level, message) => void this.logged.push(message),
-        ownership: { ring: undefined, clocks },
+        ownership: { ring: undefined, clocks, owners: new Map() },
         config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20 },
         ages: this.bench.ages,
         pace: new Pace(),
