@@ -34,7 +34,7 @@ export function bytesFromBinary(text: string): Uint8Array {
 
 const SLAB_BYTES = 16 * 1024;
 /** Longer arrays get memory of their own: they would leave much of a slab unused, and hold it for long. */
-const SHARED_BYTES_MAX = 1024;
+const SHARED_BYTES_MAX = 4096;
 
 let slab = new Uint8Array(SLAB_BYTES);
 let used = 0;

@@ -1,7 +1,7 @@
 /** The view that a write is decided on: a key's last appended state, committed or not. */
 
 import type { WriteView } from "../keyspace/command.ts";
-import { type Row, rowName, RowType } from "../keyspace/rows.ts";
+import { type Row, RowType } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { PendingRecord } from "./pending.ts";
@@ -22,12 +22,15 @@ export class AppendedView implements WriteView {
     private readonly slot: number,
   ) {}
 
-  /** @param pending the key's last uncommitted record */
-  of(key: string, hash: number, pending: PendingRecord | undefined): this {
+  /**
+   * @param pending the key's last uncommitted record
+   * @param row what that record writes, if it has several effects
+   */
+  of(key: string, hash: number, pending: PendingRecord | undefined, row: Row | undefined): this {
     this.#key = key;
     this.#hash = hash;
     this.#pending = pending;
-    this.#row = pending?.effects?.get(rowName(0, key))?.row;
+    this.#row = row;
     if (pending === undefined) this.version = this.engine.versionOf(this.slot, key, hash);
     else this.version = pending.exists || this.#row !== undefined ? pending.lsn : 0;
     return this;

@@ -2,7 +2,7 @@
 
 import type { Decision } from "../keyspace/command.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
-import { type Effect, type Row, rowName, RowType, Space } from "../keyspace/rows.ts";
+import { type Effect, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
@@ -138,7 +138,7 @@ export class Appender {
     const last = this.pending.lastOfRow(space, key, hash);
     if (last !== undefined) {
       const { lsn } = last;
-      const effect = last.effects?.get(rowName(space, key)) ??
+      const effect = this.pending.effectOf(last, space, key, hash) ??
         effectsOf(known(this.#engine.slot(slot).recordFrom(lsn), "an uncommitted record"))[0]!;
       return { row: effect.row, changedLsn: lsn, pendingLsn: lsn };
     }
@@ -174,8 +174,8 @@ export class Appender {
 
   /** Points the view at the key, and returns its last uncommitted record. An expired value is deleted first. */
   #lastOf(key: string, hash: number): PendingRecord | undefined {
-    const last = this.pending.lastOfRow(0, key, hash);
-    const view = this.#view.of(key, hash, last);
+    const last = this.#pointView(key, hash);
+    const view = this.#view;
     if (!this.#hasExpired(view.expiresAtMs)) return last;
     if (view.type !== RowType.String) this.#expireRow(0, key);
     else {
@@ -183,9 +183,13 @@ export class Appender {
       this.#engine.append(record);
       this.pending.add(record, record.lsn, undefined, undefined);
     }
-    const expiry = this.pending.lastOfRow(0, key, hash);
-    view.of(key, hash, expiry);
-    return expiry;
+    return this.#pointView(key, hash);
+  }
+
+  #pointView(key: string, hash: number): PendingRecord | undefined {
+    const last = this.pending.lastOfRow(0, key, hash);
+    this.#view.of(key, hash, last, this.pending.effectOf(last, 0, key, hash)?.row);
+    return last;
   }
 
   #hasExpired(expiresAtMs: number): boolean {

@@ -3,14 +3,17 @@
  * take.
  */
 
-import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
+import type { Effect } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { NumberMap } from "../platform/number_map.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
 import { type LogRecord, RecordKind } from "../storage/log/record.ts";
 import type { Waiter, WriteRequest } from "./write.ts";
 
 /** Above this many clients, the tables of those with nothing in flight are dropped. */
 const IDLE_CLIENTS_MAX = 64;
+/** A table that has held more rows is dropped when it is empty. */
+const IDLE_ROWS_MAX = 512;
 
 /** A record that was appended and is not committed yet. */
 export interface PendingRecord {
@@ -25,8 +28,8 @@ export interface PendingRecord {
   readonly exists: boolean;
   /** The put's expiry time, by the slot's clock; 0: never. */
   readonly expiresAtMs: number;
-  /** Those of a record with several; then `key` is "". */
-  readonly effects: ReadonlyMap<RowName, Effect> | undefined;
+  /** Of a record with several effects; then `key` is "". */
+  rows: readonly PendingRow[] | undefined;
   readonly outcome: number;
   /** The version for the reply: the record's LSN, or the current value's if nothing changes. */
   readonly version: number;
@@ -46,6 +49,16 @@ export interface PendingRecord {
   next: PendingRecord | undefined;
 }
 
+/** One effect of a record with several. */
+interface PendingRow {
+  readonly effect: Effect;
+  readonly record: PendingRecord;
+  /** The hash of the key, as a small integer. */
+  readonly hash: number;
+  /** The last write of another row with the same hash. */
+  other: PendingRow | undefined;
+}
+
 /** A slot's records between append and commit. */
 export class PendingRecords {
   /** Is told each row of each record that is added. */
@@ -54,8 +67,9 @@ export class PendingRecords {
   #oldest: PendingRecord | undefined;
   #newest: PendingRecord | undefined;
 
-  /** The last record with several effects that has written each row. */
-  readonly #byRow = new Map<RowName, PendingRecord>();
+  /** The last write of each row by a record with several effects, by the key's hash. */
+  #byRow = new NumberMap<PendingRow>();
+  #hasHeldManyRows = false;
 
   /** Sum over the records. */
   heldBytes = 0;
@@ -78,8 +92,19 @@ export class PendingRecords {
   lastOfRow(space: number, key: string, hash: number): PendingRecord | undefined {
     const plain = space === 0 ? this.#last(key, hash) : undefined;
     if (this.#byRow.size === 0) return plain;
-    const many = this.#byRow.get(rowName(space, key));
+    const many = this.#lastRow(space, key, hash)?.record;
     return (many?.lsn ?? 0) > (plain?.lsn ?? 0) ? many : plain;
+  }
+
+  /** What {@link lastOfRow} does to the row. Undefined unless that record has several effects. */
+  effectOf(last: PendingRecord | undefined, space: number, key: string, hash: number): Effect | undefined {
+    return last?.rows && this.#lastRow(space, key, hash)?.effect;
+  }
+
+  #lastRow(space: number, key: string, hash: number): PendingRow | undefined {
+    let row = this.#byRow.get(hash | 0);
+    while (row !== undefined && (row.effect.space !== space || row.effect.key !== key)) row = row.other;
+    return row;
   }
 
   #last(key: string, hash: number): PendingRecord | undefined {
@@ -115,7 +140,7 @@ export class PendingRecords {
       otherKey: undefined,
       exists: appended.kind === RecordKind.Put,
       expiresAtMs,
-      effects: effects && byName(effects),
+      rows: undefined,
       outcome,
       version,
       reply,
@@ -127,6 +152,12 @@ export class PendingRecords {
       others: undefined,
       next: undefined,
     };
+    record.rows = effects?.map((effect) => ({
+      effect,
+      record,
+      hash: fnv1a32Binary(effect.key) | 0,
+      other: undefined,
+    }));
     this.#hold(record, key.length + appended.value.length);
     this.#link(record);
     if (this.onWrite !== undefined) {
@@ -181,9 +212,27 @@ export class PendingRecords {
     this.#newest = record;
     record.next = undefined;
     if (record.key !== "") this.#setLast(record);
-    if (record.effects !== undefined) {
-      for (const name of record.effects.keys()) this.#byRow.set(name, record);
-    }
+    if (record.rows !== undefined) { for (const row of record.rows) this.#setLastRow(row); }
+  }
+
+  #setLastRow(row: PendingRow): void {
+    const { effect: { space, key }, hash } = row;
+    const former = this.#lastRow(space, key, hash);
+    if (former !== undefined) this.#unsetLastRow(former);
+    row.other = this.#byRow.get(hash);
+    this.#byRow.set(hash, row);
+    this.#hasHeldManyRows ||= this.#byRow.size > IDLE_ROWS_MAX;
+  }
+
+  /** Unlinks the write, if it is the last one of its row. */
+  #unsetLastRow(row: PendingRow): void {
+    const { hash, other } = row;
+    let before = this.#byRow.get(hash);
+    if (before !== row) {
+      while (before !== undefined && before.other !== row) before = before.other;
+      if (before !== undefined) before.other = other;
+    } else if (other !== undefined) this.#byRow.set(hash, other);
+    else this.#byRow.take(hash);
   }
 
   #setLast(record: PendingRecord): void {
@@ -217,10 +266,10 @@ export class PendingRecords {
     this.uncommitted.giveBack(record.heldBytes);
     this.heldBytes -= record.heldBytes;
     if (record.key !== "") this.#unsetLast(record);
-    if (record.effects !== undefined) {
-      for (const name of record.effects.keys()) {
-        if (this.#byRow.get(name) === record) this.#byRow.delete(name);
-      }
+    if (record.rows !== undefined) { for (const row of record.rows) this.#unsetLastRow(row); }
+    if (this.#hasHeldManyRows && this.#byRow.size === 0) {
+      this.#byRow = new NumberMap();
+      this.#hasHeldManyRows = false;
     }
     const { byWriteId } = this.uncommitted;
     const writes = byWriteId.get(record.clientId);
@@ -229,12 +278,6 @@ export class PendingRecords {
     // Most clients write again soon, and a new map per write would cost more than the write.
     if (writes.size === 0 && byWriteId.size > IDLE_CLIENTS_MAX) byWriteId.delete(record.clientId);
   }
-}
-
-function byName(effects: readonly Effect[]): Map<RowName, Effect> {
-  const named = new Map<RowName, Effect>();
-  for (const effect of effects) named.set(rowName(effect.space, effect.key), effect);
-  return named;
 }
 
 /** About what a record, or a further waiter, takes besides key and value. */

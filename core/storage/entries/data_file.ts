@@ -124,7 +124,7 @@ export class DataFile {
     const at = offset % BLOCK_BYTES;
     if (at + length <= BLOCK_BYTES) return copyOf(this.peek(offset, length));
     if (length > CACHED_BYTES_MAX) return this.readUncached(offset, length);
-    const bytes = new Uint8Array(length);
+    const bytes = newBytes(length);
     let done = 0;
     while (done < length) {
       const from = (offset + done) % BLOCK_BYTES;
