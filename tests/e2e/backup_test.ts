@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { SKIP_STEP, SKIPPED_LSNS } from "../../core/ring/ring.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 const KEYS = 3000;
 
@@ -82,10 +82,7 @@ Deno.test("restore: a cluster that has keys stays healthy, and each slot gets hi
     new RegExp(`^${KEYS} keys were restored`),
   );
   assertEquals(load.hasEnded, false);
-  await eventually("healthy", async () => {
-    assertMatch((await run(["status"])).out, /^verdict: healthy/);
-    return true;
-  });
+  await settles("healthy", async () => assertMatch((await run(["status"])).out, /^verdict: healthy/));
   assertEquals((await run(["count", "kept-"])).out, `${KEYS}\n`);
   const versions = (await run(["list", "lost-", "--output", "json"])).out.match(/(?<="version":)\d+/g) ?? [];
   assertEquals(versions.filter((version) => Number(version) > SKIPPED_LSNS).length, KEYS);
@@ -126,9 +123,11 @@ Deno.test("restore: versions keep rising through restores of newer and older bac
       "--tls",
       `${directory.path}/ca-only`,
     ];
-    const { code, out, err } = await runKv(put, { via: ["env", token] });
-    assertEquals(code, 0, err);
-    versions.push(JSON.parse(out).version);
+    await settles("the owner knows the user", async () => {
+      const { code, out, err } = await runKv(put, { via: ["env", token] });
+      assertEquals(code, 0, err);
+      versions.push(JSON.parse(out).version);
+    });
   }
   assert(
     versions.every((version, i) => i === 0 || version - versions[i - 1]! > SKIP_STEP / 2),

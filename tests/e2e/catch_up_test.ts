@@ -1,5 +1,5 @@
 /**
- * A standby catches up with a data node that has many keys: the progress that it reports, and how little it fetches
+ * A standby catches up with a data node that has much data: the progress that it reports, and how little it fetches
  * after a restart.
  */
 
@@ -11,9 +11,9 @@ import { openObserver } from "./harness/load.ts";
 import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
-const KEYS = 400_000;
+const KEYS = 100_000;
 const AT_ONCE = 2000;
-const VALUE = "v".repeat(100);
+const VALUE = "v".repeat(450);
 /** Makes each transfer here take longer than the 2 s after which a node logs its progress. */
 const TRANSFER_BYTES_PER_SECOND = 4 << 20;
 

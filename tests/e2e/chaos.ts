@@ -19,6 +19,8 @@ const CLIENTS = 16;
 const KEYS = 200;
 /** Keys that are written once, so that the transfers have data to move. */
 const KEPT_KEYS = 20_000;
+/** Shorter than some faults, so that the histories have operations that fail or have an unknown outcome. */
+const IMPATIENT = { "timeout-ms": 5000 };
 
 export interface ChaosOptions {
   readonly minutes: number;
@@ -56,6 +58,8 @@ export async function chaos(network: Network, options: ChaosOptions): Promise<nu
   await kept.fill(KEPT_KEYS);
   await using stack = new AsyncDisposableStack();
   const checks = await startChecks(stack, world.cluster.masterAddresses.join(), seconds, options);
+  // A check fails if it cannot start, so the first fault waits for the load.
+  for (const check of checks) await check.errorLine(/^\d+ s: /);
   const run = new Chaos(world, { seed, everyMs: every * 1000, seconds }, console.log);
   try {
     await run.run(checks);
@@ -84,13 +88,30 @@ async function startChecks(
   { rate, transactions, history }: ChaosOptions,
 ): Promise<KvProcess[]> {
   const start = (flags: Record<string, unknown>, ...more: string[]) => {
-    const all = Object.entries({ addr, seconds, clients: CLIENTS, "log-level": "warn", ...flags });
+    const all = Object.entries({
+      addr,
+      seconds,
+      clients: CLIENTS,
+      "log-level": "warn",
+      ...IMPATIENT,
+      ...flags,
+    });
     const args = all.flatMap(([name, value]) => value === undefined ? [] : [`--${name}`, String(value)]);
     return stack.use(new KvProcess(["bench", "check", ...args, ...more]));
   };
   const single = { rate, keys: KEYS, output: "json", history };
   if (transactions === 0) return [start(single)];
-  const frontEnd = stack.use(new KvProcess(["redis", "--addr", addr, "--listen", "127.0.0.1:"]));
+  const frontEnd = stack.use(
+    new KvProcess([
+      "redis",
+      "--addr",
+      addr,
+      "--listen",
+      "127.0.0.1:",
+      "--timeout-ms",
+      `${IMPATIENT["timeout-ms"]}`,
+    ]),
+  );
   const redis = await frontEnd.ready("redis");
   return [
     start(single),

@@ -7,6 +7,7 @@ import { networkTest } from "./harness/network.ts";
 networkTest("the guarantees hold under random faults", import.meta.url, async (network) => {
   const minutes = Number(Deno.env.get("KV_CHAOS_SECONDS") ?? 30) / 60;
   // Other tests share the cores. At the default rate the servers would be saturated before the first fault.
-  const options = { ...DEFAULTS, minutes, rate: 150, seed: crypto.randomUUID().slice(0, 8) };
+  const seed = Deno.env.get("KV_TEST_SEED") ?? crypto.randomUUID().slice(0, 8);
+  const options = { ...DEFAULTS, minutes, rate: 150, seed };
   assertEquals(await chaos(network, options), 0);
 });

@@ -3,8 +3,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { fnv1a32 } from "../../core/ring/keys.ts";
 import { Cluster } from "./harness/cluster.ts";
-import { NumberedKeys, openClient } from "./harness/load.ts";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { inSync } from "./harness/health.ts";
+import { NumberedKeys, openObserver } from "./harness/load.ts";
+import { freePort } from "./harness/ports.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = 100_000;
@@ -22,7 +24,9 @@ Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path });
-  using client = openClient(cluster.masterAddresses);
+  using observer = openObserver(cluster.masterAddresses);
+  const { client } = observer;
+  await inSync(observer, cluster.nodes, 3);
   const keys = new NumberedKeys(client);
   const addr = cluster.masterAddresses.join(",");
 
@@ -55,16 +59,17 @@ Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
 
   await t.step("the others serve the slots of a killed data node", async () => {
     await cluster.dataNodes[1]!.process.kill();
-    assertEquals((await runKv(["get", "b", "--addr", addr, "--timeout-ms", "30000"])).out.trim(), "b");
+    assertEquals((await runKv(["get", "b", "--addr", addr])).out.trim(), "b");
     assertEquals(await keys.wrong(), { count: 0, examples: [] });
   });
 
   await t.step("it has them again when it is started again, at another address", async () => {
     const victim = cluster.dataNodes[1]!;
     const before = victim.address;
+    victim.listen = `127.0.0.1:${freePort()}`;
     await cluster.restart(victim);
     assertEquals(victim.address === before, false);
-    assertEquals((await runKv(["get", "b", "--addr", addr, "--timeout-ms", "30000"])).out.trim(), "b");
+    assertEquals((await runKv(["get", "b", "--addr", addr])).out.trim(), "b");
     assertEquals(await keys.wrong(), { count: 0, examples: [] });
   });
 
@@ -80,7 +85,9 @@ Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
     await using node = new KvProcess(["data", "--addr", "127.0.0.1:", "--advertise", "localhost:", ...place]);
     const address = await node.ready("data");
     assertMatch(address, /^localhost:\d+$/);
-    assertMatch((await runKv(["status", "--addr", addr])).out, new RegExp(` ${address} `));
+    await settles("the status names it", async () => {
+      assertMatch((await runKv(["status", "--addr", addr])).out, new RegExp(` ${address} `));
+    });
     assertEquals((await runKv(["get", "b", "--addr", address])).out, "b\n");
     assertEquals(await keys.wrong(), { count: 0, examples: [] });
   });

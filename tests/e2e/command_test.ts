@@ -1,7 +1,7 @@
 /** Scripts that call kv rely on this: output, exit codes, values from standard input. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 Deno.test("commands without a cluster", async (t) => {
   await t.step("--version", async () => {
@@ -115,32 +115,40 @@ Deno.test("commands on a cluster", async (t) => {
     assertMatch(err, /1048577.*1048576/);
   });
   await t.step("status names every server", async () => {
-    const { code, out } = await kv(["status"]);
-    assertEquals(code, 0);
-    assertMatch(out, /^verdict: \w+\n[^]*^master +\S+ +active /m);
-    assertEquals(out.match(/^data .* serving +(68\/68|69\/69) /gm)?.length, 2, out);
-    assertMatch((await kv(["status", "--verbose"])).out, /^data \S+ label 68, 68 of 68 slots served/m);
+    await settles("all servers reply in time", async () => {
+      const { code, out } = await kv(["status"]);
+      assertEquals(code, 0);
+      assertMatch(out, /^verdict: \w+\n[^]*^master +\S+ +active /m);
+      assertEquals(out.match(/^data .* serving +(68\/68|69\/69) /gm)?.length, 2, out);
+      assertMatch((await kv(["status", "--verbose"])).out, /^data \S+ label 68, 68 of 68 slots served/m);
 
-    const node = /^data +(\S+) /m.exec(out)![1]!;
-    const aliases = [/^master +(\S+) /m.exec(out)![1]!, node].join(" ").replaceAll(
-      "127.0.0.1",
-      "http://localhost",
-    );
-    const servers = (text: string) => text.match(/^(master|data|standby) +\S+/gm)?.sort();
-    assertEquals(servers((await runKv(["status", "--addr", aliases])).out), servers(out), "each server once");
-    const told = await runKv(["status", "--addr", node]);
-    const masters = (text: string) => text.match(/^master +\S+ +(active|waiting)/gm)?.sort();
-    assertEquals(masters(told.out), masters(out), "a data node tells the masters");
+      const node = /^data +(\S+) /m.exec(out)![1]!;
+      const aliases = [/^master +(\S+) /m.exec(out)![1]!, node].join(" ").replaceAll(
+        "127.0.0.1",
+        "http://localhost",
+      );
+      const servers = (text: string) => text.match(/^(master|data|standby) +\S+/gm)?.sort();
+      assertEquals(
+        servers((await runKv(["status", "--addr", aliases])).out),
+        servers(out),
+        "each server once",
+      );
+      const told = await runKv(["status", "--addr", node]);
+      const masters = (text: string) => text.match(/^master +\S+ +(active|waiting)/gm)?.sort();
+      assertEquals(masters(told.out), masters(out), "a data node tells the masters");
+    });
   });
   await t.step(
     "status: a first address that accepts but never replies does not make other servers look dead",
     async () => {
       using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
       const first = `127.0.0.1:${(silent.addr as Deno.NetAddr).port}`;
-      const { code, out } = await runKv(["status", "--addr", `${first},${addr}`, "--timeout-ms", "2000"]);
-      assertEquals(code, 0, out);
-      assertMatch(out, new RegExp(`^verdict: degraded\\n.* not ${first}, which hangs$`, "m"));
-      assertEquals(out.match(/^data .* serving /gm)?.length, 2, out);
+      await settles("the others reply in time", async () => {
+        const { code, out } = await runKv(["status", "--addr", `${first},${addr}`, "--timeout-ms", "2000"]);
+        assertEquals(code, 0, out);
+        assertMatch(out, new RegExp(`^verdict: degraded\\n.* not ${first}, which hangs$`, "m"));
+        assertEquals(out.match(/^data .* serving /gm)?.length, 2, out);
+      });
     },
   );
 });

@@ -53,17 +53,7 @@ async function clusterWithPast(stack: AsyncDisposableStack) {
     ann: await addUser(client, "ann", { "shop:": KeyAccess.READ, "shop:secret:": KeyAccess.NONE }),
   };
   const frontEnd = stack.use(
-    new KvProcess([
-      "redis",
-      "--addr",
-      addr,
-      "--listen",
-      "127.0.0.1:",
-      "--plain",
-      "--timeout-ms",
-      "60000",
-      ...tls,
-    ]),
+    new KvProcess(["redis", "--addr", addr, "--listen", "127.0.0.1:", "--plain", ...tls]),
   );
   const verdict = () => client.status().then(({ ring, servers }) => healthOf(ring, servers).state);
   await eventually("both nodes own slots, and are in sync", async () => {
@@ -124,7 +114,10 @@ Deno.test({ name: "console", ignore: !hasChromium }, async (t) => {
     );
     await browser.sees("#connect", /KV_ADDR=127\.0\.0\.1:\d+.* connect\("127/);
     await browser.sees("#legend", /survivor/);
-    assertEquals(await browser.evaluate('document.querySelectorAll("#charts canvas").length'), 6);
+    await eventually(
+      "six charts",
+      () => browser.evaluate('document.querySelectorAll("#charts canvas").length === 6'),
+    );
     await eventually("the pointer finds the failover on a chart", async () => {
       const { right, top } = await browser.evaluate<{ right: number; top: number }>(
         'document.querySelector(".u-over").getBoundingClientRect().toJSON()',

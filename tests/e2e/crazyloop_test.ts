@@ -57,7 +57,7 @@ Deno.test("crazyloop over two masters, three data nodes and two standbys", async
   using observer = openObserver(cluster.masterAddresses);
   await inSync(observer, cluster.nodes, 1 + STANDBYS);
   const addr = cluster.masterAddresses.join(",");
-  const flags = ["--addr", addr, "--interval-ms", "20", "--timeout-ms", "30000"];
+  const flags = ["--addr", addr, "--interval-ms", "20"];
   await using loop = new KvProcess(["bench", "crazyloop", ...flags]);
   const goesOn = async () => {
     await loop.lines(OPERATION, operationsIn(loop.out).length + 3 * ROUND);

@@ -1,6 +1,6 @@
 /** Redis' databases with real processes: the commands on whole databases, and all types through import, backup and export. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { hasReferenceRedis } from "../differential/redis.ts";
@@ -87,7 +87,11 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
     "+OK",
     "7",
   ]);
-  assert((await redis("INFO keyspace")).includes(`db3:keys=${KEYS + 1},expires=1,avg_ttl=0`));
+  // INFO leaves the counts out if a node is slow.
+  await eventually(
+    "INFO has the counts",
+    async () => (await redis("INFO keyspace")).includes(`db3:keys=${KEYS + 1},expires=1,avg_ttl=0`),
+  );
   assertMatch((await redis("SELECT 3", "TTL ttl", "SET key7 newer"))[1]!, /^:\d{3,4}$/);
 
   const again = await kv("restore", file, "--into-existing");
@@ -115,7 +119,7 @@ Deno.test("all types go from Redis through import, backup, restore and export un
     });
   const expected = await read(source);
   const kv = async (...words: string[]) => {
-    const { code, out, err } = await cluster.kv(...words, "--timeout-ms", "60000");
+    const { code, out, err } = await cluster.kv(...words);
     assertEquals(code, 0, err);
     return out;
   };

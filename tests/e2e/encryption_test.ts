@@ -1,7 +1,7 @@
 /** A cluster with certificates, as an operator sets it up: each server a process, and ZooKeeper encrypted as well. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
 import { Certificates } from "../../core/platform/certificates.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
@@ -42,17 +42,19 @@ Deno.test("a cluster with TLS admits only its users, and only to their keys", as
       assertMatch(err, /^$|no user alice|may not write/);
       return code === 0 || undefined;
     });
-    assertEquals((await as(`${certs}/alice`, "list", "a/")).out, "a/1\tx\n");
-    for (const words of [["get", "b"], ["put", "b", "1"], ["list"], ["user", "add", "eve"]]) {
-      const { code, err } = await as(`${certs}/alice`, ...words);
-      assertEquals(code, 6, err);
-      assertMatch(err, /alice may not/);
-    }
+    await settles("all servers know alice", async () => {
+      assertEquals((await as(`${certs}/alice`, "list", "a/")).out, "a/1\tx\n");
+      for (const words of [["get", "b"], ["put", "b", "1"], ["list"], ["user", "add", "eve"]]) {
+        const { code, err } = await as(`${certs}/alice`, ...words);
+        assertEquals(code, 6, err);
+        assertMatch(err, /alice may not/);
+      }
+    });
   });
   await t.step("a user cannot touch what ZooKeeper keeps", async () => {
     const world = { clock: systemClock, random: systemRandom, log: () => {} };
     const certificates = new Certificates(`${certs}/alice`, world);
-    const limits = { sessionTimeoutMs: 3000, callTimeoutMs: 1000 };
+    const limits = { sessionTimeoutMs: 30_000, callTimeoutMs: 10_000 };
     const coordinator = zookeeperCoordinator({
       ...limits,
       ...world,

@@ -3,16 +3,22 @@
 import { assert, assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { Load, openClient } from "./harness/load.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, pause, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const OUTAGE_MS = 20_000;
 const SOME = 500;
+/** So that a busy machine does not cause a change of masters. */
+const LONG_SESSION = ["--session-timeout-ms", "6000"];
 
 Deno.test("under load", async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path);
-  await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path });
+  await using cluster = await Cluster.start({
+    zk: ensemble.addresses,
+    directory: directory.path,
+    masterFlags: LONG_SESSION,
+  });
   const [first, second] = [cluster.masters[0]!, cluster.masters[1]!];
 
   await t.step("kill -9 of the active master: no operation fails, the other becomes active", async () => {
@@ -42,9 +48,8 @@ Deno.test("under load", async (t) => {
     await using load = new Load(client);
     await load.more(SOME);
     await ensemble.stop();
-    const before = load.operations;
-    await new Promise((resolve) => setTimeout(resolve, OUTAGE_MS));
-    assert(load.operations > before + SOME, "the load went on");
+    await pause(OUTAGE_MS);
+    await load.more(SOME);
     await ensemble.startAgain();
     await load.more(SOME);
     await load.stop();

@@ -1,7 +1,7 @@
 /** A disk that is really full: a small file system of its own for the data, which only root can make. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 const isRoot = Deno.uid() === 0;
 const VALUE = new Uint8Array(512 * 1024).fill(0x76);
@@ -85,8 +85,10 @@ async function fillAndMakeRoom(toTheLastByte: boolean): Promise<void> {
       /^verdict: unavailable\n {2}data node .* refuses writes: the disk of .* is full/m,
     );
     await Deno.remove(ballast);
-    const again = await runKv(["put", "after", "1", "--addr", addr]);
-    assertEquals(again.code, 0, again.err);
+    await settles("the node finds free space", async () => {
+      const again = await runKv(["put", "after", "1", "--addr", addr]);
+      assertEquals(again.code, 0, again.err);
+    });
     // Replicas without space for a write were dropped, and are rebuilt.
     await eventually("all is well", async () => (await runKv(["status", "--addr", addr])).code === 0);
     await up.kill();

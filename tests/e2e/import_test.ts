@@ -5,12 +5,14 @@
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
-import { eventually, pause, TempDirectory } from "./harness/process.ts";
+import { eventually, TempDirectory } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
 import { TestAuthority } from "../unit/rpc/certificates.ts";
 
 /** For a busy machine. */
 const PATIENT = ["--timeout-ms", "60000"];
+/** Tests wait for this one to elapse, but only a frozen source may exceed it. */
+const FREEZE_TIMEOUT = ["--timeout-ms", "6000"];
 
 function isInstalled(...programs: string[]): boolean {
   return programs.every((name) =>
@@ -99,11 +101,14 @@ test(
     assertEquals(one.cluster.texts(), { b: "3" });
     assertEquals((await imported([`${url}/3`, "--db", "5"])).cluster.redis(5, "GET", "b"), "3");
 
-    await cli("CONFIG", "SET", "timeout", 1);
     await fill(600); // so that the import waits for its puts, with idle connections
-    const idle = await imported([url, "--timeout-ms", "3000"], () => pause(2500));
+    // With its `timeout` setting, Redis would close an idle connection that sends no pings.
+    const pings = async () => Number(/cmdstat_ping:calls=(\d+)/.exec(await cli("INFO", "commandstats"))![1]);
+    const idle = await imported([url, ...FREEZE_TIMEOUT], async () => {
+      const before = await pings();
+      await eventually("the import pings", async () => await pings() >= before + 2);
+    });
     assertEquals(idle.code, 0, idle.err);
-    await cli("CONFIG", "SET", "timeout", 0);
     await cli("DEL", ...Array.from({ length: 600 }, (_, i) => `k${i + 1}`));
 
     await cli("-n", 3, "SET", "twice", "3");
@@ -147,7 +152,7 @@ test("Redis: a source that expires keys, changes, freezes or has lost its master
   );
 
   await fill(3000);
-  const frozen = await imported([url, "--timeout-ms", "2000"], () => child.kill("SIGSTOP"));
+  const frozen = await imported([url, ...FREEZE_TIMEOUT], () => child.kill("SIGSTOP"));
   assertEquals(frozen.code, 5, frozen.err);
   assertStringIncludes(frozen.err, `${frozen.keys} keys were written. Redis at`);
   assertMatch((await imported([url, "--timeout-ms", "600"])).err, /no reply for 600 ms/);
@@ -285,6 +290,6 @@ test("etcd: TLS and login, leases, a compaction during the import, and a freeze"
     compacted.err,
   );
   assertStringIncludes(compacted.err, "etcd was compacted");
-  const frozen = await imported([...root, "--skip", "--timeout-ms", "2000"], () => child.kill("SIGSTOP"));
+  const frozen = await imported([...root, "--skip", ...FREEZE_TIMEOUT], () => child.kill("SIGSTOP"));
   assertEquals(frozen.code, 5, frozen.err);
 });

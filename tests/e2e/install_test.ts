@@ -7,7 +7,7 @@ import { VERSION } from "../../core/cluster/rings.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
-import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { KvProcess, patient, TempDirectory } from "./harness/process.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
 const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
@@ -15,7 +15,7 @@ const NOBODY = 65534;
 
 const BODY = `
 async function main() {
-  const kv = connect();
+  const kv = connect(undefined, { timeoutMs: 60000 });
   const key = "count:" + Math.random();
   await kv.put(key, 41);
   await kv.add(key);
@@ -68,10 +68,15 @@ async function withCluster(
   use?: (address: string) => Promise<void>,
 ): Promise<void> {
   const args = ["up", "--addr", "127.0.0.1:", "--dir", `data-${crypto.randomUUID()}`];
-  await using up = new KvProcess(args, { program: kv.at(-1), via: kv.slice(0, -1), cwd, group: true });
+  await using up = new KvProcess(patient(args), {
+    program: kv.at(-1),
+    via: kv.slice(0, -1),
+    cwd,
+    group: true,
+  });
   const env = { KV_ADDR: await up.ready("master") };
   await up.errorLine(/^kv is ready/);
-  assertEquals(await output([...kv, "put", "greeting", "hello"], cwd, env), "created\n");
+  assertEquals(await output([...kv, ...patient(["put", "greeting", "hello"])], cwd, env), "created\n");
   using redis = await Connection.open(Number((await up.ready("redis")).split(":").at(-1)));
   const [reply] = await redis.send([["eval", "return redis.call('get', 'greeting')", "0"]]);
   assertEquals(reply!.text, "hello");

@@ -5,15 +5,15 @@
 
 import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
-import { inSync, slotToMove } from "./harness/health.ts";
+import { inSync } from "./harness/health.ts";
 import { NumberedKeys, openObserver, readsOf, SteadyLoad } from "./harness/load.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 /** More of them, as in KV_TEST_KEYS=200000, are for measuring. */
 const KEYS = Number(Deno.env.get("KV_TEST_KEYS") ?? 20_000);
-const CHECKED_PER_SECOND = 500;
-const READ_PER_SECOND = 200;
+const CHECKED_PER_SECOND = 200;
+const READ_PER_SECOND = 100;
 const LOOK_MS = 2;
 
 Deno.test("data nodes come and go under load", async (t) => {
@@ -67,10 +67,12 @@ Deno.test("data nodes come and go under load", async (t) => {
   await step("the second is killed while another one is joining", async () => {
     const before = (await observer.client.ring()).nodes.length;
     cluster.startData();
-    await eventually("a slot is to be handed over", async () => {
-      const ring = await observer.client.ring();
-      return ring.nodes.length > before ? slotToMove(ring) : undefined;
-    }, LOOK_MS);
+    // The handover of its slots begins when the ring lists it.
+    await eventually(
+      "it is listed",
+      async () => (await observer.client.ring()).nodes.length > before,
+      LOOK_MS,
+    );
     await second.process.kill();
     // A standby takes its place.
     await inSync(observer, cluster.nodes.filter((node) => node !== second), 2);

@@ -5,7 +5,7 @@ import http from "node:http";
 import { text } from "node:stream/consumers";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { History } from "../../commands/monitor/console/api.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
 
@@ -90,11 +90,10 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
     });
     await t.step("the status, and the console's past", async () => {
       const json = async (path: string) => JSON.parse((await fetched(url + path))[1]);
-      await eventually(
-        "the cluster is healthy",
-        async () => (await json("cluster.json")).verdict.state === "healthy",
-      );
-      const { servers, ring } = await json("cluster.json");
+      const { servers, ring } = await eventually("the cluster is healthy", async () => {
+        const cluster = await json("cluster.json");
+        return cluster.verdict.state === "healthy" && cluster;
+      });
       assertEquals([servers.length, ring.users, servers.at(-1).reply.traffic.reads.length], [6, [], 60]);
       const { connect } = await json("console/overview.json");
       assertMatch(connect[0].text, /^redis-cli -h 127\.0\.0\.1 -p \d+$/);
@@ -105,7 +104,7 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
     });
     await t.step("keys are only for the server's own host and page", async () => {
       // The console gives a slow cluster only a few seconds.
-      await eventually("the port answers as it should", () => checkOwnHost(url).then(() => true));
+      await settles("the port answers as it should", () => checkOwnHost(url));
     });
   });
 });

@@ -1,6 +1,6 @@
 /** Real processes, each in its own network namespace: the effects of partitions, and recovery from them. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
 import { activeMasters, inSync, lackOfSync, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
@@ -13,32 +13,36 @@ networkTest("network partitions", import.meta.url, async (network, t) => {
   await using ensemble = await ZooKeepers.start(network, directory.path);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, network });
   using observer = openObserver(cluster.masterAddresses);
-  const [first, second] = [cluster.masters[0]!, cluster.masters[1]!];
   const well = () => inSync(observer, cluster.nodes, 3);
+  const onlyActive = () =>
+    eventually("one master is active", async () => {
+      const active = await activeMasters(observer, cluster.masters);
+      return active.length === 1 ? active[0] : undefined;
+    });
   await well();
 
   await t.step("the others serve the slots of a data node without network, until it is back", async () => {
     const victim = cluster.dataNodes[1]!;
     await observer.client.put("b", "on the second data node");
     victim.host!.cut();
-    const flags = ["--addr", cluster.masterAddresses.join(","), "--timeout-ms", "30000"];
+    const flags = ["--addr", cluster.masterAddresses.join(",")];
     const { out, err } = await runKv(["get", "b", ...flags]);
     assertEquals(out.trim(), "on the second data node", err);
     assertEquals(await statusOf(observer, victim), undefined);
-    assert((await lackOfSync(observer, cluster.nodes, 3))?.includes("data1"));
+    await eventually(
+      "only it is missed",
+      async () => (await lackOfSync(observer, cluster.nodes, 3))?.includes("data1"),
+    );
     victim.host!.join();
     await well();
   });
 
   await t.step("the active master cut off from ZooKeeper gives way to the other", async () => {
-    assertEquals(await activeMasters(observer, cluster.masters), [first]);
+    const first = await onlyActive();
     for (const { host } of ensemble.members) first.host!.block(host);
-    await second.process.ready("master");
+    await eventually("the other is active", async () => await onlyActive() !== first);
     for (const { host } of ensemble.members) first.host!.unblock(host);
-    await eventually(
-      "one master is active",
-      async () => (await activeMasters(observer, cluster.masters)).length === 1 || undefined,
-    );
+    await onlyActive();
     await observer.client.put("after", "the change of masters");
   });
 

@@ -2,9 +2,9 @@
 
 import { assertEquals } from "@std/assert";
 import { Cluster } from "./harness/cluster.ts";
-import { inSync } from "./harness/health.ts";
+import { inSync, lackOfSync } from "./harness/health.ts";
 import { Load, NumberedKeys, openObserver } from "./harness/load.ts";
-import { eventually, TempDirectory } from "./harness/process.ts";
+import { eventually, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { addressOf, type Ring } from "../../core/ring/ring.ts";
 
@@ -31,6 +31,11 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
   await keys.fill(KEYS);
   await inSync(observer, cluster.nodes, COPIES);
   const before = placesIn(await observer.client.ring());
+  const asBefore = () =>
+    settles("all is as before", async () => {
+      assertEquals(await lackOfSync(observer, cluster.nodes, COPIES), undefined);
+      assertEquals(placesIn(await observer.client.ring()), before);
+    });
 
   for (const server of [...cluster.nodes, ...cluster.nodes]) {
     await t.step(`${server.name}: all is as before, with ${COPIES} replicas of each slot`, async () => {
@@ -41,8 +46,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
         async () => (await observer.client.ring()).version > version || undefined,
       );
       await cluster.restart(server);
-      await inSync(observer, cluster.nodes, COPIES);
-      assertEquals(placesIn(await observer.client.ring()), before);
+      await asBefore();
     });
   }
 
@@ -59,8 +63,7 @@ Deno.test("each node of three data nodes and two standbys is killed twice and co
       });
       await load.stop();
       assertEquals(load.failures, []);
-      await inSync(observer, cluster.nodes, COPIES);
-      assertEquals(placesIn(await observer.client.ring()), before);
+      await asBefore();
     },
   );
 

@@ -1,7 +1,7 @@
 /** The Redis port of `kv up` and `kv redis`: its address, TLS and users, and the recorded replies of Redis. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { hasRedisCli, portOf, PYTHON, redisCli } from "./redis/programs.ts";
 import { ALL_COMMANDS } from "../../core/redis/catalog.ts";
 
@@ -128,6 +128,10 @@ Deno.test(
     await user("allow", "ann", "write", "ann/");
     const tls = ["-p", port, "--tls", "--cacert", `${certificates}/ca.crt`];
     const asAnn = (commands: string) => redisCli(tls, `auth ann ${token}\n${commands}\n`);
+    await settles(
+      "all servers know the user",
+      async () => assertEquals(await asAnn("set ann/a 1"), "OK\nOK"),
+    );
 
     await t.step("only the user's token opens a connection", async () => {
       const replies = await redisCli(tls, `ping\nauth wrong\nauth bob ${token}\nauth ${token}\nacl whoami\n`);
@@ -153,12 +157,19 @@ Deno.test(
         await Deno.copyFile(`${certificates}/ca.crt`, `${path}/app/ca.crt`);
         const args = ["redis", "--addr", addr, "--tls", `${path}/app`, "--plain", "--listen", "127.0.0.1:"];
         const plain = portOf(await stack.use(new KvProcess(args)).ready("redis"));
+        await settles(
+          "the front end reaches the cluster",
+          async () => assertEquals(await redisCli(["-p", plain], `auth ${token}\n`), "OK"),
+        );
         const polling = ["-p", plain, "--user", "ann", "--pass", token, "-r", "-1", "-i", "0.2", "ping"];
         const cli = stack.use(new KvProcess(polling, { program: "redis-cli" }));
         await cli.line(/^PONG$/);
         await user("remove", "ann");
         await eventually("the connection ends", () => cli.hasEnded || undefined);
-        assertMatch(await redisCli(["-p", plain], `auth ${token}\n`), /^WRONGPASS/);
+        await settles(
+          "the token is refused",
+          async () => assertMatch(await redisCli(["-p", plain], `auth ${token}\n`), /^WRONGPASS/),
+        );
       },
     );
   },

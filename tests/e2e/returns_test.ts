@@ -3,8 +3,9 @@
 import { assertEquals } from "@std/assert";
 import { cpSync, rmSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
-import { openClient } from "./harness/load.ts";
-import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
+import { inSync, refKey } from "./harness/health.ts";
+import { openObserver } from "./harness/load.ts";
+import { eventually, PATIENCE_MS, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 const KEYS = Array.from({ length: 4000 }, (_, i) => `key-${i}`);
@@ -12,7 +13,7 @@ const KEYS = Array.from({ length: 4000 }, (_, i) => `key-${i}`);
 const LOG_BYTES_LEFT = 100_000;
 
 /** A data node and its standby, with a client. */
-async function startPair(nodeFlags: readonly string[] = []) {
+async function startPair(waitForCopiesMs = PATIENCE_MS) {
   await using started = new AsyncDisposableStack();
   const directory = started.use(await TempDirectory.make());
   const ensemble = started.use(await Ensemble.start(directory.path, 1));
@@ -22,17 +23,14 @@ async function startPair(nodeFlags: readonly string[] = []) {
     masters: 1,
     data: 1,
     standbys: 1,
-    nodeFlags,
+    nodeFlags: ["--wait-for-copies-ms", `${waitForCopiesMs}`],
   };
   const cluster = started.use(await Cluster.start(options));
-  const client = started.use(openClient(cluster.masterAddresses));
+  const observer = started.use(openObserver(cluster.masterAddresses));
+  const { client } = observer;
   const owner = cluster.dataNodes[0]!;
   const standby = cluster.nodes.find((node) => node !== owner)!;
-  const untilInSync = () =>
-    eventually("the standby is in sync", async () => {
-      const { slots } = await client.ring();
-      return slots.every(({ isr }) => isr.length === 2) || undefined;
-    });
+  const untilInSync = () => inSync(observer, cluster.nodes, 2);
   const all = started.move();
   return {
     ...{ directory, cluster, client, owner, standby, untilInSync },
@@ -53,6 +51,8 @@ async function loseNewest(
   await cluster.restart(node);
   await untilInSync();
   await client.putMany(KEYS.map((key) => [key, "after"]));
+  // On a busy machine a follower may have been dropped meanwhile.
+  await untilInSync();
   await Promise.all([owner, standby].map(({ process }) => process.kill()));
   rmSync(node.directory!, { recursive: true });
   cpSync(copy, node.directory!, { recursive: true });
@@ -63,14 +63,15 @@ Deno.test("power fails, and the log of the data node has lost its end: its stand
   const { client, owner, standby, untilInSync } = pair;
   await untilInSync();
   await client.putMany(KEYS.map((key) => [key, "value"]));
+  await untilInSync();
 
   await Promise.all([owner, standby].map(({ process }) => process.kill()));
   const [log] = [...Deno.readDirSync(`${owner.directory}/log`)];
   Deno.truncateSync(`${owner.directory}/log/${log!.name}`, LOG_BYTES_LEFT);
-  const addresses = async () => (await client.ring()).nodes.map(({ address }) => address).join();
-  const before = await addresses();
+  const processes = async () => (await client.ring()).nodes.map(({ ref }) => refKey(ref)).join();
+  const before = await processes();
   owner.startAgain();
-  await eventually("the owner is listed again", async () => await addresses() !== before || undefined);
+  await eventually("the owner is listed again", async () => await processes() !== before || undefined);
   standby.startAgain();
 
   const found = await eventually("every key is answered", () => client.getMany(KEYS));
@@ -95,7 +96,7 @@ Deno.test("power fails, and the standby comes back first, on an older directory:
 });
 
 Deno.test("the only replica that returns in time is stale: the other's writes are quarantined, and brought back", async () => {
-  await using pair = await startPair(["--wait-for-copies-ms", "1000"]);
+  await using pair = await startPair(1000);
   const { cluster, client, owner, standby, untilInSync } = pair;
   await loseNewest(pair, owner);
   owner.startAgain();

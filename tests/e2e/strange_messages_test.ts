@@ -1,18 +1,19 @@
 /** Third-party clients send unexpected messages. Each gets a decodable reply, and no server exits. */
 
 import { assertEquals } from "@std/assert";
-import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, TempDirectory } from "./harness/process.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import type { Address, Method, Transport } from "../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { kv, routing } from "../../core/rpc/messages.ts";
+import { SLOW_KEEPALIVE } from "../../core/rpc/options.ts";
 import { grpcTransport } from "../../core/rpc/transport.ts";
 import { OperationKind } from "../../proto/gen/kv/v1/kv.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 
 const CALLS = 3000;
 const STREAMS = 100;
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 60_000;
 
 const NUMBERS = [0, 1, 2, 5, 136, 137, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 50, Number.MAX_SAFE_INTEGER];
 /** The encoder refuses larger numbers in these fields. */
@@ -91,7 +92,7 @@ function stream(
 }
 
 Deno.test("unexpected messages: each gets a decodable reply, and no server exits", async () => {
-  const seed = systemRandom.uuid();
+  const seed = Deno.env.get("KV_TEST_SEED") ?? systemRandom.uuid();
   const random = new SeededRandom(seed);
   await using directory = await TempDirectory.make();
   const free = "127.0.0.1:";
@@ -110,7 +111,11 @@ Deno.test("unexpected messages: each gets a decodable reply, and no server exits
   ];
   await up.errorLine(/^kv is ready/);
 
-  const transport = grpcTransport({ clock: systemClock, log: () => {} });
+  const transport = grpcTransport({ clock: systemClock, log: () => {}, keepalive: SLOW_KEEPALIVE });
+  // A connection must open within two seconds, which a busy machine may miss.
+  for (const to of addresses) {
+    await eventually(`${to} replies`, () => transport.call(to, routing.ping, {}, TIMEOUT_MS));
+  }
   const { calls, streams } = requests();
   const codes = new Set<string>();
   for (let i = 0; i < CALLS; i += 30) {

@@ -3,7 +3,7 @@
  * what would harm a cluster without TLS. No data is lost, no server exits, and other clients continue.
  */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import http2 from "node:http2";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { splitAddress } from "../../core/platform/address.ts";
@@ -21,20 +21,16 @@ import { grpcTransport } from "../../core/rpc/transport.ts";
 const encoder = new TextEncoder();
 const KEYS = 50;
 
-/** The code with which the server refuses; "done" if it does not. */
-async function refusal<Q, A>(
-  transport: Transport,
-  to: Address,
-  method: Method<Q, A>,
-  request: Q,
-): Promise<string> {
-  try {
-    await transport.call(to, method, request, 20_000);
-    return "done";
-  } catch (error) {
-    assert(error instanceof KvError);
-    return error.code;
-  }
+/** The code with which the server refuses; "done" if it does not. A busy machine may miss a handshake's deadline. */
+function refusal<Q, A>(transport: Transport, to: Address, method: Method<Q, A>, request: Q): Promise<string> {
+  return eventually(
+    `a reply to ${method.path}`,
+    () =>
+      transport.call(to, method, request, 20_000).then(() => "done", (error) => {
+        if (!(error instanceof KvError) || error.code === "unreachable") throw error;
+        return error.code;
+      }),
+  );
 }
 
 /** Tries all that would need no login in a cluster without certificates. `ref` is the node at the address. */
@@ -124,12 +120,17 @@ Deno.test("unauthenticated clients and users without rights do no harm", async (
   await run(["user", "allow", "alice", "read", "a/"]);
   await Deno.mkdir(`${dir}/certs/nobody`);
   await Deno.copyFile(`${dir}/certs/ca.crt`, `${dir}/certs/nobody/ca.crt`);
-  const status = (await run(["status", "--output", "json"])).trim().split("\n").map((line) =>
-    JSON.parse(line)
+  const ref = await eventually("the node reports its status", async () => {
+    const lines = (await run(["status", "--output", "json"])).trim().split("\n");
+    return lines.map((line) => JSON.parse(line)).find(({ address }) => address === node).node ?? undefined;
+  });
+  await eventually(
+    "all nodes know what alice may read",
+    async () => (await runKv(["list", "a/", "--addr", master, "--tls", `${dir}/certs/alice`])).code === 0,
   );
-  const ref = status.find(({ address }) => address === node).node;
 
-  await using load = new KvProcess(["bench", "check", "--seconds", "15", "--rate", "200", ...common]);
+  await using load = new KvProcess(["bench", "check", "--seconds", "900", "--rate", "200", ...common]);
+  await load.errorLine(/^\d+ s: /);
   for (const who of ["nobody", "alice"]) {
     const certificates = new Certificates(`${dir}/certs/${who}`, { clock: systemClock, log: () => {} });
     // A client's keepalive. That of a server gives up after one second, which a busy machine may need for a large request.
@@ -147,6 +148,7 @@ Deno.test("unauthenticated clients and users without rights do no harm", async (
     }
     transport.close();
   }
+  load.signal("SIGINT");
   assertEquals(await load.ended(), 0, load.out + load.err);
   assertMatch(load.out, /^verdict: passed$/m);
   assertEquals(await eventually("the keys are counted", () => run(["count", "key-"])), `${KEYS}\n`);

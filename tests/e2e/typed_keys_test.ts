@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { Connection } from "../differential/resp.ts";
-import { KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 const LONG = Array.from({ length: 2500 }, (_, i) => `${i}`);
 const lines = (...texts: string[]) => texts.map((text) => `${text}\n`).join("");
@@ -82,8 +82,10 @@ Deno.test("the commands show keys of all types and databases", async (t) => {
       (await kv("list", "z", "--output=json")).out,
       /^\{"key":"z","type":"zset","version":\d+\}\n$/,
     );
-    const rows = (await kv("status")).out.split("\n").filter((line) => line.startsWith("data"));
-    assertEquals(rows.reduce((sum, row) => sum + Number(row.split(/ +/)[4]), 0), all.length);
+    await settles("all nodes report their keys", async () => {
+      const rows = (await kv("status")).out.split("\n").filter((line) => line.startsWith("data"));
+      assertEquals(rows.reduce((sum, row) => sum + Number(row.split(/ +/)[4]), 0), all.length);
+    });
   });
 
   await t.step("watch reports the changes of a collection, and ends at a signal", async () => {

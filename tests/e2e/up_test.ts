@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 
 /** Waits until the cluster serves; returns the address of its active master. */
@@ -85,10 +85,13 @@ Deno.test("kv up: on a copy of a directory whose cluster runs it ends, and that 
   const addr = await serving(original);
   const before = await runKv(["put", "a", "before", "--addr", addr]);
   assertEquals(before.code, 0, before.err);
-  await eventually("no file is deleted while the directory is copied", () => {
-    cpSync(`${directory.path}/original`, `${directory.path}/copy`, { recursive: true });
-    return true;
-  });
+  // Files that change during the copy would not fit together.
+  original.signal("SIGSTOP");
+  await settles(
+    "the directory is copied",
+    () => cpSync(`${directory.path}/original`, `${directory.path}/copy`, { recursive: true }),
+  );
+  original.signal("SIGCONT");
   const after = await runKv(["put", "a", "after", "--addr", addr]);
   assertEquals(after.code, 0, after.err);
   const refused = async () => {
@@ -134,9 +137,11 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
   const { out, err } = await runKv(["shell", "--addr", addr], { stdin: "put a 1\nget a\n" });
   assertEquals(out, "created\n1\n", err);
   const [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
-  const metrics = await (await fetch(`${url}metrics`)).text();
-  assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
-  assertEquals(metrics.match(/^kv_event_loop_delay_seconds/gm)?.length, 6);
+  await settles("all processes report their metrics", async () => {
+    const metrics = await (await fetch(`${url}metrics`)).text();
+    assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
+    assertEquals(metrics.match(/^kv_event_loop_delay_seconds/gm)?.length, 6);
+  });
   assertEquals(up.err.match(/^(master|data|sb)[12] +127\.0\.0\.1:\d+ +\d+$/gm)?.length, 6, up.err);
   const [, pid] = await up.errorLine(/^data1 +\S+ +(\d+)$/);
   Deno.kill(Number(pid), "SIGKILL");
@@ -163,11 +168,13 @@ Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, wit
   await using up = new KvProcess([...args, "--zookeeper", "--zk", ensemble.addresses]);
   const addr = await up.ready("master");
   await up.errorLine(/writes nothing until kv admin accept-ring.* has ring \d+ of cluster/);
-  const stopped = await runKv(["status", "--addr", addr]);
-  assertMatch(
-    stopped.out,
-    /^verdict: unavailable\n {2}master .* has stopped its work.*\n.*kv admin accept-ring/m,
-  );
+  await settles("the status says why", async () => {
+    const stopped = await runKv(["status", "--addr", addr]);
+    assertMatch(
+      stopped.out,
+      /^verdict: unavailable\n {2}master .* has stopped its work.*\n.*kv admin accept-ring/m,
+    );
+  });
   const { code, out, err } = await runKv(["admin", "accept-ring", "--yes", "--addr", addr]);
   assertEquals(code, 0, err);
   assertMatch(out, /^accepted, as ring \d+$/m);
@@ -214,7 +221,10 @@ Deno.test("kv up runs the commands on its input, prints only their results, and 
   await using directory = await TempDirectory.make();
   const args = ["--dir", `${directory.path}/cluster`, "up", "--addr", "127.0.0.1:", "--replicas", "1"];
   const stdin = "# a script\r\nput a 1\r\nget a\r\nput a 2 --if-absent\r\n";
-  const { code, out, err } = await runKv(args, { stdin });
+  // A script that comes late follows the servers' lines. A file is there at once.
+  await Deno.writeTextFile(`${directory.path}/script`, stdin);
+  const via = ["sh", "-c", 'exec "$@" <"$0"', `${directory.path}/script`];
+  const { code, out, err } = await runKv([...args, "--timeout-ms", "60000"], { via });
   assertEquals([code, out.replace(/version \d+/, "version N")], [
     1,
     "created\n1\nnot written: the value has version N\n",

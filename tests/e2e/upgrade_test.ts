@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { cpSync, existsSync, symlinkSync } from "node:fs";
 import { Cluster } from "./harness/cluster.ts";
 import { Load, openClient } from "./harness/load.ts";
-import { eventually, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
 import { ExitCode } from "../../commands/framework/command.ts";
 import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
@@ -65,8 +65,10 @@ Deno.test("a rolling upgrade", async (t) => {
     await eventually("the level rises", async () => (await client.ring()).level === LEVEL + 1 || undefined);
     await load.more(SOME);
     assertEquals(load.failures, []);
-    const status = await runKv(["status", "--addr", cluster.masterAddresses.join()]);
-    assertEquals(status.out.match(/ 99\.0\.0$/gm)?.length, 5, status.out);
+    await settles("all servers report their version", async () => {
+      const status = await runKv(["status", "--addr", cluster.masterAddresses.join()]);
+      assertEquals(status.out.match(/ 99\.0\.0$/gm)?.length, 5, status.out);
+    });
   });
 
   await t.step("from then on the old version is refused, and says why", async () => {

@@ -72,7 +72,12 @@ export function stages(): Stage[] {
     stage("transfers", "default", `2 of the ${TABLES.length} transfer tables`, tables.slice(0, 2)),
     stage("zookeeper", "default", "tests/zookeeper", testFiles("tests/zookeeper", "servers")),
     stage("build", "default", "scripts/build packed", [BUILD]),
-    stage("e2e", "default", "tests/e2e against bin/kv", e2e.map((job) => ({ ...job, needsBuild: true }))),
+    stage(
+      "e2e",
+      "default",
+      "tests/e2e against bin/kv",
+      withEnv(e2e, { KV_TEST_SEED: `${hash}` }).map((job) => ({ ...job, needsBuild: true })),
+    ),
     stage("all-types", "long", "deno check, with the tests", [command("all files", ...check, "**/*.ts")]),
     stage("fuzz", "long", `each fuzz test for KV_FUZZ_SECONDS (${FUZZ_SECONDS})`, withEnv(fuzzed, env)),
     stage("long-simulation", "long", `${SEEDS} long seeds`, seeds(hash + SEEDS, 25, "--operations", "2000")),

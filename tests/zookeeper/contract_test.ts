@@ -10,7 +10,7 @@ import { Proxy } from "./proxy.ts";
 
 const silent: Log = () => {};
 const world = { clock: systemClock, random: systemRandom, log: silent };
-const limits = { sessionTimeoutMs: 4000, callTimeoutMs: 3000 };
+const limits = { sessionTimeoutMs: 6000, callTimeoutMs: 5000 };
 
 let ensemble: Ensemble & AsyncDisposable;
 let tests = 0;

@@ -11,6 +11,8 @@ import { temporaryEnsemble } from "./ensemble.ts";
 const silent: Log = () => {};
 /** Leaves the order of the servers as it is given: the first is connected to. */
 const inOrder: Random = { ...systemRandom, below: () => 0 };
+/** The longest that the servers grant. */
+const SESSION_MS = 10_000;
 
 let ensemble: Ensemble & AsyncDisposable;
 let tests = 0;
@@ -26,8 +28,8 @@ function options(first: number, changes: Partial<ZooKeeperOptions> = {}): ZooKee
   const others = ensemble.servers.filter(({ id }) => id !== first);
   return {
     servers: [ensemble.server(first), ...others].map(({ address }) => address),
-    sessionTimeoutMs: 6000,
-    callTimeoutMs: 1000,
+    sessionTimeoutMs: SESSION_MS,
+    callTimeoutMs: 2500,
     clock: systemClock,
     random: inOrder,
     log: silent,
@@ -125,7 +127,7 @@ Deno.test("ZooKeeper: all servers freeze for longer than a session; afterwards e
   for (const server of ensemble.servers) server.signal("SIGSTOP");
   await reached(session, "suspended");
   await assertFault("connection-loss", () => zookeeperCoordinator(options(1)).open());
-  await systemClock.sleep(6000); // the condition is that the servers' clocks go on while they stand still
+  await systemClock.sleep(SESSION_MS); // the condition is that the servers' clocks go on while they stand still
   for (const server of ensemble.servers) server.signal("SIGCONT");
   // Whether the old session lived on is up to the servers; both ways it says so, and then a session can be used.
   const usable = await usableSoon(options(1), session);

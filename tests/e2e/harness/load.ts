@@ -1,6 +1,6 @@
 /** Background loads that check every result, and the clients that they run on. */
 
-import { eventually } from "./process.ts";
+import { CLIENT_TIMEOUT_MS, eventually } from "./process.ts";
 import type { Client, Versioned } from "../../../core/client/api.ts";
 import { createClient } from "../../../core/client/client.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
@@ -13,6 +13,8 @@ const WORKERS = 8;
 const KEYS_PER_WORKER = 40;
 /** The pause between a worker's operations. This load checks results; it is not a benchmark. */
 const PAUSE_MS = 2;
+/** The pause while nobody waits for operations. It leaves the cores to the servers. */
+const IDLE_PAUSE_MS = 30;
 
 const decoder = new TextDecoder();
 
@@ -27,6 +29,7 @@ export class Load implements AsyncDisposable {
   readonly #client: Client;
   readonly #workers: Promise<void>[];
   #stopping = false;
+  #goal = 0;
 
   constructor(client: Client) {
     this.#client = client;
@@ -35,7 +38,7 @@ export class Load implements AsyncDisposable {
 
   /** Waits until this many further operations are done. */
   async more(operations: number): Promise<void> {
-    const goal = this.operations + operations;
+    const goal = this.#goal = this.operations + operations;
     await eventually(`${operations} more operations under load`, () => this.operations >= goal || undefined);
   }
 
@@ -70,7 +73,9 @@ export class Load implements AsyncDisposable {
       this.failures.push(`operation ${this.operations}: ${what}: ${error}`);
     }
     this.operations++;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) =>
+      setTimeout(resolve, this.operations < this.#goal ? PAUSE_MS : IDLE_PAUSE_MS)
+    );
   }
 }
 
@@ -86,7 +91,7 @@ export function openObserver(masters: readonly string[], tls?: string): Observer
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   const transport = grpcTransport({ clock: systemClock, log, certificates });
   const ports = { clock: systemClock, random: systemRandom, transport, log };
-  const client = createClient({ masters, timeoutMs: TIMEOUT_MS, ...ports });
+  const client = createClient({ masters, timeoutMs: CLIENT_TIMEOUT_MS, ...ports });
   return {
     client,
     transport,
@@ -98,8 +103,6 @@ export function openObserver(masters: readonly string[], tls?: string): Observer
 }
 
 const AT_ONCE = 2000;
-/** Long enough for a failover in between. */
-const TIMEOUT_MS = 30_000;
 const VALUE_BYTES = 100;
 /** The key's value is uncertain, because its last write failed or is in flight. */
 const UNKNOWN = -1;
@@ -124,7 +127,7 @@ export class NumberedKeys {
       const numbers = Array.from({ length: Math.min(AT_ONCE, count - first) }, (_, i) => first + i);
       const write = ++this.#count;
       const entries = numbers.map((number) => [keyOf(number), valueOf(number, write)] as const);
-      await this.client.putMany(entries, { timeoutMs: TIMEOUT_MS });
+      await this.client.putMany(entries);
       numbers.forEach((number) => this.#writes[number] = write);
     }
   }
@@ -148,7 +151,7 @@ export class NumberedKeys {
     const wrong: string[] = [];
     for (let first = 0; first < this.size; first += AT_ONCE) {
       const numbers = Array.from({ length: Math.min(AT_ONCE, this.size - first) }, (_, i) => first + i);
-      const found = await this.client.getMany(numbers.map(keyOf), { timeoutMs: TIMEOUT_MS });
+      const found = await this.client.getMany(numbers.map(keyOf));
       wrong.push(...numbers.flatMap((number, i) => this.#wrong(number, found[i]) ?? []));
     }
     return { count: wrong.length, examples: wrong.slice(0, SHOWN) };

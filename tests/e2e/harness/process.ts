@@ -1,5 +1,6 @@
 /** Real kv processes: the executable that KV_BIN names, or else scripts/kv. */
 
+import { SETTINGS } from "../../../core/platform/settings.ts";
 import type { Host } from "./network.ts";
 import { freePort } from "./ports.ts";
 
@@ -13,6 +14,8 @@ export const kvProgram = BINARY ?? `${PROJECT}scripts/kv`;
 
 /** The timeout of every wait. It is long enough for a loaded machine. */
 export const PATIENCE_MS = 180_000;
+/** The timeout of a client's operation, unless a test names one. A loaded machine can exceed kv's default. */
+export const CLIENT_TIMEOUT_MS = 60_000;
 /** A process that is asked to stop and does not is killed after this time. */
 const GRACE_MS = 10_000;
 
@@ -34,6 +37,14 @@ export interface SpawnOptions {
   readonly merged?: boolean;
   /** Signals go to its whole process group, as from a terminal. For wrappers that do not forward them, such as npx. */
   readonly group?: boolean;
+}
+
+/** Adds {@link CLIENT_TIMEOUT_MS} to a command of kv that has a timeout. */
+export function patient(args: readonly string[]): readonly string[] {
+  const hasTimeout = SETTINGS.timeoutMs.commands.some((name) => name === args[0]);
+  return hasTimeout && !args.includes("--timeout-ms")
+    ? [...args, "--timeout-ms", `${CLIENT_TIMEOUT_MS}`]
+    : args;
 }
 
 /** Runs kv until it ends by itself. */
@@ -60,7 +71,7 @@ export class KvProcess implements AsyncDisposable {
     this.#args = args;
     this.#isGroup = options.group === true;
     const merging = merged ? ["sh", "-c", 'exec "$0" "$@" 2>&1'] : [];
-    const [program, ...rest] = [...via, ...merging, kv, ...args];
+    const [program, ...rest] = [...via, ...merging, kv, ...kv === kvProgram ? patient(args) : args];
     this.#child = new Deno.Command(program!, {
       args: rest,
       env: kv === BINARY ? BINARY_ENV : {},
@@ -295,7 +306,7 @@ export async function shellAtTerminal(
   steps: readonly Typing[],
 ): Promise<string> {
   const child = new Deno.Command("script", {
-    args: ["-qec", '"$KV" shell --addr "$ADDR"', "/dev/null"],
+    args: ["-qec", '"$KV" shell --addr "$ADDR" --timeout-ms 1m', "/dev/null"],
     // The tests may run in a dumb terminal, which has no arrow keys.
     env: { ...BINARY_ENV, KV: kvProgram, ADDR: addr, XDG_STATE_HOME: stateDirectory, TERM: "xterm" },
     stdin: "piped",
@@ -351,6 +362,11 @@ export async function eventually<T>(
     await new Promise((resolve) => setTimeout(resolve, everyMs));
   }
   throw new Error(`not within ${patienceMs} ms: ${what}`, { cause: last });
+}
+
+/** Repeats the assertions until they hold: for what a server learns later, or reports only if its peers reply in time. */
+export async function settles(what: string, assertions: () => unknown, everyMs?: number): Promise<void> {
+  await eventually(what, () => Promise.try(assertions).then(() => true), everyMs);
 }
 
 /** A temporary directory that is removed on disposal. */

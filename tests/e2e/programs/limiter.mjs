@@ -1,7 +1,8 @@
 // Lets each user in 100 times a minute.
 import { connect } from "kv-client";
 
-const kv = connect();
+// Long enough for a failover on an overloaded machine.
+const kv = connect(undefined, { timeoutMs: 60_000 });
 const mayCall = async (user) => await kv.add(`calls:${user}`, 1, { ttlMs: 60_000 }) <= 100;
 
 await mayCall("grace"); // so that the connections are open

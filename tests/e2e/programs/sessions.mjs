@@ -1,7 +1,8 @@
 // Remembers who is logged in. A session ends half an hour after its last visit.
 import { connect } from "kv-client";
 
-const kv = connect();
+// Long enough for a failover on an overloaded machine.
+const kv = connect(undefined, { timeoutMs: 60_000 });
 const ttlMs = 30 * 60_000;
 
 const id = crypto.randomUUID();

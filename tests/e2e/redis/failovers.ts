@@ -28,8 +28,7 @@ export async function startStage(stack: AsyncDisposableStack): Promise<Stage> {
   const cluster = stack.use(await Cluster.start({ zk, directory, masters: 1, data: 3, nodeFlags }));
   const observer = stack.use(openObserver(cluster.masterAddresses));
   await inSync(observer, cluster.nodes, 3);
-  // On a busy machine a failover may take longer than the default timeout.
-  const flags = ["--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join(), "--timeout-ms", "60000"];
+  const flags = ["--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()];
   const frontEnd = stack.use(new KvProcess(["redis", ...flags]));
   return { directory, cluster, observer, frontEnd, port: portOf(await frontEnd.ready("redis")) };
 }

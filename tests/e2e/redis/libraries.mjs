@@ -19,6 +19,8 @@ import { io } from "socket.io-client";
 import { port, range, runInRounds } from "./rounds.mjs";
 
 const url = `redis://127.0.0.1:${port}`;
+/** By default node-redis gives up after 5 s, which a busy machine may need. */
+const PATIENT = { commandOptions: { timeout: 0 }, socket: { connectTimeout: 0 } };
 const ROUND_PAUSE_MS = 100;
 /** With this many keys, a workload has some on every node. */
 const KEYS = 12;
@@ -48,7 +50,9 @@ const WORKLOADS = {
   },
 
   async "node-redis"() {
-    const clients = await Promise.all(range(2).map(() => createClient({ url: `${url}/2` }).connect()));
+    const clients = await Promise.all(
+      range(2).map(() => createClient({ url: `${url}/2`, ...PATIENT }).connect()),
+    );
     const addOne = async (client, key) => {
       for (;;) {
         await client.watch(key);
@@ -70,7 +74,7 @@ const WORKLOADS = {
   },
 
   async "connect-redis"() {
-    const store = new RedisStore({ client: await createClient({ url }).connect() });
+    const store = new RedisStore({ client: await createClient({ url, ...PATIENT }).connect() });
     const sessions = session({ store, secret: "test", resave: false, saveUninitialized: false });
     const site = await listening(createServer((request, response) =>
       sessions(request, response, (error) => {
@@ -111,7 +115,7 @@ const WORKLOADS = {
 
   "redlock"() {
     const contenders = range(3).map(() =>
-      new Redlock([new Redis(url)], { retryCount: 1000, retryDelay: 50, retryJitter: 20 })
+      new Redlock([new Redis(url)], { retryCount: 10_000, retryDelay: 50, retryJitter: 20 })
     );
     const held = new Set();
     const contend = async (redlock, names) => {
@@ -143,7 +147,10 @@ const WORKLOADS = {
       },
       async check() {
         assert.equal(doubled, 0);
-        assert.deepEqual((await sender.fetchSockets()).map(({ id }) => id), [browser.id]);
+        // The request and its response are messages too.
+        let sockets = [];
+        for (; sockets.length === 0; await sleep(50)) sockets = await sender.fetchSockets().catch(() => []);
+        assert.deepEqual(sockets.map(({ id }) => id), [browser.id]);
       },
     };
   },

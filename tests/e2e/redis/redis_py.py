@@ -31,7 +31,9 @@ def one_round(n):
 
 def check(rounds):
     assert client.mget(counters + ["py:watched"]) == [str(rounds).encode()] * 13
-    assert client.info()["db1"]["keys"] == client.dbsize() == 14
+    while "db1" not in (info := client.info()):  # INFO leaves the counts out if a node is slow.
+        time.sleep(0.1)
+    assert info["db1"]["keys"] == client.dbsize() == 14
     assert "py" in [each["name"] for each in client.client_list()]
 
 

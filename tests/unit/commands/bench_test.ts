@@ -20,7 +20,9 @@ import type {
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Clock } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
+import { SimClock } from "../../sim/world/clock.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { Scheduler, SimProcess } from "../../sim/world/scheduler.ts";
 import { FakeClient, kv, nameOf } from "./fake.ts";
 
 const DUMP_OF_SEQUENTIAL = `DUMPING ALL!!!
@@ -212,17 +214,26 @@ const OPTIONS: RunOptions = {
   prefix: "check-test",
 };
 
-async function run(client: FakeClient, changes: Partial<RunOptions> = {}, stop?: Promise<void>) {
+/** Runs on a simulated clock, so that the history does not depend on the machine's speed. */
+async function run(client: FakeClient, changes: Partial<RunOptions> = {}, stopAfterMs = Infinity) {
+  const random = new SeededRandom("check");
+  const scheduler = new Scheduler(random.fork("events"));
+  const clock = new SimClock(new SimProcess(scheduler, "check"), random.fork("clock"));
+  client.ports = { clock, random: random.fork("client") };
   const kept: OperationRecord[] = [];
   const lines: string[] = [];
-  const { records, watched } = await runCheck({ ...OPTIONS, ...changes }, {
-    clock: systemClock,
-    random: new SeededRandom("check"),
+  const running = runCheck({ ...OPTIONS, ...changes }, {
+    clock,
+    random,
     connect: () => Promise.resolve(client),
     keep: (record) => kept.push(record),
     report: (line) => lines.push(line),
-    stop: stop ?? new Promise(() => {}),
+    stop: stopAfterMs < Infinity ? clock.sleep(stopAfterMs) : new Promise(() => {}),
   });
+  let hasEnded = false;
+  void Promise.allSettled([running]).then(() => hasEnded = true);
+  assert(await scheduler.runUntil(() => hasEnded, 600_000), "the run has not ended");
+  const { records, watched } = await running;
   return { kept, lines, verdict: judge(records, watched) };
 }
 
@@ -230,8 +241,12 @@ async function run(client: FakeClient, changes: Partial<RunOptions> = {}, stop?:
 abstract class Faulty extends FakeClient {
   puts = 0;
 
+  constructor(private readonly period = 10) {
+    super();
+  }
+
   override put(key: string, value: string, options?: WriteOptions): Promise<WriteResult> {
-    return ++this.puts % 10 === 0 ? this.fault(key, value, options) : super.put(key, value, options);
+    return ++this.puts % this.period === 0 ? this.fault(key, value, options) : super.put(key, value, options);
   }
 
   /** A put that is executed correctly. */
@@ -255,7 +270,7 @@ class Losing extends Faulty {
 class Doubling extends Faulty {
   override async fault(key: string, value: string, options?: WriteOptions): Promise<WriteResult> {
     const result = await this.carryOut(key, value, options);
-    setTimeout(() => void this.carryOut(key, value), 20);
+    this.ports.clock.after(20, () => void this.carryOut(key, value));
     return result;
   }
 }
@@ -323,7 +338,7 @@ class Forgetful extends Faulty {
 
   override async fault(key: string, value: string, options?: WriteOptions): Promise<WriteResult> {
     if (this.puts % 80 === 0) await this.carryOut(key, value, options);
-    else if (this.puts % 120 === 0) setTimeout(() => void this.carryOut(key, value, options), 50);
+    else if (this.puts % 120 === 0) this.ports.clock.after(50, () => void this.carryOut(key, value, options));
     throw new KvError("outcome-unknown", "who knows");
   }
 
@@ -342,8 +357,7 @@ Deno.test("check: a correct cluster passes, at the rate asked for, and is left w
   assertEquals(asked.length, verdict.operations);
   assert(asked.length < kept.length, "some values go by themselves");
   const ofLoad = asked.filter(({ client }) => client !== "list" && client !== "last").length;
-  // Fewer than 900 where the machine is so busy that the load stalls for long.
-  assert(ofLoad > 600 && ofLoad <= 902, `${ofLoad} operations`);
+  assert(ofLoad >= 900 && ofLoad <= 902, `${ofLoad} operations`);
   assert(verdict.told! > 100, `${verdict.told} changes reported`);
   assertEquals(
     kept.filter(({ client }) => client === "last").map(({ key }) => key).sort(),
@@ -384,8 +398,7 @@ Deno.test("check: a cluster that applies retries twice is detected", async () =>
 });
 
 Deno.test("check: a cluster that serves stale reads is detected", async () => {
-  // Long enough for a busy machine.
-  const { verdict } = await run(new Stale(), { durationMs: 1500 });
+  const { verdict } = await run(new Stale());
   assertEquals(verdict.outcome, "violated");
   assert(verdict.violations.stale > 0, JSON.stringify(verdict.violations));
 });
@@ -437,7 +450,7 @@ Deno.test("check: a history that cannot be saved ends the run", async () => {
 });
 
 Deno.test("check: a stopped run still gets its verdict", async () => {
-  const { verdict } = await run(new FakeClient(), { durationMs: 60_000 }, systemClock.sleep(50));
+  const { verdict } = await run(new FakeClient(), { durationMs: 60_000 }, 50);
   assertEquals(verdict.outcome, "passed");
 });
 
@@ -446,14 +459,14 @@ Deno.test("kv bench check: verdict, exit code and history; --verify comes to the
   try {
     const path = `${directory}/run.jsonl`;
     const words = ["bench", "check", "--output", "json"];
-    const client = new Losing();
-    const load = ["--seconds", "2", "--rate", "500", "--keys", "5", "--history", path];
+    const client = new Losing(1);
+    const load = ["--seconds", "2", "--rate", "1000", "--keys", "5", "--history", path];
     const { code, stdout, stderr } = await kv(client, [...words, ...load]);
     const verdict = JSON.parse(stdout);
     assertEquals([code, verdict.verdict, verdict.linearizable], [1, "violated", "no"]);
     assertMatch(
       stderr,
-      /^\d s: \d+ operations\/s, 0 failed, 0 of unknown outcome, 0 in flight, longest pause/m,
+      /^\d+ s: \d+ operations\/s, 0 failed, 0 of unknown outcome, 0 in flight, longest pause/m,
     );
     const verified = await kv(client, [...words, "--verify", path]);
     assertEquals([verified.code, { ...JSON.parse(verified.stdout), told: verdict.told }], [1, verdict]);

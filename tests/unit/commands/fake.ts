@@ -28,6 +28,7 @@ import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { TransactionRunner, type TransactionStore } from "../../../core/client/transaction.ts";
 import { Outcome } from "../../../proto/gen/kv/v1/kv.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import type { Clock, Random } from "../../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { createRing, type NodeRef, type Ring, type RingNode } from "../../../core/ring/ring.ts";
 import { withUserChange } from "../../../core/ring/users.ts";
@@ -71,6 +72,8 @@ export class FakeClient implements Client {
   /** Replaces parts of the ring. Without them, each node owns its share alone. */
   ringChanges: Partial<Ring> = {};
   closed = false;
+  /** For TTLs, locks and timeouts. */
+  ports: { readonly clock: Clock; readonly random: Random } = { clock: systemClock, random: systemRandom };
   /** The requests of an operator. */
   readonly asked: string[] = [];
   /** Called with what is asked for. */
@@ -149,7 +152,7 @@ export class FakeClient implements Client {
       },
     };
     const { signal } = new AbortController();
-    return new TransactionRunner({ store, clock: systemClock, signal, timeoutMs: 5000 }).run(work);
+    return new TransactionRunner({ store, clock: this.ports.clock, signal, timeoutMs: 5000 }).run(work);
   }
 
   getMany(keys: readonly Key[]): Promise<(Versioned | undefined)[]> {
@@ -203,8 +206,12 @@ export class FakeClient implements Client {
   }
 
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    const ports = { clock: systemClock, random: systemRandom, log: () => {} };
-    const locks = new Locks({ ...ports, store: this, closing: new AbortController().signal });
+    const locks = new Locks({
+      ...this.ports,
+      log: () => {},
+      store: this,
+      closing: new AbortController().signal,
+    });
     return locks.acquire(name, { timeoutMs: 1000, ...options });
   }
 
@@ -247,7 +254,7 @@ export class FakeClient implements Client {
 
   #set(key: Key, value: Value, ttlMs?: number): number {
     const version = ++this.#version;
-    const until = ttlMs === undefined ? {} : { untilMs: Date.now() + ttlMs };
+    const until = ttlMs === undefined ? {} : { untilMs: this.ports.clock.wallMs() + ttlMs };
     const entry = { key: bytes(key), value: bytes(value), version, ...until };
     this.entries.set(nameOf(key), entry);
     this.#tell({ type: "put", ...entry });
@@ -265,7 +272,7 @@ export class FakeClient implements Client {
 
   #check(key: Key): string {
     for (const [name, { untilMs = Infinity }] of this.entries) {
-      if (untilMs <= Date.now()) this.#remove(name, true);
+      if (untilMs < this.ports.clock.wallMs()) this.#remove(name, true);
     }
     const name = nameOf(key);
     const text = new TextDecoder().decode(bytes(key));

@@ -86,8 +86,10 @@ Deno.test("del --prefix: a failure halfway prints the count, and the outcome is 
 
 Deno.test("watch: existing keys, then changes", async () => {
   const client = await withKeys("a:1", "b");
+  const [watch, hasBegun] = [client.watch.bind(client), Promise.withResolvers<void>()];
+  client.watch = (...args) => (hasBegun.resolve(), watch(...args));
   const watching = run(client, "watch", "a:", "--limit", "4");
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await hasBegun.promise;
   await client.delete("a:1");
   await client.put("a:2", "two");
   await client.put("b", "not watched");
