@@ -43,6 +43,7 @@ export interface AccountOptions extends Omit<ClientOptions, "transport" | "close
 class OpenAccount implements Account {
   readonly backend: Account["backend"];
   readonly client: Account["client"];
+  readonly timeoutMs: Account["timeoutMs"];
 
   constructor(
     readonly name: string,
@@ -50,6 +51,7 @@ class OpenAccount implements Account {
     readonly transport: Transport,
     options: AccountOptions,
   ) {
+    this.timeoutMs = options.timeoutMs;
     this.client = createClient({ ...options, transport });
     this.backend = options.backendOf({ ...options, transport });
   }

@@ -14,6 +14,8 @@ export interface Account {
   readonly backend: Backend;
   readonly client: Client;
   readonly transport: Transport;
+  /** The setting `timeoutMs`, if there is one. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The connection that sent a command. */

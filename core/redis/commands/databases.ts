@@ -28,7 +28,7 @@ const REPLY_BYTES_MAX = 32 << 20;
 const KEY_OVERHEAD_BYTES = 9;
 /** The keys of one DEL of a flush. Each may be a collection, which deletes some hundred rows at once. */
 const DELETED_AT_ONCE = 48;
-/** A command fails after this long without progress. An attempt is shorter, so that a frozen owner cannot use it up. */
+/** By default a command fails after this long without progress. An attempt is shorter: a frozen owner must not use it up. */
 const TIMEOUT_MS = 5000;
 const ATTEMPT_MS = 1500;
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
@@ -42,8 +42,10 @@ interface Cursor {
   position: number;
 }
 
-async function ringOf({ account }: CommandContext, timeoutMs = TIMEOUT_MS): Promise<Ring> {
-  const ring = await account.client.ring({ timeoutMs });
+const timeoutOf = ({ account }: CommandContext) => account.timeoutMs ?? TIMEOUT_MS;
+
+async function ringOf(context: CommandContext, timeoutMs = timeoutOf(context)): Promise<Ring> {
+  const ring = await context.account.client.ring({ timeoutMs });
   if (ring.level >= TRANSACTIONS_LEVEL) return ring;
   throw new KvError(
     "refused",
@@ -62,7 +64,7 @@ async function advance<Q, R extends { slotsDone: number; position?: number }>(
   cursor: Cursor,
   method: Method<Q, R>,
   requestFor: (slots: number[]) => Q,
-  timeoutMs = TIMEOUT_MS,
+  timeoutMs = timeoutOf(context),
 ): Promise<R> {
   const { account: { transport }, world: { clock, random } } = context;
   const untilMs = clock.monotonicMs() + timeoutMs;
@@ -119,7 +121,11 @@ async function atEveryOwner(ring: Ring, step: (cursor: Cursor) => Promise<void>)
 }
 
 /** By database. */
-async function sizes(context: CommandContext, options: Omit<SizesRequest, "slots">, timeoutMs = TIMEOUT_MS) {
+async function sizes(
+  context: CommandContext,
+  options: Omit<SizesRequest, "slots">,
+  timeoutMs = timeoutOf(context),
+) {
   const totals = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0 }));
   await atEveryOwner(await ringOf(context, timeoutMs), async (cursor) => {
     const reply = await advance(

@@ -1,6 +1,6 @@
 /** SCAN, KEYS, DBSIZE, RANDOMKEY and the flushes, against a simulated cluster. Only their DELs bypass the router. */
 
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { CommandError, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { RowType } from "../../../core/keyspace/rows.ts";
 import { Databases } from "../../../core/node/databases.ts";
@@ -56,7 +56,15 @@ async function frontEnd() {
         command([], ({ rows }) => rows.write(db, key, { type, value: bytesOf("v"), expiresAtMs })),
       ),
     );
-  return { ...cluster, call, set, deletes, info: () => cluster.run(keyspaceInfo(contextOf(0))) };
+  return {
+    ...cluster,
+    account,
+    clock: outside.clock!,
+    call,
+    set,
+    deletes,
+    info: () => cluster.run(keyspaceInfo(contextOf(0))),
+  };
 }
 
 Deno.test("SCAN returns every key once, in small pages, while the owner of its cursor dies", async () => {
@@ -72,6 +80,17 @@ Deno.test("SCAN returns every key once, in small pages, while the owner of its c
     cursor = next;
   }
   assertEquals(found.sort(), NAMES);
+});
+
+Deno.test("the commands on a database wait for an owner as long as the setting timeoutMs says", async () => {
+  const { account, call, clock } = await frontEnd();
+  const transport = { call: () => Promise.reject(new KvError("unreachable", "it is down")) };
+  Object.assign(account, { transport, timeoutMs: 12_000 });
+  for (const line of ["scan 0", "dbsize"]) {
+    const startMs = clock.monotonicMs();
+    await assertRejects(() => call(line), KvError, "cannot be read now");
+    assertAlmostEquals(clock.monotonicMs() - startMs, 13_000, 1000);
+  }
 });
 
 Deno.test("the commands on a database see its keys of all types, and a flush deletes only those", async (t) => {
