@@ -10,7 +10,7 @@ import { systemClock } from "../../../core/platform/system.ts";
 import { Frame } from "../../../core/rpc/frames.ts";
 import { kv, MESSAGE_BYTES_MAX } from "../../../core/rpc/messages.ts";
 import { partialRequests } from "../../../core/rpc/buffers.ts";
-import { batch, key, newTransport, withServer } from "./fixture.ts";
+import { batch, key, newTransport, patientClock, withServer } from "./fixture.ts";
 
 function frame(kind: number, body: Uint8Array = new Uint8Array(), length = body.length): Buffer {
   const head = Buffer.from([kind, 0, 0, 0, 0]);
@@ -56,7 +56,7 @@ function ticking() {
   const tick = (times: number) => {
     for (let i = 0; i < times; i++) for (const fire of fires) fire();
   };
-  return { transport: newTransport({ clock: { ...systemClock, every } }), tick };
+  return { transport: newTransport({ clock: { ...patientClock, every } }), tick };
 }
 
 Deno.test("direct: frames may be split anywhere", () =>

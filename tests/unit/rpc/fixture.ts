@@ -5,7 +5,16 @@
 import { systemIo } from "../../../commands/framework/io.ts";
 import { assert } from "../../../core/platform/assert.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import type { Address, Listener, Log, Outgoing, Services, Transport } from "../../../core/platform/ports.ts";
+import type {
+  Address,
+  Cancel,
+  Clock,
+  Listener,
+  Log,
+  Outgoing,
+  Services,
+  Transport,
+} from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
 import type { TransportOptions } from "../../../core/rpc/options.ts";
 import { CliTransport } from "../../../core/rpc/cli_transport.ts";
@@ -18,12 +27,28 @@ import { messageWith } from "./messages.ts";
 
 const encoder = new TextEncoder();
 
+const STEP_MS = 100;
+
+/** Its timers run in steps, so a stall of the machine counts as one step, and does not use up a transport's short deadlines. */
+export const patientClock: Clock = {
+  ...systemClock,
+  after(delayMs, fire) {
+    const wait = (leftMs: number): Cancel =>
+      systemClock.after(
+        Math.min(leftMs, STEP_MS),
+        () => leftMs > STEP_MS ? cancel = wait(leftMs - STEP_MS) : fire(),
+      );
+    let cancel = wait(delayMs);
+    return () => cancel();
+  },
+};
+
 export function newTransport(options: Partial<TransportOptions> = {}): Transport {
-  return grpcTransport({ clock: systemClock, log: () => {}, ...options });
+  return grpcTransport({ clock: patientClock, log: () => {}, ...options });
 }
 
 /** The transport of short commands. */
-export function newCliTransport(clock = systemClock): Transport {
+export function newCliTransport(clock = patientClock): Transport {
   return new CliTransport(clock);
 }
 

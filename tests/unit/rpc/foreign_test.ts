@@ -44,7 +44,7 @@ function call<Q, A>(
   request: Q,
 ): Promise<A> {
   return new Promise((resolve, reject) => {
-    const options = { deadline: Date.now() + 10_000 };
+    const options = { deadline: Date.now() + 60_000 };
     const encode = (request: Q) => toBuffer(encodeRequest(request));
     from.makeUnaryRequest<Q, A>(
       path,

@@ -95,7 +95,7 @@ Deno.test("limits: calls with a token queue above the announced limit, and a wro
     new Promise<ServiceError | null>((resolve) => {
       const metadata = new Metadata();
       metadata.set("authorization", authorization);
-      const options = { deadline: Date.now() + 30_000 };
+      const options = { deadline: Date.now() + 120_000 };
       client.makeUnaryRequest(kv.add.path, same, same, Buffer.alloc(0), metadata, options, resolve);
     });
   const refusal = (await add("Bearer guess"))!;

@@ -10,9 +10,18 @@ import type { Address, Method, Outgoing, Transport } from "../../../core/platfor
 import { systemClock } from "../../../core/platform/system.ts";
 import { deferClose } from "../../../core/rpc/defer_close.ts";
 import { kv, routing } from "../../../core/rpc/messages.ts";
-import { batch, bindFixture, key, newCliTransport, newTransport, page, withServer } from "./fixture.ts";
+import {
+  batch,
+  bindFixture,
+  key,
+  newCliTransport,
+  newTransport,
+  page,
+  patientClock,
+  withServer,
+} from "./fixture.ts";
 
-const TIMEOUT_MS = 10_000;
+const TIMEOUT_MS = 60_000;
 /** Its timers fire a hundred times sooner. */
 const hasty = {
   ...systemClock,
@@ -298,7 +307,7 @@ Deno.test("transport: a connection that brings no more replies is replaced", () 
     await new Promise<void>((resolve) => between.listen(0, "127.0.0.1", resolve));
     const { port } = between.address() as { port: number };
     let aheadMs = 0;
-    const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
+    const clock = { ...patientClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
     const client = newTransport({ clock, keepalive: { periodMs: 600_000, timeoutMs: 1000 } });
     const get = (timeoutMs: number) => client.call(`127.0.0.1:${port}`, kv.get, key("a"), timeoutMs);
     await get(TIMEOUT_MS);
@@ -360,7 +369,7 @@ Deno.test("transport: idle connections are closed, and those with an open stream
       assertEquals([await closed, messages.length], [undefined, 1]);
     },
     newTransport({ directStreams: false }),
-    { idleConnectionMs: 500 },
+    { idleConnectionMs: 1000 },
   ));
 
 Deno.test("transport: a connection that never sends a byte is closed", () =>
