@@ -1,7 +1,7 @@
 /** Reads Lua's strings as binary strings. */
 
 import type { Buffer } from "node:buffer";
-import { readBinary } from "../platform/bytes.ts";
+import { byteAt, readBinary } from "../platform/bytes.ts";
 
 /** The words of a `TString`, and the offset of its bytes. */
 export const TString = { HashWord: 2, LengthWord: 3, Bytes: 16 } as const;
@@ -24,7 +24,7 @@ export class Texts {
     const recent = this.#recent[place]!;
     if (recent.length === length) {
       let same = 0;
-      while (same < length && recent.charCodeAt(same) === bytes[from + same]) same++;
+      while (same < length && byteAt(recent, same) === bytes[from + same]) same++;
       if (same === length) return recent;
     }
     return this.#recent[place] = readBinary(bytes, from, from + length);

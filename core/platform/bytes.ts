@@ -20,9 +20,17 @@ export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.lengt
   return String.fromCharCode.apply(null, codes);
 }
 
+/**
+ * A byte of a binary string, for loops. V8 has many kinds of string. Where it has seen several, it looks up `charCodeAt`
+ * and `length` anew for each character, which takes four times as long. So read the length before the loop, too.
+ */
+export function byteAt(text: string, at: number): number {
+  return String.prototype.charCodeAt.call(text, at);
+}
+
 /** Writes a binary string to `into`, beginning at `at`. */
 export function writeBinary(text: string, into: Uint8Array, at: number): void {
-  for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
+  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
 }
 
 /** The bytes of a binary string. Deno's `Buffer.from` is slower at any length. */

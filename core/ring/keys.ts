@@ -1,6 +1,7 @@
 /** Maps a key to its hash, slot and data file, and a prefix to its key range. */
 
 import { assert } from "../platform/assert.ts";
+import { byteAt } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 
 // FNV-1a, 32 bits: Fowler, Noll, Vo, "The FNV Non-Cryptographic Hash Algorithm" (RFC 9923).
@@ -19,9 +20,7 @@ export function fnv1a32(bytes: Uint8Array): number {
 /** Like {@link fnv1a32}, for a binary string with one character per byte, from the index `from` on. */
 export function fnv1a32Binary(text: string, from = 0): number {
   let hash = OFFSET_BASIS;
-  for (let i = from; i < text.length; i++) {
-    hash = Math.imul(hash ^ text.charCodeAt(i), PRIME);
-  }
+  for (let i = from, { length } = text; i < length; i++) hash = Math.imul(hash ^ byteAt(text, i), PRIME);
   return hash >>> 0;
 }
 

@@ -1,5 +1,6 @@
 /** Members with values, found by name: the content of a hash or set, and the index of a sorted set. */
 
+import { byteAt } from "../../platform/bytes.ts";
 import { collected, finished, type Steps } from "../steps.ts";
 import type { Collection } from "./collection.ts";
 import { decodeUint, encodeUint, type Entry } from "./page.ts";
@@ -34,8 +35,8 @@ const BUCKET_MEMBERS = 1024;
 /** The member's hash (Jenkins' one-at-a-time), then its name. It is stored, so it must never change. */
 export function keyOf(name: string): string {
   let hash = 0;
-  for (let i = 0; i < name.length; i++) {
-    hash = Math.imul(hash + name.charCodeAt(i), 1025);
+  for (let i = 0, { length } = name; i < length; i++) {
+    hash = Math.imul(hash + byteAt(name, i), 1025);
     hash ^= hash >>> 6;
   }
   hash = Math.imul(hash, 9);

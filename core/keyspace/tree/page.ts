@@ -1,6 +1,6 @@
 /** The format of a page of a tree: see ../README.md. Pages are bytes; keys and values are binary strings. */
 
-import { newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { byteAt, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Refusal } from "../context.ts";
 
 /** A longer page is split, if it has enough entries. */
@@ -47,7 +47,7 @@ export function encodeUint(value: number, bytes: number): string {
 /** Reads what {@link encodeUint} wrote. */
 export function decodeUint(text: string, at: number, bytes: number): number {
   let value = 0;
-  for (let i = 0; i < bytes; i++) value = value * 256 + text.charCodeAt(at + i);
+  for (let i = 0; i < bytes; i++) value = value * 256 + byteAt(text, at + i);
   return value;
 }
 
@@ -263,7 +263,7 @@ export class Page {
     if (readVarint(bytes, start) !== skipped + key.length) return false;
     const at = this.#keyStart(start) + skipped;
     // Keys of one page tend to differ at their ends.
-    for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== key.charCodeAt(i)) return false;
+    for (let i = key.length - 1; i >= 0; i--) if (bytes[at + i] !== byteAt(key, i)) return false;
     return true;
   }
 
@@ -343,7 +343,7 @@ export class Page {
     const length = readVarint(bytes, start);
     const at = this.#keyStart(start);
     for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
-      const difference = bytes[at + i]! - key.charCodeAt(i);
+      const difference = bytes[at + i]! - byteAt(key, i);
       if (difference !== 0) return difference;
     }
     return length - key.length;

@@ -3,7 +3,7 @@
  */
 
 import { assert } from "../../platform/assert.ts";
-import { readBinary, writeBinary } from "../../platform/bytes.ts";
+import { byteAt, readBinary, writeBinary } from "../../platform/bytes.ts";
 
 const CELLS_MIN = 8;
 const EMPTY = 0;
@@ -410,8 +410,8 @@ class KeyArena {
   compare(at: number, length: number, key: string): number {
     const page = this.#pages[Math.floor(at / PAGE_BYTES)]!;
     const start = at & PAGE_BYTES - 1;
-    for (let i = 0; i < length && i < key.length; i++) {
-      const difference = page[start + i]! - key.charCodeAt(i);
+    for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
+      const difference = page[start + i]! - byteAt(key, i);
       if (difference !== 0) return difference;
     }
     return length - key.length;
