@@ -4,12 +4,19 @@ import type { Address, Outgoing, World } from "../platform/ports.ts";
 import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { methodsOf } from "../rpc/messages.ts";
 import type { Ages } from "./pins.ts";
-import { DelegationDefinition, type SlotMessage, type SlotMessages } from "../../proto/gen/kv/v1/txn.ts";
+import {
+  DelegationDefinition,
+  type ForeignRow,
+  type SlotMessage,
+  type SlotMessages,
+} from "../../proto/gen/kv/v1/txn.ts";
 
 export const delegation = methodsOf(DelegationDefinition, Infinity);
 
 /** Small messages of one turn share a frame up to this size. A larger one goes alone. */
 const FRAME_BYTES = 256 << 10;
+/** The most that the numbers and tags take: of a message, and of an element of its lists. */
+const [FIELDS_BYTES, ELEMENT_BYTES] = [160, 48];
 
 /** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
 const FLUSHES_PER_YIELD = 256;
@@ -93,9 +100,35 @@ function* framesOf(messages: readonly SlotMessage[]): Generator<SlotMessage[]> {
   yield frame;
 }
 
-/** An estimate of the encoded size. */
-function sizeOf(value: unknown): number {
-  if (value instanceof Uint8Array) return value.length + 6;
-  if (typeof value !== "object" || value === null) return 4;
-  return Object.values(value).reduce((sum: number, each) => sum + sizeOf(each), 8);
+/** An upper bound of the encoded size. */
+function sizeOf({ body }: SlotMessage): number {
+  switch (body?.$case) {
+    case "exchange": {
+      const { records, keep, asks } = body.exchange;
+      let bytes = FIELDS_BYTES + sizeOfNames(keep);
+      for (const { name } of asks) bytes += name.length + ELEMENT_BYTES;
+      for (const { rows } of records) bytes += sizeOfRows(rows) + ELEMENT_BYTES;
+      return bytes;
+    }
+    case "exchangeReply":
+      return FIELDS_BYTES + sizeOfNames(body.exchangeReply.grant?.names ?? []) +
+        sizeOfNames(body.exchangeReply.overdue);
+    case "fetch":
+      return FIELDS_BYTES + body.fetch.key.length + sizeOfNames(body.fetch.rows);
+    case "fetchReply":
+      return FIELDS_BYTES + body.fetchReply.key.length + sizeOfRows(body.fetchReply.rows);
+    case "recall":
+      return FIELDS_BYTES + body.recall.name.length;
+    case "offer":
+    case undefined:
+      return FIELDS_BYTES;
+  }
+}
+
+function sizeOfNames(names: readonly Uint8Array[]): number {
+  return names.reduce((sum, { length }) => sum + length + ELEMENT_BYTES, 0);
+}
+
+function sizeOfRows(rows: readonly ForeignRow[]): number {
+  return rows.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0) + ELEMENT_BYTES, 0);
 }

@@ -46,6 +46,7 @@ export class Waiters {
   }
 
   poll(nowMs: number): void {
+    if (this.#all.length === 0) return;
     const ended = new Set<Waiting>();
     // A poll may add further ones.
     for (const waiting of [...this.#all]) {
