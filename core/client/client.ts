@@ -127,7 +127,7 @@ class KvClient implements Client {
     const run = async ({ clock, signal, timeoutMs }: ListContext) => {
       const runner = new TransactionRunner({ store: this.#transactionStore(), clock, signal, timeoutMs });
       if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
-      if ((await this.ring({ signal, timeoutMs })).level < TRANSACTIONS_LEVEL) {
+      if ((this.#source.current ?? await this.ring({ signal, timeoutMs })).level < TRANSACTIONS_LEVEL) {
         // The upgrade may just have finished.
         await abortable(this.#source.ask(undefined, timeoutMs), signal);
         if (this.#source.current!.level < TRANSACTIONS_LEVEL) throw upgradeFirst();
@@ -285,7 +285,8 @@ class KvClient implements Client {
 
   /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
   async #scoped<T>(options: CallOptions | undefined, work: (context: ListContext) => Promise<T>): Promise<T> {
-    const scope = new Scope(this.#closing.signal, options?.signal);
+    if (options?.signal === undefined) return await work(this.#context(options));
+    const scope = new Scope(this.#closing.signal, options.signal);
     try {
       return await work(this.#context(options, scope.signal));
     } finally {
@@ -353,7 +354,8 @@ class KvClient implements Client {
       );
       this.#dispatcher.start(operation);
     }) as Promise<T>;
-    if (signal === undefined) return result;
+    // When the client is closed, the dispatcher ends its operations.
+    if (signal === undefined || signal === this.#closing.signal) return result;
     return result.finally(
       onAbort(signal, () => operation && this.#dispatcher.abort(operation, abortedError(signal))),
     );

@@ -6,7 +6,7 @@
  * conflict. The owner reserves them briefly against younger transactions, so the oldest one always gets through.
  */
 
-import { abortable, abortedError } from "./abort.ts";
+import { abortedError, onAbort } from "./abort.ts";
 import type { CallOptions, Key, Transaction, TransactionWork, Value, Versioned } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { isPermanent } from "./operation.ts";
@@ -95,17 +95,21 @@ export class TransactionRunner {
     const { clock, signal } = this.context;
     const { timeoutMs } = this.#options();
     let cancelTimer = () => {};
-    // A read that is stuck reports its slot, which says more than this timer. It ends by itself.
-    const timedOut = new Promise<never>((_, reject) => {
-      const check = () => {
-        if (attempt.isReading) cancelTimer = clock.after(READ_GRACE_MS, check);
-        else reject(attempt.failure ?? this.#timeoutError("its function has not returned"));
-      };
-      cancelTimer = clock.after(timeoutMs, check);
-    });
+    let stopListening = () => {};
     try {
-      const settled = Promise.allSettled([(async () => await work(attempt))()]);
-      const [result] = await abortable(Promise.race([settled, timedOut]), signal);
+      const result = await new Promise<PromiseSettledResult<T>>((resolve, reject) => {
+        // A read that is stuck reports its slot, which says more than this timer. It ends by itself.
+        const check = () => {
+          if (attempt.isReading) cancelTimer = clock.after(READ_GRACE_MS, check);
+          else reject(attempt.failure ?? this.#timeoutError("its function has not returned"));
+        };
+        cancelTimer = clock.after(timeoutMs, check);
+        stopListening = onAbort(signal, () => reject(abortedError(signal)));
+        (async () => await work(attempt))().then(
+          (value) => resolve({ status: "fulfilled", value }),
+          (reason) => resolve({ status: "rejected", reason }),
+        );
+      });
       const { failure } = attempt;
       if (failure === undefined) return result;
       // Only a key of another type may be due to an inconsistent read.
@@ -113,6 +117,7 @@ export class TransactionRunner {
       return result.status === "rejected" ? result : { status: "rejected", reason: failure };
     } finally {
       cancelTimer();
+      stopListening();
       attempt.end();
     }
   }

@@ -10,6 +10,8 @@ import { usedLine, usedUs, type Watched } from "./cpu_time.ts";
 
 const KEYS = 100_000;
 const FILLED_AT_ONCE = 1000;
+/** A busy machine makes a benchmark slow. It should not make it fail. */
+const TIMEOUT_MS = 60_000;
 const encoder = new TextEncoder();
 export const keyOf = (index: number) => encoder.encode(`key-${String(index).padStart(12, "0")}`);
 const keys = Array.from({ length: KEYS }, (_, i) => keyOf(i));
@@ -28,7 +30,7 @@ export class Workload implements Disposable {
     const log = stderrLog("warn", "bench");
     const ports = { clock: systemClock, random: systemRandom, log };
     this.transport = grpcTransport(ports);
-    this.client = createClient({ masters, transport: this.transport, ...ports });
+    this.client = createClient({ masters, transport: this.transport, timeoutMs: TIMEOUT_MS, ...ports });
   }
 
   /** Gives a value to every key that is measured with, or to more or fewer. */
