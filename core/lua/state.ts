@@ -210,6 +210,12 @@ export class Lua {
     this.#release(pointer);
   }
 
+  /** Pushes a part of what {@link checkBytes} has returned. */
+  pushPart(view: Uint8Array, from: number, length: number): void {
+    this.charge(STRING_UNITS + length / STRING_BYTES_PER_UNIT);
+    this.machine.c.lua_pushlstring(this.L, view.byteOffset + from, length);
+  }
+
   pushCopy(index: number): void {
     this.machine.c.lua_pushvalue(this.L, index);
   }

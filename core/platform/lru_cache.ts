@@ -8,15 +8,17 @@ export class LruCache<V> {
   readonly #entries = new Map<string, V>();
   /** The sum of the entries' sizes; at most `bytesMax`. */
   #bytes = 0;
+  /** If it has an entry, that is the last one. */
+  #newest: string | undefined;
 
   /** @param bytesOf must always return the same size for a value */
   constructor(private readonly bytesMax: number, private readonly bytesOf: (value: V) => number) {}
 
   get(key: string): V | undefined {
     const value = this.#entries.get(key);
-    if (value === undefined) return undefined;
+    if (value === undefined || key === this.#newest) return value;
     this.#entries.delete(key);
-    this.#entries.set(key, value);
+    this.#entries.set(this.#newest = key, value);
     return value;
   }
 
@@ -29,7 +31,7 @@ export class LruCache<V> {
       if (this.#bytes + bytes <= this.bytesMax) break;
       this.#delete(oldest);
     }
-    this.#entries.set(key, value);
+    this.#entries.set(this.#newest = key, value);
     this.#bytes += bytes;
   }
 

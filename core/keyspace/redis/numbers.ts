@@ -26,10 +26,13 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const TIE = /^(\d\.\d{15}[02468])50*(e.*)$/;
 /** An integer of this many characters is exact as a double. */
 const SAFE_LENGTH = 15;
+const INT32_LENGTH = 9;
 
 /** A signed 64-bit integer in its one canonical spelling: no plus sign, blank or leading zero. */
 export function int64Of(text: string): bigint | undefined {
   if (!INTEGER.test(text)) return undefined;
+  // V8 parses a small number much faster than a bigint.
+  if (text.length <= INT32_LENGTH) return BigInt(Number(text) | 0);
   const value = BigInt(text);
   return value >= INT64_MIN && value <= INT64_MAX ? value : undefined;
 }
@@ -69,6 +72,7 @@ export function addInt64(a: bigint, b: bigint): bigint {
 
 /** A double as C's `strtod` reads it, infinities included. NaN, blanks, an overflow and an underflow to zero are bad. */
 export function doubleOf(text: string): number | undefined {
+  if (text.length <= SAFE_LENGTH && INTEGER.test(text)) return Number(text);
   if (!DECIMAL.test(text)) {
     if (INFINITY_TEXT.test(text)) return text[0] === "-" ? -Infinity : Infinity;
     return hexadecimalDoubleOf(text);

@@ -152,7 +152,7 @@ class Unpacker {
   }
 
   #pushString(length: number): void {
-    this.lua.pushString(this.data.subarray(this.#take(length), this.at));
+    this.lua.pushPart(this.data, this.#take(length), length);
   }
 
   #pushTable(count: number, isMap: boolean, depth: number): void {

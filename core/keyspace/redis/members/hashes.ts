@@ -45,9 +45,14 @@ function* hdel(session: Session, args: Args): Steps<Reply> {
   return deleted;
 }
 
-function hmget(session: Session, args: Args): Steps<Reply> {
+function* hmget(session: Session, args: Args): Steps<Reply> {
   const hash = open(session, args);
-  return collected(args.values().drop(2).map((field) => spendOnRepeat(session, hash.get(field) ?? null)));
+  const values: Reply[] = [];
+  for (let i = 2; i < args.length; i++) {
+    values.push(spendOnRepeat(session, hash.get(args[i]!) ?? null));
+    yield;
+  }
+  return values;
 }
 
 function hincrby(session: Session, args: Args): Reply {

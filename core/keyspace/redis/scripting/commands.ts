@@ -41,16 +41,16 @@ type Run = (session: Session, args: Args, isReadOnlyCommand: boolean) => Steps<R
 
 function evaluate(
   session: Session,
-  args: Args,
+  words: Args,
   isReadOnlyCommand: boolean,
   sha: string,
   text?: string,
 ): Steps<Reply> {
-  const split = splitArguments(args);
+  const { keys, args } = splitArguments(words);
   const runtime = runtimeFor(session);
   const { image, flags } = runtime.script(session, sha, text);
   const isReadOnly = flags === undefined ? isReadOnlyCommand : declaresNoWrites(flags, isReadOnlyCommand);
-  return runtime.invoke(session, { image, name: sha, isFunction: false, isReadOnly, ...split });
+  return runtime.invoke(session, { image, name: sha, isFunction: false, isReadOnly, keys, args });
 }
 
 function fcall(session: Session, args: Args, isReadOnlyCommand: boolean): Steps<Reply> {

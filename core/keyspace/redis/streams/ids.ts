@@ -33,15 +33,21 @@ export function partsOf(id: Id): [ms: bigint, sequence: bigint] {
 
 /** As replies spell it, such as `1526919030474-55`. */
 export function formatId(id: Id): string {
-  const [ms, sequence] = partsOf(id);
-  return `${ms}-${sequence}`;
+  writeBinary(id, scratch, 0);
+  return `${partAt(0)}-${partAt(8)}`;
+}
+
+/** A part of the ID in `scratch`. Printing a number is much faster than printing a bigint. */
+function partAt(at: number): number | bigint {
+  const value = view.getUint32(at) * 2 ** 32 + view.getUint32(at + 4);
+  return Number.isSafeInteger(value) ? value : view.getBigUint64(at);
 }
 
 /** The next possible ID; undefined after the last. */
 export function idAfter(id: Id): Id | undefined {
-  if (id === ID_MAX) return undefined;
-  const [ms, sequence] = partsOf(id);
-  return sequence < PART_MAX ? idFrom(ms, sequence + 1n) : idFrom(ms + 1n, 0n);
+  writeBinary(id, scratch, 0);
+  for (let at = ID_BYTES - 1; at >= 0; at--) if (scratch[at]!++ < 0xff) return readBinary(scratch);
+  return undefined;
 }
 
 function idBefore(id: Id): Id | undefined {

@@ -27,7 +27,8 @@ export class Stream {
   /** An empty stream if the key does not exist. Throws WRONGTYPE. */
   constructor(readonly session: Session, readonly key: string) {
     const { tree, index, header, exists } = this.#stored = openCollection(session, key, RowType.Stream);
-    [this.entries, this.index] = [tree, index];
+    this.entries = tree;
+    this.index = index;
     if (!exists) return;
     const [lastId, maxDeletedId, added, lastNumber] = decodeWords(header);
     this.lastId = storedId(lastId);
