@@ -13,6 +13,7 @@ const ASCII_MAX = 0x7f;
 export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.length): string {
   if (from === to) return "";
   if (to - from > BYTE_BY_BYTE_MAX) {
+    if (bytes instanceof Buffer) return bytes.toString("latin1", from, to);
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
   const codes = new Array<number>(to - from);

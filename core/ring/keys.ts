@@ -53,7 +53,7 @@ export function rangeOf(prefix: Uint8Array): Range {
  */
 export function checkSlots(slots: readonly number[], msn: number): void {
   const isGood = slots.length <= msn && slots.every((slot) => slot >= 0 && slot < msn) &&
-    new Set(slots).size === slots.length;
+    (slots.length === 1 || new Set(slots).size === slots.length);
   if (isGood) return;
   throw new KvError(
     "invalid",

@@ -44,6 +44,9 @@ class Redirect extends Abort {
   }
 }
 
+/** A command's result, or why it is not done. */
+type Attempted = Required<CommandResult> | Partial<NotDone>;
+
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long command, whose runs pause. */
@@ -78,12 +81,14 @@ export class Run implements RunHooks {
   #commandStart = 0;
   #stepStart = 0;
   #command: Atomic | undefined;
-  /** Of the current command: its keys as a set, its random numbers, and how many of them this run has used. */
+  /** Of the current command: its keys as a set, its place in the batch, and how many random numbers this run has used. */
   #declared: ReadonlySet<RowName> | undefined;
-  #drawn: number[] = [];
+  #index = 0;
   #draws = 0;
   /** A group whose home is here, and which this run has found the caller entitled to. */
   #heated: Name | undefined;
+  /** What the run had before the current command. */
+  readonly #before = { messages: 0, published: 0, publishedBytes: 0, isEmpty: true };
   readonly #context: Context;
 
   /**
@@ -125,7 +130,8 @@ export class Run implements RunHooks {
     for (let i = 0; i < this.batch.commands.length; i++) {
       const command = this.batch.commands[i]!;
       const mustWait = heldBack?.has(command.connection) || this.#units > BATCH_UNITS;
-      const result = mustWait ? {} : yield* this.#attempt(command, this.drawn[i] ??= []);
+      const attempt = mustWait ? {} : this.#attempt(command, i);
+      const result = isSteps(attempt) ? yield* attempt : attempt;
       if ("result" in result) this.results.push(result);
       else {
         (heldBack ??= new Set()).add(command.connection);
@@ -166,28 +172,38 @@ export class Run implements RunHooks {
   }
 
   /** Runs one command. Unless it is done, it leaves no effect. */
-  *#attempt(command: Atomic, drawn: number[]): Steps<Required<CommandResult> | Partial<NotDone>> {
+  #attempt(command: Atomic, index: number): Attempted | Steps<Attempted> {
     const slot = command.stay ? undefined : this.#betterSlot(command);
     if (slot !== undefined) return { slot };
-    const { rows, messages } = this;
-    const messageCount = messages.length, isFirst = this.#replyBytes === 0 && !this.hasEffects;
-    const publishedCount = this.published.length, publishedBytes = this.#publishedBytes;
+    this.#before.messages = this.messages.length;
+    this.#before.published = this.published.length;
+    this.#before.publishedBytes = this.#publishedBytes;
+    this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
     this.#command = command;
     this.#declared = undefined;
-    this.#drawn = drawn;
+    this.#index = index;
     this.#draws = 0;
     this.#commandStart = this.#stepStart = this.#units;
-    rows.next();
-    let outcome: Uint8Array | Abort;
+    this.rows.next();
+    let result: Uint8Array | Abort | Steps<Uint8Array>;
     try {
-      const result = command.run(this.#context, rows);
-      outcome = isSteps(result) ? yield* this.#inSlices(result) : result;
+      result = command.run(this.#context, this.rows);
     } catch (error) {
-      // The storage has failed, which concerns the whole batch.
-      if (error instanceof KvError) throw error;
-      // A trial has read wrong values, so it may fail in any way.
-      outcome = error instanceof Abort ? error : rows.misses.length > 0 ? MISSED : this.#bug(error);
+      result = this.#abortOf(error);
     }
+    return isSteps(result) ? this.#inSlices(result) : this.#conclude(result);
+  }
+
+  #abortOf(error: unknown): Abort {
+    // The storage has failed, which concerns the whole batch.
+    if (error instanceof KvError) throw error;
+    // A trial has read wrong values, so it may fail in any way.
+    return error instanceof Abort ? error : this.rows.misses.length > 0 ? MISSED : this.#bug(error);
+  }
+
+  /** Keeps what the current command has done, or rolls it back. */
+  #conclude(outcome: Uint8Array | Abort): Attempted {
+    const { rows } = this, before = this.#before;
     const overflow = outcome instanceof Uint8Array ? this.#overflow(outcome.length) : undefined;
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       this.#replyBytes += outcome.length + 8;
@@ -195,34 +211,43 @@ export class Run implements RunHooks {
       return { result: { $case: "done", done: outcome } };
     }
     rows.overlay.rollBack();
-    [messages.length, this.published.length, this.#publishedBytes] = [
-      messageCount,
-      publishedCount,
-      publishedBytes,
-    ];
+    this.messages.length = before.messages;
+    this.published.length = before.published;
+    this.#publishedBytes = before.publishedBytes;
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true };
     if (outcome === TOO_LONG) return { isLong: true };
     if (rows.misses.length > 0) return this.#missed();
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
-    return overflow !== undefined && isFirst ? refused("too-large", overflow) : {};
+    return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
   }
 
   /** Yields after each slice. */
-  *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
-    for (let sliceStart = this.#units;;) {
-      const step = steps.next();
-      if (step.done) return step.value;
-      this.spend(UNITS_PER_STEP);
-      this.#stepStart = this.#units;
-      if (this.beganMs === undefined) {
-        if (this.#units - sliceStart > SHORT_UNITS_MAX) throw TOO_LONG;
-      } else if (this.#units - sliceStart >= SLICE_UNITS) {
-        sliceStart = this.#units;
-        yield;
+  *#inSlices(steps: Steps<Uint8Array>): Steps<Attempted> {
+    let outcome: Uint8Array | Abort | undefined;
+    try {
+      for (let sliceStart = this.#commandStart; outcome === undefined;) {
+        const step = steps.next();
+        if (step.done) outcome = step.value;
+        else if (this.#endsSlice(sliceStart)) {
+          sliceStart = this.#units;
+          yield;
+        }
       }
+    } catch (error) {
+      outcome = this.#abortOf(error);
     }
+    return this.#conclude(outcome);
+  }
+
+  /** The command has come to the end of a step. Throws if it is long, and must not pause. */
+  #endsSlice(sliceStart: number): boolean {
+    this.spend(UNITS_PER_STEP);
+    this.#stepStart = this.#units;
+    if (this.beganMs !== undefined) return this.#units - sliceStart >= SLICE_UNITS;
+    if (this.#units - sliceStart > SHORT_UNITS_MAX) throw TOO_LONG;
+    return false;
   }
 
   /** A bug in a command costs that command, not its batch or its node. */
@@ -233,7 +258,7 @@ export class Run implements RunHooks {
     return new Refusal("internal", `internal error: ${messageOf(error)}`);
   }
 
-  #missed(): Required<CommandResult> | Partial<NotDone> {
+  #missed(): Attempted {
     const claims = [...this.rows.claims.values()];
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
@@ -293,7 +318,7 @@ export class Run implements RunHooks {
       rows: this.rows,
       limits: config,
       nowMs: Math.floor(clock.wallMs()),
-      random: () => this.#drawn[this.#draws++] ??= random.number(),
+      random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (units) => this.spend(units),
       spent: () => this.#units,
       publish: (channel, message, isSharded) => {

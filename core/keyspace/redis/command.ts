@@ -88,6 +88,7 @@ export function keysOf({ keys, findKeys }: CommandSpec, args: Args): readonly st
   if (keys === undefined) return [];
   const [first, last, step] = keys;
   const end = last < 0 ? args.length + last : Math.min(last, args.length - 1);
+  if (end === first) return [args[first]!];
   const found: string[] = [];
   for (let i = first; i <= end; i += step) found.push(args[i]!);
   return found;

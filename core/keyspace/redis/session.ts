@@ -1,19 +1,23 @@
 /** Runs what a front end sends as one atomic unit: a Redis command, a script, or a whole MULTI. */
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { type Context, REPLY_BYTES_MAX } from "../context.ts";
+import { type Context, REPLY_BYTES_MAX, type Rows } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import { type Args, Blocked, hasArity, type Session } from "./command.ts";
 import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import type { Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
+type Begun = Reply | Blocked | Steps<Reply | Blocked>;
+
+const NO_SCRIPTS: readonly string[] = [];
+
 /** The session of one run. */
 export function openSession(
   context: Context,
   db: number,
   protocol: Protocol,
-  scripts: readonly string[] = [],
+  scripts: readonly string[] = NO_SCRIPTS,
 ): Session {
   // Spelled out: a spread would cost more than a GET.
   const session: Session = {
@@ -45,7 +49,7 @@ export function dispatch(session: Session, args: Args): Reply | Blocked {
   return finished(begin(session, args));
 }
 
-function begin(session: Session, args: Args): Reply | Blocked | Steps<Reply | Blocked> {
+function begin(session: Session, args: Args): Begun {
   const command = session.commandNamed(args[0] ?? "");
   if (command === undefined) return { type: "error", text: "ERR unknown command" };
   if (!hasArity(command, args)) {
@@ -73,22 +77,45 @@ function errorReply(error: unknown): Reply {
   throw error;
 }
 
-/** Runs the unit's calls, unless a watched key has changed. */
-export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args[]): Steps<Completion> {
-  const { rows } = context;
+/** Runs the unit's calls, unless a watched key has changed. One call with a plain reply needs no generator. */
+export function runUnit(
+  context: Context,
+  unit: RedisUnit,
+  calls: readonly Args[],
+): Completion | Steps<Completion> {
+  const scripts = unit.scripts.length === 0 ? undefined : unit.scripts.map((text) => readBinary(text));
   const protocol = unit.protocol === 3 ? 3 : 2;
-  const session = openSession(context, unit.db, protocol, unit.scripts.map((text) => readBinary(text)));
+  const session = openSession(context, unit.db, protocol, scripts);
   session.isWoken = unit.awaited !== undefined;
-  const completion: Completion = { replies: [], aborted: false, blocked: undefined, confined: undefined };
-  // All are read, so that one trial run finds all that are missing.
-  const unchanged = unit.watched.map(({ db, key, position }) =>
-    rows.isUnchangedSince(db, readBinary(key), position)
-  );
-  if (unchanged.includes(false)) return { ...completion, aborted: true };
+  if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) return completionOf([], true);
+  if (calls.length === 0) return completionOf([]);
+  const first = begin(session, calls[0]!);
+  const isPlain = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) && !isAggregate(first);
+  return isPlain ? completionOf([encodeReply(first, protocol)]) : completeCalls(session, unit, calls, first);
+}
+
+function completionOf(replies: Uint8Array[], aborted = false): Completion {
+  return { replies, aborted, blocked: undefined, confined: undefined };
+}
+
+/** All are read, so that one trial run finds all that are missing. */
+function hasChanged(rows: Rows, watched: RedisUnit["watched"]): boolean {
+  return watched.map(({ db, key, position }) => rows.isUnchangedSince(db, readBinary(key), position))
+    .includes(false);
+}
+
+/** @param first what the first call has returned */
+function* completeCalls(
+  session: Session,
+  unit: RedisUnit,
+  calls: readonly Args[],
+  first: Begun,
+): Steps<Completion> {
+  const { rows } = session, protocol = unit.protocol === 3 ? 3 : 2, completion = completionOf([]);
   let replyBytes = 0;
-  for (const args of calls) {
-    if (completion.replies.length > 0) yield;
-    const begun = begin(session, args);
+  for (let i = 0; i < calls.length; i++) {
+    if (i > 0) yield;
+    const begun = i === 0 ? first : begin(session, calls[i]!);
     const result = isSteps(begun) ? yield* begun : begun;
     const reply = unit.multi && result instanceof Blocked ? result.nestedReply : result;
     if (reply instanceof Blocked) {
@@ -103,7 +130,7 @@ export function* runUnit(context: Context, unit: RedisUnit, calls: readonly Args
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
     const encoded = isAggregate(sent)
-      ? yield* encodeInSteps(sent, protocol, context, REPLY_BYTES_MAX - replyBytes)
+      ? yield* encodeInSteps(sent, protocol, session, REPLY_BYTES_MAX - replyBytes)
       : encodeReply(sent, protocol);
     completion.replies.push(encoded);
     replyBytes += encoded.length;

@@ -13,15 +13,27 @@ export const UNITS_MAX = 256;
 
 /** The keys that the calls declare, then the watched ones, each once. */
 export function declaredKeys(db: number, calls: readonly Args[], watched: readonly KeyPosition[]): RowName[] {
+  if (calls.length === 1 && watched.length === 0) {
+    return distinct(keysOfCall(calls[0]!).map((key) => rowName(db, key)));
+  }
   const keys: RowName[] = [];
   for (const args of calls) {
-    const command = commandNamed(args[0]);
-    if (command === undefined) continue;
-    if (command.name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES) {
+    if (
+      commandNamed(args[0])?.name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES
+    ) {
       db = Number(args[1]);
     }
-    for (const key of keysOf(command, args)) keys.push(rowName(db, key));
+    for (const key of keysOfCall(args)) keys.push(rowName(db, key));
   }
   for (const { db, key } of watched) keys.push(rowName(db, readBinary(key)));
+  return distinct(keys);
+}
+
+function keysOfCall(args: Args): readonly string[] {
+  const command = commandNamed(args[0]);
+  return command === undefined ? [] : keysOf(command, args);
+}
+
+function distinct(keys: RowName[]): RowName[] {
   return keys.length > 1 ? [...new Set(keys)] : keys;
 }

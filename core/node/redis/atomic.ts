@@ -6,7 +6,7 @@ import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys } from "../../keyspace/redis/unit.ts";
 import { DATABASES, type RowName, rowName, RowType } from "../../keyspace/rows.ts";
-import type { Steps } from "../../keyspace/steps.ts";
+import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Atomic, Touched } from "../../txn/batch.ts";
@@ -19,7 +19,7 @@ const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
   ["stream", RowType.Stream],
 ]);
 
-/** A unit as a command. It is a class, because V8 gives each closure of a generator a prototype and a shape of its own. */
+/** A unit as a command. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
 export class UnitCommand implements Atomic {
   readonly keys: readonly RowName[];
   readonly connection: number;
@@ -45,12 +45,20 @@ export class UnitCommand implements Atomic {
     this.isLong = unit.isLong ?? false;
   }
 
-  *run(context: Context, touched: Touched): Steps<Uint8Array> {
-    const { unit, keys } = this, calls = this.#calls;
+  run(context: Context, touched: Touched): Uint8Array | Steps<Uint8Array> {
+    const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
-    const completion = yield* runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
-    if (keys.length === 1 && touched.isAtMost(keys[0]!)) completion.confined = true;
+    const result = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
+    return isSteps(result) ? this.#encodeAfter(result, touched) : this.#encode(result, touched);
+  }
+
+  *#encodeAfter(steps: Steps<Completion>, touched: Touched): Steps<Uint8Array> {
+    return this.#encode(yield* steps, touched);
+  }
+
+  #encode(completion: Completion, touched: Touched): Uint8Array {
+    if (this.keys.length === 1 && touched.isAtMost(this.keys[0]!)) completion.confined = true;
     return Completion.encode(completion).finish();
   }
 }

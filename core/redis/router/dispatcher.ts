@@ -76,7 +76,7 @@ export class Dispatcher {
   readonly #longWriters = new Map<number, SlotWriter[]>();
   /** By slot: the lines that wait for the write batch in flight, in the order of their arrival. */
   readonly #stalled: (Set<Line> | undefined)[] = [];
-  /** The lines that have jobs. */
+  /** The lines that have jobs, or have had some since the last sweep. */
   readonly #active = new Set<Line>();
   #awake: Line[] = [];
   #lines = 0;
@@ -138,7 +138,6 @@ export class Dispatcher {
   /** Puts the line's jobs that may go now into batches. */
   #pass(line: Line, round: Round): void {
     const jobs = line.jobs = line.jobs.filter(({ state }) => state !== "over");
-    if (jobs.length === 0) return void this.#active.delete(line);
     let count = Math.min(jobs.length, WINDOW);
     // Jobs in flight matter only to those behind them.
     while (count > 0 && jobs[count - 1]!.state !== "queued") count--;
@@ -332,6 +331,7 @@ export class Dispatcher {
 
   /** Fails the jobs that have made no progress for too long. */
   #sweep(): void {
+    for (const line of this.#active) if (line.jobs.length === 0) this.#active.delete(line);
     if (this.#active.size === 0) {
       this.#cancelSweep?.();
       this.#cancelSweep = undefined;
