@@ -33,7 +33,8 @@ export interface Touched {
 
 /**
  * - `read`: it has no ID, and no effects but expiries.
- * - `write`: its results are logged with its effects. A front end has one in flight per slot and client ID, and sends it once.
+ * - `write`: its results are logged with its effects; if all are empty, only the outcome `Done` is. A front end has one in flight
+ *   per slot and client ID, and sends it once.
  * - `inquiry`: it has the ID and hash of an earlier `write`, and no commands. If that has not run, it never will.
  * - `transaction`: one command that waits until its deadline, and may be retried like any native write. Only its outcome is
  *   logged: `Done` if it returns no bytes, else `ConditionFailed`, and then it must have written nothing.

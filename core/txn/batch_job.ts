@@ -206,7 +206,7 @@ export class BatchJob implements Waiting {
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
     const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
-    if (batch.kind === "write") own.push(this.#replyRow(run.results));
+    if (batch.kind === "write" && outcome === Outcome.Replied) own.push(this.#replyRow(run.results));
     if (run.published.length > 0) own.push(messagesRow(this.parts, run.published));
     const all = (
       number: number,
@@ -258,11 +258,13 @@ export class BatchJob implements Waiting {
     return { space: Space.Replies, key: this.batch.identity.clientId, row, expired: false };
   }
 
-  #outcomeOf([first]: readonly CommandResult[]): number {
-    if (this.batch.kind !== "transaction") return Outcome.Replied;
-    return first?.result?.$case === "done" && first.result.done.length === 0
-      ? Outcome.Done
-      : Outcome.ConditionFailed;
+  #outcomeOf(results: readonly CommandResult[]): number {
+    const { kind } = this.batch;
+    if (kind !== "write" && kind !== "transaction") return Outcome.Replied;
+    if (results.every(({ result }) => result?.$case === "done" && result.done.length === 0)) {
+      return Outcome.Done;
+    }
+    return kind === "write" ? Outcome.Replied : Outcome.ConditionFailed;
   }
 
   /** Whether a logged outcome says all about a transaction's result. A refusal is an error, and is not logged. */

@@ -22,7 +22,8 @@ export type Tagged =
 const [PART_ITEMS, PART_BYTES] = [1024, 64 << 10];
 
 export const OK: Reply = { type: "status", text: "OK" };
-const OK_BYTES = bytesFromBinary("+OK\r\n");
+/** What {@link encodeReply} returns for {@link OK}. */
+export const OK_BYTES = bytesFromBinary("+OK\r\n");
 export const NULL_ARRAY: Reply = { type: "null-array" };
 
 /** Thrown by a command for an error reply. Effects before it stay, as in Redis, so validate first. */

@@ -3,13 +3,28 @@
 import { readBinary } from "../../platform/bytes.ts";
 import { DATABASES, type RowName, rowName } from "../rows.ts";
 import { type Args, keysOf } from "./command.ts";
+import { OK_BYTES } from "./reply.ts";
 import { commandNamed } from "./table.ts";
-import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+import { Completion, type KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The largest unit, with its scripts: 3 MiB of arguments and their framing. It fits into one message. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
 /** The most units in a batch. */
 export const UNITS_MAX = 256;
+
+const NO_BYTES = new Uint8Array(0);
+
+/** A unit's result as bytes. A lone `+OK` has none, so a batch of SETs need not log its replies. */
+export function encodeCompletion(completion: Completion, multi: boolean): Uint8Array {
+  return !multi && completion.replies[0] === OK_BYTES ? NO_BYTES : Completion.encode(completion).finish();
+}
+
+/** The inverse of {@link encodeCompletion}. */
+export function decodeCompletion(bytes: Uint8Array, multi: boolean): Completion {
+  return multi || bytes.length > 0
+    ? Completion.decode(bytes)
+    : { replies: [OK_BYTES], aborted: false, blocked: undefined };
+}
 
 /** The keys that the calls declare, then the watched ones, each once. */
 export function declaredKeys(db: number, calls: readonly Args[], watched: readonly KeyPosition[]): RowName[] {

@@ -4,13 +4,18 @@ import type { Context, Rows } from "../../keyspace/context.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
-import { declaredKeys } from "../../keyspace/redis/unit.ts";
+import { declaredKeys, encodeCompletion } from "../../keyspace/redis/unit.ts";
 import { DATABASES, type RowName, rowName, RowType } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Atomic, Touched } from "../../txn/batch.ts";
-import { type BlockedOn, Completion, KeyPositions, type RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+import {
+  type BlockedOn,
+  type Completion,
+  KeyPositions,
+  type RedisUnit,
+} from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The type that a blocking command waits for, by its group. */
 const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
@@ -59,7 +64,7 @@ export class UnitCommand implements Atomic {
 
   #encode(completion: Completion, touched: Touched): Uint8Array {
     if (this.keys.length === 1 && touched.isAtMost(this.keys[0]!)) completion.confined = true;
-    return Completion.encode(completion).finish();
+    return encodeCompletion(completion, this.unit.multi);
   }
 }
 

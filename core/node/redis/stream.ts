@@ -229,6 +229,7 @@ export class RedisStream implements Incoming<RedisRequests> {
 
   #reply(id: number, { outcome, results }: BatchReply): void {
     if (outcome === Outcome.NotDone) return this.#outbox.add(id, { $case: "neverRuns", neverRuns: true });
+    if (outcome === Outcome.Done) return this.#outbox.add(id, { $case: "allEmpty", allEmpty: true });
     if (this.#outbox.bytes >= UNSENT_BYTES_MAX) return this.#fail(id, UNREAD);
     const bytes = results.reduce((sum, result) => sum + bytesOfResult(result), 0);
     this.#outbox.add(id, { $case: "results", results: { results: [...results] } }, bytes);

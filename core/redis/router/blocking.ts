@@ -6,6 +6,7 @@
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
+import { decodeCompletion } from "../../keyspace/redis/unit.ts";
 import { type RowName, rowName } from "../../keyspace/rows.ts";
 import { copyOf, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -19,7 +20,7 @@ import type { Links } from "./links.ts";
 import { pushBackOf } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
-import { type BlockedOn, Completion } from "../../../proto/gen/kv/v1/redis.ts";
+import type { BlockedOn, Completion } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** The longest delay that a timer takes. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -147,7 +148,7 @@ export class Blocking {
     if (result instanceof CommandError) {
       return this.#finish(blocker, isUnknown(result) ? result : blocker.ending ?? result);
     }
-    const completion = Completion.decode(result);
+    const completion = decodeCompletion(result, false);
     const { blocked } = completion;
     if (blocked === undefined) {
       if (blocker.done === undefined) this.#pushBack(blocker, completion);
@@ -207,7 +208,7 @@ export class Blocking {
     const job = new Job({ ...unit, calls: [args] }, (result) => {
       const text = result instanceof CommandError
         ? result.message
-        : readBinary(Completion.decode(result).replies[0]!);
+        : readBinary(decodeCompletion(result, false).replies[0]!);
       if (text.startsWith(":")) return;
       const message = "an element was popped for a client that had gone, and could not be pushed back";
       this.ports.log("warn", message, { key: args[1], error: text.trim() });

@@ -3,6 +3,7 @@
 import type { ClientOptions } from "../../client/api.ts";
 import { CommandError } from "../../keyspace/redis/reply.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
+import { decodeCompletion } from "../../keyspace/redis/unit.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -19,7 +20,7 @@ import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
 import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
 import {
-  Completion,
+  type Completion,
   type KeyPosition,
   KeyPositions,
   type NamedClient,
@@ -133,7 +134,7 @@ class RouterLane implements Lane {
     }
     const job: Job = new Job(unit, (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
-      const completion = Completion.decode(result);
+      const completion = decodeCompletion(result, unit.multi);
       if (job.isScripted) routes.ran(job, completion.confined === true);
       // A script declares many keys that it does not write.
       else if (job.writes) blocking.wrote(job.keys);

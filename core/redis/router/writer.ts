@@ -14,6 +14,7 @@ import { BatchKind, type RedisBatch, type RedisUnit } from "../../../proto/gen/k
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
 const INQUIRY_BYTES = 64;
+const EMPTY_RESULT: CommandResult = { result: { $case: "done", done: new Uint8Array(0) } };
 
 /** One result for each unit; or an error, after which nothing was done, unless it is `outcome-unknown`. */
 export type Settled = readonly CommandResult[] | KvError;
@@ -85,6 +86,9 @@ export class SlotWriter {
   #replied(link: Link, response: Response | KvError, isInquiry: boolean): void {
     if (this.#flight === undefined) return;
     if (!(response instanceof KvError)) {
+      if (response.$case === "allEmpty") {
+        return this.#settle(this.#flight.batch.units.map(() => EMPTY_RESULT));
+      }
       const results = response.$case === "results" ? response.results.results : [];
       if (results.length === this.#flight.batch.units.length) return this.#settle(results);
       return this.#settle(

@@ -71,7 +71,7 @@ export const Outcome = {
   Added: 6,
   /** The key was deleted because its TTL ran out. */
   Expired: 7,
-  /** The transaction has committed. */
+  /** The transaction has committed; or the batch has run, and all its results are empty. */
   Done: 8,
   /** The batch has run, and its results are in the client's row of the space `Replies`. */
   Replied: 9,

@@ -68,6 +68,7 @@ export interface RedisEvent {
     | { $case: "gap"; gap: boolean }
     | { $case: "resumed"; resumed: Resumed }
     | { $case: "clients"; clients: NamedClients }
+    | { $case: "allEmpty"; allEmpty: boolean }
     | undefined;
 }
 
@@ -475,6 +476,9 @@ export const RedisEvent = {
       case "clients":
         NamedClients.encode(message.body.clients, writer.uint32(90).fork()).ldelim();
         break;
+      case "allEmpty":
+        writer.uint32(96).bool(message.body.allEmpty);
+        break;
     }
     return writer;
   },
@@ -562,6 +566,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "clients", clients: NamedClients.decode(reader, reader.uint32(), message.body?.$case === "clients" ? message.body.clients : undefined) };
+          continue;
+        case 12:
+          if (tag !== 96) {
+            break;
+          }
+
+          message.body = { $case: "allEmpty", allEmpty: reader.bool() };
           continue;
       }
       reader.skip(tag);

@@ -107,6 +107,19 @@ Deno.test("router stories: a write batch without a reply is inquired about, and 
   assertEquals([await call("lpop queue"), count(BatchKind.WRITE_BATCH)], ["a", 2]);
 });
 
+Deno.test("router stories: SETs log no replies, and an inquiry gets theirs, not the earlier batch's", async () => {
+  const { call, connect, count, killAtCommit, run } = await world();
+  assertEquals(await call("incr k"), "1");
+  killAtCommit("k");
+  const replies = await run(Promise.all([connect().send("set k a"), connect().send("set k b")]));
+  assertEquals([replies, count(BatchKind.WRITE_BATCH), count(BatchKind.INQUIRY) > 0], [
+    ["OK", "OK"],
+    2,
+    true,
+  ]);
+  assertEquals(await call("get k"), "b");
+});
+
 Deno.test("router stories: a wait whose owner dies goes to the next owner", async () => {
   const { connect, newRouter, run, stage } = await world();
   const blocked = connect();
