@@ -31,6 +31,8 @@ interface Peer {
 export class Peers {
   readonly #peers = new Map<Address, Peer>();
   #queue: SlotMessage[] = [];
+  /** What this turn sends to other nodes. */
+  #remote = new Map<Address, SlotMessage[]>();
   #flushes = 0;
   #isClosed = false;
 
@@ -57,7 +59,7 @@ export class Peers {
     const [queue, ring] = [this.#queue, this.ring()];
     this.#queue = [];
     if (ring === undefined || this.#isClosed) return;
-    const remote = new Map<Address, SlotMessage[]>();
+    const remote = this.#remote, wasEmpty = remote.size === 0;
     for (const message of queue) {
       const owner = ring.slots[message.to]?.owner;
       const address = owner && addressOf(ring, owner);
@@ -66,6 +68,13 @@ export class Peers {
         (remote.get(address) ?? remote.set(address, []).get(address)!).push(message);
       }
     }
+    if (wasEmpty && remote.size > 0) this.world.clock.afterTurn(() => this.#sendRemote());
+  }
+
+  #sendRemote(): void {
+    const remote = this.#remote;
+    this.#remote = new Map();
+    if (this.#isClosed) return;
     for (const [address, messages] of remote) {
       const peer = this.#peers.get(address) ?? this.#open(address);
       for (const frame of framesOf(messages)) {
