@@ -33,7 +33,7 @@ import { count, list, type ListContext } from "./lists.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "../ring/tickets.ts";
-import { type Answer, Operation } from "./operation.ts";
+import { type Answer, Operation, versioned } from "./operation.ts";
 import { RingSource } from "./ring_source.ts";
 import { Servers } from "./servers.ts";
 import { takeSnapshot } from "./snapshot.ts";
@@ -73,6 +73,8 @@ class KvClient implements Client {
   readonly admin: Servers;
   readonly #timeoutMs: number;
   readonly #closing = new AbortController();
+  /** As `#closing.signal.aborted`, which costs every operation a type check. */
+  #isClosed = false;
   #watchWarningMs = -Infinity;
   readonly databases: Databases = {
     browse: (db, prefix, options = {}) =>
@@ -126,7 +128,7 @@ class KvClient implements Client {
   transact<T>(work: TransactionWork<T>, options?: CallOptions): Promise<T> {
     const run = async ({ clock, signal, timeoutMs }: ListContext) => {
       const runner = new TransactionRunner({ store: this.#transactionStore(), clock, signal, timeoutMs });
-      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if (this.#isClosed) throw new KvError("refused", "the client is closed");
       if ((this.#source.current ?? await this.ring({ signal, timeoutMs })).level < TRANSACTIONS_LEVEL) {
         // The upgrade may just have finished.
         await abortable(this.#source.ask(undefined, timeoutMs), signal);
@@ -240,7 +242,8 @@ class KvClient implements Client {
   }
 
   close(): void {
-    if (this.#closing.signal.aborted) return;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#closing.abort(closedError());
     this.#source.close();
     this.#dispatcher.close();
@@ -315,8 +318,7 @@ class KvClient implements Client {
     const request = { key, passedOn: true };
     const reply = await this.options.transport.call(address, kv.get, request, this.#timeoutMs);
     const { found, value, version, ttlMs } = reply;
-    if (!found) return undefined;
-    return ttlMs === 0 ? { value, version } : { value, version, ttlMs };
+    return found ? versioned(value, version, ttlMs) : undefined;
   }
 
   /** `T` is the result of this kind of operation. */
@@ -329,7 +331,7 @@ class KvClient implements Client {
     const signal = options?.signal;
     let operation: Operation | undefined;
     const result = new Promise<Answer>((resolve, reject) => {
-      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if (this.#isClosed) throw new KvError("refused", "the client is closed");
       if (signal?.aborted) throw abortedError(signal);
       const keyBytes = bytesOf(key);
       const bytes = value === NO_VALUE ? NO_VALUE : bytesOf(value);

@@ -223,14 +223,18 @@ export function answerOf(operation: Operation, reply: Reply): Answer | KvError {
     return TxnReply.decode(ownBytes(reply.value));
   }
   const { version, epoch, ttlMs } = reply;
-  const ttl = ttlMs === 0 ? undefined : { ttlMs };
-  const found = reply.found ? { value: ownBytes(reply.value), version, ...ttl } : undefined;
+  const found = reply.found ? versioned(ownBytes(reply.value), version, ttlMs) : undefined;
   if (operation.kind === OperationKind.GET || operation.kind === OperationKind.ADD_NUMBER) return found;
   const outcome = OUTCOMES[reply.outcome];
   if (outcome === undefined) {
     return new KvError("internal", `outcome ${reply.outcome} is unknown to this client: upgrade it`);
   }
   return found === undefined ? { outcome, version, epoch } : { outcome, version, epoch, present: found };
+}
+
+/** A value as the caller gets it. A `ttlMs` of 0 means none. */
+export function versioned(value: Uint8Array, version: number, ttlMs: number): Versioned {
+  return ttlMs === 0 ? { value, version } : { value, version, ttlMs };
 }
 
 /** Whether the reply is that of a write that left everything as it was. */
