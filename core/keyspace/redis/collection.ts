@@ -4,7 +4,7 @@ import { Refusal } from "../context.ts";
 import { garbageFor } from "../garbage.ts";
 import { type Row, RowType } from "../rows.ts";
 import { Collection, encodeHead } from "../tree/collection.ts";
-import { pageName, type PageSource } from "../tree/pages.ts";
+import type { PageSource } from "../tree/pages.ts";
 import { deleteKey, readTyped, replaceKey } from "./access.ts";
 import type { Session } from "./command.ts";
 
@@ -98,10 +98,7 @@ export class StoredCollection extends Collection {
 
   #savePages(): void {
     const { session: { rows, db }, key, pages } = this;
-    for (const [number, page] of pages.changed) {
-      rows.writePage(db, key, pageName(pages.id, number), page?.bytes);
-    }
-    if (pages.dropped.length > 0) rows.writeGarbage(db, key, garbageFor(pages.id, pages.dropped));
-    pages.saved();
+    const dropped = pages.save((name, bytes) => rows.writePage(db, key, name, bytes));
+    if (dropped !== undefined) rows.writeGarbage(db, key, garbageFor(pages.id, dropped));
   }
 }

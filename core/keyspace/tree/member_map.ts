@@ -55,14 +55,14 @@ export class HashedMembers {
     return this.tree.get(keyOf(name));
   }
 
-  /** Returns whether the member is new. */
-  set(name: string, value: string): boolean {
-    return this.tree.set(keyOf(name), value) === undefined;
+  /** Returns the former value. */
+  set(name: string, value: string): string | undefined {
+    return this.tree.set(keyOf(name), value);
   }
 
-  /** Returns whether the member was there. */
-  delete(name: string): boolean {
-    return this.tree.delete(keyOf(name)) !== undefined;
+  /** Returns the former value. */
+  delete(name: string): string | undefined {
+    return this.tree.delete(keyOf(name));
   }
 
   /** Replaces all members, much faster than one by one. The names must differ. */
@@ -155,7 +155,7 @@ export class Members implements Iterable<Member> {
 
   /** Returns whether the member was there. */
   delete(name: string): boolean {
-    if (!this.isListed) return this.#hashed.delete(name);
+    if (!this.isListed) return this.#hashed.delete(name) !== undefined;
     const rank = this.#tree.search(name)?.rank;
     if (rank === undefined) return false;
     this.#tree.deleteRange(rank, rank + 1);

@@ -39,9 +39,9 @@ export class DamagedCollection extends Refusal {
 
 /** An unsigned integer, big-endian, so that the order of the strings is that of the numbers. */
 export function encodeUint(value: number, bytes: number): string {
-  let text = "";
-  for (; bytes > 0; bytes--, value = Math.floor(value / 256)) text = String.fromCharCode(value % 256) + text;
-  return text;
+  if (bytes > 4) return encodeUint(Math.floor(value / 2 ** 32), bytes - 4) + encodeUint(value % 2 ** 32, 4);
+  const text = String.fromCharCode(value >>> 24, value >>> 16 & 255, value >>> 8 & 255, value & 255);
+  return bytes === 4 ? text : text.slice(4 - bytes);
 }
 
 /** Reads what {@link encodeUint} wrote. */

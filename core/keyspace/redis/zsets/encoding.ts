@@ -3,7 +3,7 @@
  * The second has that score by member.
  */
 
-import { DamagedCollection, type Entry } from "../../tree/page.ts";
+import { DamagedCollection, encodeUint, type Entry } from "../../tree/page.ts";
 
 /** A member, as a binary string, with its score, which is never NaN. */
 export interface Scored {
@@ -21,10 +21,9 @@ const bytes = new Uint8Array(view.buffer);
 /** The IEEE 754 bytes, big-endian, with the sign bit flipped, or all bits if it is negative: they sort as the numbers do. */
 export function scoreKey(score: number): string {
   view.setFloat64(0, score + 0);
-  const mask = score < 0 ? 255 : 0;
-  let key = String.fromCharCode(bytes[0]! ^ (mask | 128));
-  for (let i = 1; i < SCORE_BYTES; i++) key += String.fromCharCode(bytes[i]! ^ mask);
-  return key;
+  const mask = score < 0 ? -1 : 0;
+  return encodeUint((view.getInt32(0) ^ (mask | 1 << 31)) >>> 0, 4) +
+    encodeUint((view.getInt32(4) ^ mask) >>> 0, 4);
 }
 
 /** Greater than the keys of all members with this score, and not greater than any other. */

@@ -12,14 +12,16 @@ import { SortedSet } from "./sorted_set.ts";
 
 type Options = ReadonlySet<string>;
 
+const NO_OPTIONS: Options = new Set();
+
 /** Splits what follows the key into the options at its start, in lower case, and the rest. */
 export function leadingOptions(args: Args, known: readonly string[]): [Options, Args] {
-  const options = new Set<string>();
+  let options: Set<string> | undefined;
   let at = 2;
   for (; at < args.length && known.includes(args[at]!.toLowerCase()); at++) {
-    options.add(args[at]!.toLowerCase());
+    (options ??= new Set()).add(args[at]!.toLowerCase());
   }
-  return [options, args.slice(at)];
+  return [options ?? NO_OPTIONS, args.slice(at)];
 }
 
 function zadd(session: Session, args: Args, implied?: "incr"): Reply {
@@ -29,7 +31,7 @@ function zadd(session: Session, args: Args, implied?: "incr"): Reply {
   if (options.has("nx") && options.has("xx")) {
     throw new CommandError("ERR XX and NX options at the same time are not compatible");
   }
-  if (["nx", "gt", "lt"].filter((name) => options.has(name)).length > 1) {
+  if (options.size > 1 && ["nx", "gt", "lt"].filter((name) => options.has(name)).length > 1) {
     throw new CommandError("ERR GT, LT, and/or NX options at the same time are not compatible");
   }
   if (options.has("incr") && words.length > 2) {

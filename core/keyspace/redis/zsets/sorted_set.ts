@@ -52,10 +52,7 @@ export class SortedSet implements Iterable<Scored> {
 
   scoreOf(name: string): number | undefined {
     this.stored.session.spend(name.length >> 8);
-    if (this.#isIndexed) {
-      const value = this.#index.get(name);
-      return value === undefined ? undefined : scoreOfIndexValue(value);
-    }
+    if (this.#isIndexed) return scoreIfAny(this.#index.get(name));
     const entry = this.stored.tree.search(name, SCORE_BYTES);
     return entry && scoredOf(entry).score;
   }
@@ -122,8 +119,11 @@ export class SortedSet implements Iterable<Scored> {
 
   /** Adds members, or changes their scores. */
   setAll(scores: ReadonlyMap<string, number>): void {
-    for (const name of scores.keys()) checkElementBytes(this.stored.session, name.length);
-    const members = Array.from(scores, ([name, score]) => ({ name, score }));
+    const members: Scored[] = [];
+    scores.forEach((score, name) => {
+      checkElementBytes(this.stored.session, name.length);
+      members.push({ name, score });
+    });
     if (this.size === 0) return this.#rebuild(members);
     const kept = this.#keptForRebuild(scores.size, this.size, [this], (name) => !scores.has(name));
     if (kept !== undefined) return this.#rebuild(members.concat(kept));
@@ -139,10 +139,9 @@ export class SortedSet implements Iterable<Scored> {
       return before - kept.length;
     }
     for (const name of gone) {
-      const score = this.scoreOf(name);
-      if (score === undefined) continue;
-      this.#deleteEntry(name, score);
-      if (this.#isIndexed) this.#index.delete(name);
+      this.stored.session.spend(name.length >> 8);
+      const score = this.#isIndexed ? scoreIfAny(this.#index.delete(name)) : this.scoreOf(name);
+      if (score !== undefined) this.#deleteEntry(name, score);
     }
     return before - this.size;
   }
@@ -187,12 +186,14 @@ export class SortedSet implements Iterable<Scored> {
   }
 
   #set(member: Scored): void {
-    const former = this.scoreOf(member.name);
-    if (former !== undefined) this.#deleteEntry(member.name, former);
+    const { name } = member;
     const entry = entryOf(member);
+    const isIndexed = this.#isIndexed;
+    this.stored.session.spend(name.length >> 8);
+    const former = isIndexed ? scoreIfAny(this.#index.set(name, indexValueOf(entry))) : this.scoreOf(name);
+    if (former !== undefined) this.#deleteEntry(name, former);
     this.stored.tree.set(entry.key, entry.value);
-    if (this.#isIndexed) this.#index.set(member.name, indexValueOf(entry));
-    else this.#indexIfSplit(this);
+    if (!isIndexed) this.#indexIfSplit(this);
   }
 
   #deleteEntry(name: string, score: number): void {
@@ -215,6 +216,10 @@ export class SortedSet implements Iterable<Scored> {
       Array.from(members, (each) => ({ name: each.name, value: indexValueOf(entryOf(each)) })),
     );
   }
+}
+
+function scoreIfAny(indexValue: string | undefined): number | undefined {
+  return indexValue === undefined ? undefined : scoreOfIndexValue(indexValue);
 }
 
 /** Replaces whatever the key holds, as the `STORE` commands do; without members, deletes it. Returns their number. */
