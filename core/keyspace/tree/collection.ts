@@ -25,8 +25,27 @@ export interface Head {
 
 const EMPTY_HEAD: Head = { id: "", nextNumber: 1, header: "", roots: [EMPTY_PAGE, EMPTY_PAGE] };
 
+/**
+ * The rows that were decoded or encoded last: the commands of a batch or script tend to share them. Neither a row's value nor a
+ * head ever changes, so no entry is stale, not even after a rollback.
+ */
+const RECENT_MAX = 16;
+const recent = { values: [] as Uint8Array[], heads: [] as Head[], next: 0 };
+
+function remember(value: Uint8Array, head: Head): Head {
+  recent.values[recent.next] = value;
+  recent.heads[recent.next] = head;
+  recent.next = (recent.next + 1) % RECENT_MAX;
+  return head;
+}
+
 /** Throws {@link DamagedCollection} if the bytes are not the row of a collection. */
 export function decodeHead(value: Uint8Array): Head {
+  const index = recent.values.indexOf(value);
+  return index < 0 ? remember(value, parseHead(value)) : recent.heads[index]!;
+}
+
+function parseHead(value: Uint8Array): Head {
   const row = Page.decode(value, 0);
   if (row.length < 2 || row.length > 3) throw malformed();
   const next = row.keyAt(0);
@@ -49,7 +68,8 @@ function malformed(): DamagedCollection {
 }
 
 /** The value of the key's row. A collection without pages gives up its ID. */
-export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array {
+export function encodeHead(head: Head): Uint8Array {
+  const { id, nextNumber, header, roots } = head;
   const next = hasChildren(roots) ? pageName(id, nextNumber) : "";
   const secondBytes = roots[1].length === 0 ? 0 : entryBytes(1, roots[1].size);
   const bytes = newBytes(entryBytes(next.length, header.length) + entryBytes(1, roots[0].size) + secondBytes);
@@ -57,6 +77,7 @@ export function encodeHead({ id, nextNumber, header, roots }: Head): Uint8Array 
   writeBinary(header, bytes, headerAt);
   const secondAt = writeRoot(roots[0], bytes, headerAt + header.length);
   if (secondBytes > 0) writeRoot(roots[1], bytes, secondAt);
+  remember(bytes, next === "" && id !== "" ? { ...head, id: "", nextNumber: 1 } : head);
   return bytes;
 }
 
