@@ -73,6 +73,8 @@ export class RunRows implements Rows, Touched {
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
+  /** Claims of this run's commands with several keys, by the bare key. Only their names and hashes are used again. */
+  #earlier: Map<string, KeyClaim> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
 
   constructor(
@@ -281,7 +283,9 @@ export class RunRows implements Rows, Touched {
   /** Checks the user's right, and whether this slot may use the key. */
   #claim(space: number, key: string, writes: boolean): KeyClaim {
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
-    const name = isLast ? last.key : rowName(space, key);
+    const found = isLast ? last : this.#earlier?.get(key);
+    const earlier = found?.space === space ? found : undefined;
+    const name = earlier?.key ?? rowName(space, key);
     const known = isLast ? last : this.claims.get(name);
     if (!isLast) {
       this.#last = known;
@@ -291,7 +295,7 @@ export class RunRows implements Rows, Touched {
     this.#checkRight(space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
-    const hash = known?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
+    const hash = earlier?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
     const claim = {
       key: name,
       slot,
@@ -303,6 +307,7 @@ export class RunRows implements Rows, Touched {
       holds: false,
     };
     claim.holds = this.access.acquire(claim, this.run.priority);
+    if (earlier === undefined && this.claims.size > 0) (this.#earlier ??= new Map()).set(key, claim);
     this.claims.set(name, this.#last = claim);
     if (claim.holds) return claim;
     const isResolved = writes

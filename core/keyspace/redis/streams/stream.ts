@@ -10,6 +10,22 @@ import type { Reply } from "../reply.ts";
 import { formatId, type Id, ID_MAX, ID_MIN } from "./ids.ts";
 import { decodeWords, encodeWords, storedId, storedInteger } from "./words.ts";
 
+type Counters = Pick<Stream, "lastId" | "maxDeletedId" | "added" | "lastNumber">;
+
+/** The header that was saved last. A busy stream is usually the next to be opened, and decoding is a fifth of an XADD. */
+let recent: Counters & { readonly header: string } | undefined;
+
+function decodeHeader(header: string): Counters {
+  if (header === recent?.header) return recent;
+  const [lastId, maxDeletedId, added, lastNumber] = decodeWords(header);
+  return {
+    lastId: storedId(lastId),
+    maxDeletedId: storedId(maxDeletedId),
+    added: storedInteger(added),
+    lastNumber: Number(storedInteger(lastNumber)),
+  };
+}
+
 /** Nothing is written before {@link save}. Open a key only once at a time. */
 export class Stream {
   /** No entry has a higher ID, and the next one must have. */
@@ -30,11 +46,11 @@ export class Stream {
     this.entries = tree;
     this.index = index;
     if (!exists) return;
-    const [lastId, maxDeletedId, added, lastNumber] = decodeWords(header);
-    this.lastId = storedId(lastId);
-    this.maxDeletedId = storedId(maxDeletedId);
-    this.added = storedInteger(added);
-    this.lastNumber = Number(storedInteger(lastNumber));
+    const counters = decodeHeader(header);
+    this.lastId = counters.lastId;
+    this.maxDeletedId = counters.maxDeletedId;
+    this.added = counters.added;
+    this.lastNumber = counters.lastNumber;
   }
 
   get exists(): boolean {
@@ -71,7 +87,10 @@ export class Stream {
 
   /** @param events keyspace notifications */
   save(...events: string[]): void {
-    this.#stored.header = encodeWords([this.lastId, this.maxDeletedId, this.added, this.lastNumber]);
+    const { lastId, maxDeletedId, lastNumber } = this;
+    const added = BigInt.asIntN(64, this.added);
+    const header = this.#stored.header = encodeWords([lastId, maxDeletedId, added, lastNumber]);
+    recent = { header, lastId, maxDeletedId, added, lastNumber };
     this.#stored.save(...events);
   }
 }

@@ -1,5 +1,6 @@
 /** How a stream stores a list of binary strings as one value: an entry's fields, its header, and the values of its index. */
 
+import { byteAt } from "../../../platform/bytes.ts";
 import { DamagedCollection } from "../../tree/page.ts";
 import { int64Of } from "../numbers.ts";
 import { type Id, ID_BYTES } from "./ids.ts";
@@ -30,21 +31,22 @@ function varint(value: number): string {
 /** The inverse of {@link encodeWords}. */
 export function decodeWords(text: string): string[] {
   const words: string[] = [];
+  const { length } = text;
   let at = 0;
   const readLength = () => {
-    for (let value = 0, shift = 0; shift < 28 && at < text.length; shift += 7) {
-      const byte = text.charCodeAt(at++);
+    for (let value = 0, shift = 0; shift < 28 && at < length; shift += 7) {
+      const byte = byteAt(text, at++);
       value |= (byte & 127) << shift;
       if (byte < 128) return value;
     }
     return damaged(MALFORMED);
   };
-  while (at < text.length) {
+  while (at < length) {
     const first = readLength();
     const second = readLength();
     words.push(text.slice(at, at += first), text.slice(at, at += second));
   }
-  return at === text.length ? words : damaged(MALFORMED);
+  return at === length ? words : damaged(MALFORMED);
 }
 
 /** A stored word that must be an integer. */
