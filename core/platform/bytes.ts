@@ -71,13 +71,17 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** The text in UTF-8. */
+const encoder = new TextEncoder();
+
+/** The text in UTF-8. Most text is ASCII, and so takes one byte per character. */
 export function bytesFromText(text: string): Uint8Array {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "utf8");
-  const bytes = newBytes(text.length);
-  for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i);
-    if (code > ASCII_MAX) return Buffer.from(text, "utf8");
+  const { length } = text, bytes = newBytes(length);
+  if (length > BYTE_BY_BYTE_MAX) {
+    return encoder.encodeInto(text, bytes).read === length ? bytes : encoder.encode(text);
+  }
+  for (let i = 0; i < length; i++) {
+    const code = byteAt(text, i);
+    if (code > ASCII_MAX) return encoder.encode(text);
     bytes[i] = code;
   }
   return bytes;
