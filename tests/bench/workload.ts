@@ -36,10 +36,15 @@ export class Workload implements Disposable {
   /** Gives a value to every key that is measured with, or to more or fewer. */
   async fill(count = KEYS, valueBytes = value.length): Promise<void> {
     const filling = new Uint8Array(valueBytes).fill(0x76);
-    for (let i = 0; i < count; i += FILLED_AT_ONCE) {
-      const length = Math.min(FILLED_AT_ONCE, count - i);
-      await this.client.putMany(Array.from({ length }, (_, at) => [keyOf(i + at), filling]));
-    }
+    let next = 0;
+    const lane = async () => {
+      while (next < count) {
+        const length = Math.min(FILLED_AT_ONCE, count - next);
+        await this.client.putMany(Array.from({ length }, () => [keyOf(next++), filling]));
+      }
+    };
+    // The client prepares one batch while the server writes the other.
+    await Promise.all([lane(), lane()]);
   }
 
   /** Puts and gets, many and one at a time. */
