@@ -89,10 +89,18 @@ export class SimStream implements Link {
     return {
       send: (message) => {
         const [to, reply] = [this.#other(from).process.name, from === this.server];
-        const encoded = encode(message);
-        const sent = { from: from.process.name, to, path: this.path, reply, message, bytes: encoded.length };
-        this.network.onMessage?.(sent);
-        const more = this.#send(from, encoded);
+        // An observer may change the message, so it is encoded afterwards.
+        this.network.onMessage?.({
+          from: from.process.name,
+          to,
+          path: this.path,
+          reply,
+          message,
+          get bytes() {
+            return encode(message).length;
+          },
+        });
+        const more = this.#send(from, encode(message));
         if (once) end();
         return more;
       },
