@@ -187,7 +187,7 @@ export class Run implements RunHooks {
     this.rows.next();
     let result: Uint8Array | Abort | Steps<Uint8Array>;
     try {
-      result = command.run(this.#context, this.rows);
+      result = command.run(this.#context, this.rows.claims);
     } catch (error) {
       result = this.#abortOf(error);
     }
@@ -207,7 +207,7 @@ export class Run implements RunHooks {
     const overflow = outcome instanceof Uint8Array ? this.#overflow(outcome.length) : undefined;
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       this.#replyBytes += outcome.length + 8;
-      for (const claim of rows.claims.values()) this.claims.push(claim);
+      for (const claim of rows.claims.all) this.claims.push(claim);
       return { result: { $case: "done", done: outcome } };
     }
     rows.overlay.rollBack();
@@ -259,7 +259,7 @@ export class Run implements RunHooks {
   }
 
   #missed(): Attempted {
-    const claims = [...this.rows.claims.values()];
+    const claims = this.rows.claims.all;
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
     const bytes = new Map<number, number>();

@@ -18,7 +18,7 @@ import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
-import type { Touched } from "./batch.ts";
+import { Claims, type KeyClaim } from "./claims.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
@@ -37,15 +37,6 @@ export const MISSED = new Abort("a row is missing");
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
 
-/** A claim of the running command. */
-interface KeyClaim extends Claim {
-  readonly space: number;
-  /** The key without its space, and its hash. */
-  readonly bareKey: string;
-  readonly hash: number;
-  holds: boolean;
-}
-
 /** What the rows need of their run. */
 export interface RunHooks {
   readonly caller: Caller;
@@ -62,19 +53,16 @@ export interface RunHooks {
 }
 
 /** Rows are stored with expiry times by their slot's clock, and shown to commands in Unix time. */
-export class RunRows implements Rows, Touched {
+export class RunRows implements Rows {
   readonly overlay = new Overlay();
   /** Of the current command. While there are any, it is a trial. */
   misses: Miss[] = [];
-  /** The keys that the current command has touched. */
-  claims = new Map<RowName, KeyClaim>();
+  readonly claims = new Claims();
   /** The newest uncommitted record that the run has read. */
   pendingLsn = 0;
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
-  /** Claims of this run's commands with several keys, by the bare key. Only their names and hashes are used again. */
-  #earlier: Map<string, KeyClaim> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
 
   constructor(
@@ -86,13 +74,9 @@ export class RunRows implements Rows, Touched {
   /** Starts the next command. */
   next(): void {
     if (this.misses.length > 0) this.misses = [];
-    if (this.claims.size > 0) this.claims = new Map();
+    this.claims.clear();
     this.#last = this.#lastStored = undefined;
     this.overlay.savepoint();
-  }
-
-  isAtMost(key: RowName): boolean {
-    return this.claims.size === (this.claims.has(key) ? 1 : 0);
   }
 
   read(space: number, key: string): Row | undefined {
@@ -283,10 +267,7 @@ export class RunRows implements Rows, Touched {
   /** Checks the user's right, and whether this slot may use the key. */
   #claim(space: number, key: string, writes: boolean): KeyClaim {
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
-    const found = isLast ? last : this.#earlier?.get(key);
-    const earlier = found?.space === space ? found : undefined;
-    const name = earlier?.key ?? rowName(space, key);
-    const known = isLast ? last : this.claims.get(name);
+    const known = isLast ? last : this.claims.find(space, key);
     if (!isLast) {
       this.#last = known;
       this.#lastStored = undefined;
@@ -295,7 +276,8 @@ export class RunRows implements Rows, Touched {
     this.#checkRight(space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
-    const hash = earlier?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
+    const name = known?.key ?? rowName(space, key);
+    const hash = known?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
     const claim = {
       key: name,
       slot,
@@ -307,8 +289,9 @@ export class RunRows implements Rows, Touched {
       holds: false,
     };
     claim.holds = this.access.acquire(claim, this.run.priority);
-    if (earlier === undefined && this.claims.size > 0) (this.#earlier ??= new Map()).set(key, claim);
-    this.claims.set(name, this.#last = claim);
+    if (known === undefined) this.claims.add(claim);
+    else this.claims.replace(claim);
+    this.#last = claim;
     if (claim.holds) return claim;
     const isResolved = writes
       ? () => this.access.acquire(claim, this.run.priority)

@@ -9,8 +9,7 @@ import type { SlotParts } from "./slot.ts";
 export class SlicedRun {
   readonly #state: LongRun;
   #run: Run | undefined;
-  /** Over the run's claims, of which so many are pinned. */
-  #claims: ReturnType<Run["rows"]["claims"]["values"]> | undefined;
+  /** So many of the run's claims are pinned. */
   #pinned = 0;
 
   constructor(
@@ -33,10 +32,9 @@ export class SlicedRun {
   advance(): Run | undefined {
     const run = this.#run ??= this.newRun();
     if (!run.isFinished) run.execute();
-    const { claims } = run.rows;
-    this.#claims ??= claims.values();
-    for (; this.#pinned < claims.size; this.#pinned++) {
-      const { key, slot } = this.#claims.next().value!;
+    const claims = run.rows.claims.all;
+    for (; this.#pinned < claims.length; this.#pinned++) {
+      const { key, slot } = claims[this.#pinned]!;
       this.parts.pins.add(this.pinner, key, slot);
       this.#state.use(key, slot);
     }

@@ -44,7 +44,8 @@ export function declaredKeys(db: number, calls: readonly Args[], watched: readon
   return distinct(keys);
 }
 
-function keysOfCall(args: Args): readonly string[] {
+/** The keys that one call declares. */
+export function keysOfCall(args: Args): readonly string[] {
   const command = commandNamed(args[0]);
   return command === undefined ? [] : keysOf(command, args);
 }

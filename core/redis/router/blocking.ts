@@ -93,9 +93,9 @@ export class Blocking {
     this.dispatcher.add(line, job);
   }
 
-  /** A job has written these keys. If another slot holds one, its wait fires only with the write-back. */
-  wrote(keys: readonly RowName[]): void {
-    if (this.#lists.size > 0) this.#serveAll(this.#madeDue(keys));
+  /** The job has written its keys. If another slot holds one, its wait fires only with the write-back. */
+  wrote(job: Job): void {
+    if (this.#lists.size > 0) this.#serveAll(this.#madeDue(job.keys));
   }
 
   #madeDue(keys: readonly RowName[]): Waitlist[] {

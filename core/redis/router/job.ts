@@ -3,7 +3,7 @@
 import { mayWrite } from "../../keyspace/redis/command.ts";
 import type { CommandError } from "../../keyspace/redis/reply.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
-import { declaredKeys } from "../../keyspace/redis/unit.ts";
+import { declaredKeys, keysOfCall } from "../../keyspace/redis/unit.ts";
 import type { RowName } from "../../keyspace/rows.ts";
 import { bytesFromBinary } from "../../platform/bytes.ts";
 import type { Unit } from "../backend.ts";
@@ -41,8 +41,7 @@ export type AdaptiveTimeout = "limited" | "unless-in-flight" | "unlimited";
 export class Job {
   state: "queued" | "sent" | "over" = "queued";
   patience: AdaptiveTimeout = "limited";
-  readonly keys: readonly RowName[];
-  /** The same without their databases. */
+  /** Its {@link keys} without their databases. One that a call repeats may be repeated. */
   readonly bareKeys: readonly string[];
   readonly writes: boolean;
   /** Other clients act on it, so they must also see the connection's earlier writes. */
@@ -79,12 +78,13 @@ export class Job {
   isLastAttempt = false;
   /** See `RedisUnit.awaited`. */
   awaited: BlockedOn | undefined;
+  #keys: readonly RowName[] | undefined;
   #bytes = UNIT_BYTES;
   /** Undefined once it has been called, or the caller has gone. */
   #done: OnResult | undefined;
 
   constructor(readonly unit: Unit, done: OnResult) {
-    const { calls, db, multi, watched = NONE } = unit;
+    const { calls, multi, watched = NONE } = unit;
     const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
     let writes = false, isScripted = false, readsByPattern = false;
     for (const args of calls) {
@@ -97,14 +97,19 @@ export class Job {
     }
     for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
     this.#done = done;
-    this.keys = declaredKeys(db, calls, watched);
-    this.bareKeys = this.keys.map((key) => key.slice(1));
+    const isSingle = calls.length === 1 && watched.length === 0;
+    this.bareKeys = isSingle ? keysOfCall(calls[0]!) : this.keys.map((key) => key.slice(1));
     this.writes = writes;
     this.isScripted = isScripted;
     this.readsByPattern = readsByPattern;
     this.signals = writes && (multi || SIGNALING_GROUPS.has(first?.group ?? "") || DELETES.has(name));
     this.subject = calls[0]?.[1] ?? name;
     this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;
+  }
+
+  /** Most jobs never need them. */
+  get keys(): readonly RowName[] {
+    return this.#keys ??= declaredKeys(this.unit.db, this.unit.calls, this.unit.watched ?? NONE);
   }
 
   /** At least the size of its next attempt. */

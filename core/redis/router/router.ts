@@ -137,7 +137,7 @@ class RouterLane implements Lane {
       const completion = decodeCompletion(result, unit.multi);
       if (job.isScripted) routes.ran(job, completion.confined === true);
       // A script declares many keys that it does not write.
-      else if (job.writes) blocking.wrote(job.keys);
+      else if (job.writes) blocking.wrote(job);
       if (!this.#isClosed) done(completion);
     });
     blocking.add(this.#line, job);

@@ -39,8 +39,8 @@ export class Routes {
   }
 
   /** See order.ts. */
-  isWide({ keys, isScripted, readsByPattern, name }: Job): boolean {
-    return keys.length !== 1 || readsByPattern || isScripted && this.#isConfined.get(name) !== true;
+  isWide({ bareKeys, isScripted, readsByPattern, name }: Job): boolean {
+    return bareKeys.length !== 1 || readsByPattern || isScripted && this.#isConfined.get(name) !== true;
   }
 
   /** A job with a script has run. */

@@ -1,0 +1,62 @@
+/** The keys that the running command has touched. */
+
+import type { RowName } from "../keyspace/rows.ts";
+import type { Claim } from "./access.ts";
+import type { Touched } from "./batch.ts";
+
+/** Up to so many claims are searched one by one, which is faster than building a Map. */
+const UNINDEXED_MAX = 4;
+
+/** A claim of the running command. */
+export interface KeyClaim extends Claim {
+  readonly space: number;
+  /** The key without its space, and its hash. */
+  readonly bareKey: string;
+  readonly hash: number;
+  holds: boolean;
+}
+
+/** Claims are found by the bare key, so that an access builds and hashes no name. */
+export class Claims implements Touched {
+  /** In the order of their first accesses. */
+  all: KeyClaim[] = [];
+  /** By space and bare key: the place in `all`. Undefined while there are few. */
+  #places: Map<string, number>[] | undefined;
+
+  clear(): void {
+    if (this.all.length > 0) this.all = [];
+    this.#places = undefined;
+  }
+
+  isAtMost(key: RowName): boolean {
+    return this.all.length === 0 || this.all.length === 1 && this.all[0]!.key === key;
+  }
+
+  find(space: number, key: string): KeyClaim | undefined {
+    const place = this.#placeOf(space, key);
+    return place < 0 ? undefined : this.all[place];
+  }
+
+  /** Adds the first claim on its key. */
+  add(claim: KeyClaim): void {
+    if (this.all.length === 0) this.all = [claim];
+    else this.all.push(claim);
+    if (this.all.length <= UNINDEXED_MAX) return;
+    const from = this.#places === undefined ? 0 : this.all.length - 1, places = this.#places ??= [];
+    for (let place = from; place < this.all.length; place++) {
+      const { space, bareKey } = this.all[place]!;
+      (places[space] ??= new Map()).set(bareKey, place);
+    }
+  }
+
+  /** Replaces the claim on its key. */
+  replace(claim: KeyClaim): void {
+    this.all[this.#placeOf(claim.space, claim.bareKey)] = claim;
+  }
+
+  /** -1: there is none. */
+  #placeOf(space: number, key: string): number {
+    if (this.#places !== undefined) return this.#places[space]?.get(key) ?? -1;
+    return this.all.findIndex((claim) => claim.bareKey === key && claim.space === space);
+  }
+}
