@@ -71,16 +71,13 @@ export class Executor {
     this.#native = new NativeTransactions(transactions, this, limits.msn, clock);
   }
 
-  /**
-   * @param mayWait whether the read may wait briefly for a slot that is not being served
-   * @param nowMs a recent reading of the clock, for the deadline. A read that starts a little late does no harm.
-   */
-  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true, nowMs?: number): void {
+  /** @param mayWait whether the read may wait briefly for a slot that is not being served */
+  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
     const fault = this.readFault(bytes);
     if (fault !== undefined) return reader.failed(fault);
     const read = { command, key: readBinary(bytes), hash: fnv1a32(bytes), reader };
     const fetched = this.engine.prefetch(read.key, read.hash);
-    if (fetched === undefined) this.#lockAndRead(read, mayWait, false, nowMs);
+    if (fetched === undefined) this.#lockAndRead(read, mayWait);
     else void fetched.then(() => reader.resume(() => this.#lockAndRead(read, mayWait)));
   }
 
@@ -142,18 +139,18 @@ export class Executor {
   }
 
   /** @param isConfirmed see {@link SlotOwner.confirm} */
-  #lockAndRead(read: Read, mayWait: boolean, isConfirmed = false, nowMs?: number): void {
+  #lockAndRead(read: Read, mayWait: boolean, isConfirmed = false): void {
     const lock = this.engine.lockOf(read.hash);
-    if (lock.tryRead()) this.#read(read, lock, mayWait, isConfirmed, nowMs);
+    if (lock.tryRead()) this.#read(read, lock, mayWait, isConfirmed);
     else lock.read(() => this.#read(read, lock, mayWait, isConfirmed));
   }
 
   /** Runs under the lock, and releases it. */
-  #read(read: Read, lock: FileLock, mayWait: boolean, isConfirmed: boolean, nowMs?: number): void {
+  #read(read: Read, lock: FileLock, mayWait: boolean, isConfirmed: boolean): void {
     const { command, key, hash, reader } = read;
     let owner: SlotOwner | undefined;
     try {
-      this.#checkDeadline(reader, nowMs);
+      this.#checkDeadline(reader);
       owner = this.ownership.ownerOf(hash);
       const slot = this.transactions.of(owner);
       if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
@@ -230,7 +227,8 @@ export class Executor {
     this.#lockAndWrite(request, writer, false);
 
   /** Returns the current time. */
-  #checkDeadline({ untilMs }: Deadline, nowMs = this.clock.monotonicMs()): number {
+  #checkDeadline({ untilMs }: Deadline): number {
+    const nowMs = this.clock.monotonicMs();
     if (nowMs >= untilMs) throw TOO_LATE;
     return nowMs;
   }

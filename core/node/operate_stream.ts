@@ -226,7 +226,6 @@ export class OperateStream implements Incoming<OperationBatch> {
     if (told !== this.#clientId) this.#clientId = told;
     const clientId = this.#clientId;
     const { operations, lowestUnfinished } = batch;
-    const nowMs = this.clock.monotonicMs();
     while (this.#mayBegin && this.#next < operations.length) {
       const operation = operations[this.#next++]!;
       this.#begun++;
@@ -247,7 +246,7 @@ export class OperateStream implements Incoming<OperationBatch> {
         void this.#transact(command, operation, clientId, lowestUnfinished, reply);
       } else if (command.access === "write") {
         this.#write(command, operation, clientId, lowestUnfinished, reply);
-      } else this.executor.read(command, operation.key, reply, this.#waitingGets <= DEFERRED_GETS_MAX, nowMs);
+      } else this.executor.read(command, operation.key, reply, this.#waitingGets <= DEFERRED_GETS_MAX);
     }
     if (this.#next < operations.length) return;
     this.#batches.shift();
