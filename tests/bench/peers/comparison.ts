@@ -82,12 +82,13 @@ export class Comparison implements AsyncDisposable {
       const peer = await this.#peer(name);
       const load = parts.use(await this.#step(name, workload.open(peer, group.prepared)));
       const isCompiledLate = group.isCompiledLate || peers.get(name)!.isCompiledLate;
-      await this.#step(name, warmUp(load, isCompiledLate ? warmSeconds * (isCold ? COLD_FACTOR : 1) : 0));
+      const warm = isCompiledLate ? warmSeconds * (isCold ? COLD_FACTOR : 1) * (group.warmFactor ?? 1) : 0;
+      await this.#step(name, warmUp(load, warm), warm);
       loads.set(name, load);
     }
     for (let round = 0; round < rounds; round++) {
       for (const [name, load] of loads) {
-        const sample = await this.#step(name, measure(await this.#peer(name), load, seconds));
+        const sample = await this.#step(name, measure(await this.#peer(name), load, seconds), seconds);
         this.#results.add(name, round, workload, sample);
       }
     }
@@ -115,9 +116,9 @@ export class Comparison implements AsyncDisposable {
   }
 
   /** Bounds the work in time, and names the store in its error. */
-  async #step<T>(name: string, work: Promise<T> | T): Promise<T> {
-    const { peers, seconds, warmSeconds, ended } = this.plan;
-    const limitMs = STEP_MS_MAX + (seconds + COLD_FACTOR * warmSeconds) * 1000;
+  async #step<T>(name: string, work: Promise<T> | T, plannedSeconds = 0): Promise<T> {
+    const { peers, ended } = this.plan;
+    const limitMs = STEP_MS_MAX + plannedSeconds * 1000;
     const { promise: late, reject } = Promise.withResolvers<never>();
     const alarm = setTimeout(() => reject(new Error(`not done within ${limitMs / 1000} s`)), limitMs);
     try {

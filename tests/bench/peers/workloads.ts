@@ -28,6 +28,8 @@ export interface Group {
   readonly hasTls?: boolean;
   /** Whether V8 must compile its client, whatever the store. */
   readonly isCompiledLate?: boolean;
+  /** V8 compiles by the number of calls, so slow operations need a warm-up this many times as long. */
+  readonly warmFactor?: number;
   readonly workloads: readonly Workload[];
   /** Makes its client ready, in the directory. Returns what `open` needs to know. Rejects with installation advice. */
   prepare?(directory: string): Promise<string>;
@@ -148,6 +150,7 @@ export const GROUPS: readonly Group[] = [{
   peers: ["kv2", "other", "kv-redis", "kv-nodes", "redis-alone", "redis-nosync"],
   baseline: "redis-alone",
   isCompiledLate: true,
+  warmFactor: 2,
   prepare: fetchBullMq,
   workloads: [[1, 0.4], [50, 0.33]].map(([concurrency, target]) => ({
     name: `bullmq${concurrency}`,
@@ -161,5 +164,6 @@ export const GROUPS: readonly Group[] = [{
   peers: ["kv-nodes", "other-nodes", "etcd"],
   baseline: "etcd",
   hasTls: true,
+  warmFactor: 4,
   workloads: [own("swaps", "transactions/s", "swap", 64, 2)],
 }, OWN_CLIENTS];
