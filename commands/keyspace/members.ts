@@ -1,6 +1,9 @@
 /**
  * Reads the members of a collection page by page, with Redis commands. `Client.databases` has the rest of what the
  * console and the commands show of a key.
+ *
+ * This is for showing: each page stands alone, with a cursor for a URL, a total, and sorted sets in order. Paging by rank can
+ * skip a member while others are deleted. To copy a collection, use `bulk/collections/read.ts`, which misses none.
  */
 
 import { type RedisCalls, ReplyError, type Value } from "../bulk/redis_calls.ts";

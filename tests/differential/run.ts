@@ -49,7 +49,8 @@ function integerSetting(name: string, otherwise: number): number {
   return Number(text);
 }
 
-async function loadFamilies(): Promise<Family[]> {
+/** The files of `families/`. */
+export async function loadFamilies(): Promise<Family[]> {
   const directory = new URL("families/", import.meta.url);
   const files = Deno.env.get("KV_DIFF_FAMILIES")?.split(",").map((name) => `${name}.ts`) ??
     [...Deno.readDirSync(directory)].map(({ name }) => name).sort();

@@ -49,8 +49,11 @@ export interface CommandSpec {
   readonly keys?: readonly [first: number, last: number, step: number];
   /** For keys whose positions depend on the arguments; it replaces `keys` in routing. Never throws. */
   readonly findKeys?: (args: Args) => readonly string[];
-  /** It may read keys that its arguments only describe, such as by the patterns of `SORT`. */
-  readonly readsByPattern?: true;
+  /**
+   * Whether it may read keys that these arguments only describe, such as by the patterns of `SORT`. Never throws. Any other
+   * command but a script touches only keys of the names that it declares.
+   */
+  readonly readsByPattern?: (args: Args) => boolean;
   /** Its section in Redis' documentation, such as `string`. */
   readonly group: string;
   /** The error for a call that is refused even before it is queued in a MULTI. */

@@ -167,7 +167,12 @@ function findKeys(args: Args): readonly string[] {
   return [...args.slice(1, 2), ...store];
 }
 
-const SORT = { arity: -2, keys: [1, 1, 1], readsByPattern: true, group: "generic" } as const;
+/** Only a pattern with a `*` names keys. */
+function readsByPattern(args: Args): boolean {
+  return args.some((word, i) => i > 2 && word.includes("*") && /^(?:by|get)$/i.test(args[i - 1]!));
+}
+
+const SORT = { arity: -2, keys: [1, 1, 1], readsByPattern, group: "generic" } as const;
 
 export const SORT_COMMANDS: readonly RedisCommand[] = [
   {

@@ -93,7 +93,7 @@ export class Job {
       if (command === undefined) continue;
       writes ||= mayWrite(command);
       isScripted ||= command.group === "scripting";
-      readsByPattern ||= command.readsByPattern === true;
+      readsByPattern ||= command.readsByPattern?.(args) === true;
     }
     for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
     this.#done = done;

@@ -45,6 +45,10 @@ Deno.test("router stories", async (t) => {
     assertEquals(await sentAtOnce(`sort_ro ${low} get k*`, `set ${high} 1`), 1);
   });
 
+  await t.step("SORT without a pattern that names keys does not wait for other keys", async () => {
+    assertEquals(await sentAtOnce(`set ${high} 1`, `sort_ro ${low} by nosort get # alpha`), 2);
+  });
+
   await t.step("a client that is blocked on two keys has one try in flight", async () => {
     const [first, second] = keysBeside("two", "two", 2);
     const { reply } = await block(`blpop ${first} ${second} 0`);
