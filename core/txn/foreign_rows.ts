@@ -32,6 +32,8 @@ export class ForeignRows {
   readonly #fetching = new Map<RowName, number>();
   /** The pages that were fetched for a lookup, not for a scan, since the cache was empty. */
   #lookups = 0;
+  /** When the last fetch was sent, unless a reply has come since. */
+  #unansweredMs = -Infinity;
 
   constructor(private readonly parts: SlotParts, private readonly grantor: number) {}
 
@@ -52,6 +54,11 @@ export class ForeignRows {
     return found;
   }
 
+  /** Whether the reply to a fetch is due. */
+  expectsReply(nowMs: number): boolean {
+    return nowMs - this.#unansweredMs < REFETCH_MS;
+  }
+
   isUnacknowledged(name: RowName): boolean {
     return this.#written.has(name);
   }
@@ -65,7 +72,7 @@ export class ForeignRows {
     for (const effect of effects) {
       const name = rowName(effect.space, effect.key);
       if (this.#written.get(name)?.lsn === lsn) this.#written.delete(name);
-      if (version === undefined || this.#hasReplica) this.#cache.delete(name);
+      if (version === undefined || this.hasReplica) this.#cache.delete(name);
       else this.#keep(effect, version);
     }
   }
@@ -77,6 +84,7 @@ export class ForeignRows {
 
   /** Takes fetched rows, unless they were read before the grantor's last reply. The key's name must be in use. */
   fetched({ rows, lsn }: FetchReply): void {
+    this.#unansweredMs = -Infinity;
     if (lsn >= this.grantorLsn) { for (const row of rows) this.#keep(fromForeignRow(row), row.changedLsn); }
     const sentMs = this.parts.clock.monotonicMs() + RETRY_MS - REFETCH_MS;
     for (const name of this.#fetching.keys()) {
@@ -112,7 +120,7 @@ export class ForeignRows {
   }
 
   /** Whether this node has the grantor's slot, whole and recent enough. */
-  get #hasReplica(): boolean {
+  get hasReplica(): boolean {
     const { committedLsn, fuzzyThroughLsn, damage, busy } = this.parts.engine.slot(this.grantor);
     return committedLsn >= this.grantorLsn && committedLsn >= fuzzyThroughLsn && damage === undefined &&
       busy === undefined;
@@ -120,7 +128,7 @@ export class ForeignRows {
 
   #fromReplica(space: number, key: string): AppendedRow | undefined {
     const { engine } = this.parts;
-    if (!this.#hasReplica || !isFileFree(engine, key, "read")) return undefined;
+    if (!this.hasReplica || !isFileFree(engine, key, "read")) return undefined;
     const entry = engine.readRow(this.grantor, space, key);
     const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
     return { row, changedLsn: entry?.version ?? engine.changedLsn(this.grantor, space, key), pendingLsn: 0 };
@@ -136,6 +144,7 @@ export class ForeignRows {
     const rows = [name, ...others.filter((other) => other !== name && !this.#cache.has(other))].map(
       bytesFromBinary,
     );
-    send(owner.slot, this.grantor, { $case: "fetch", fetch: { key: bytesFromBinary(of), rows } });
+    const asked = { key: bytesFromBinary(of), rows, epoch: owner.epoch, sentMs: this.#unansweredMs = nowMs };
+    send(owner.slot, this.grantor, { $case: "fetch", fetch: asked });
   }
 }

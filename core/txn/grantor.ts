@@ -162,9 +162,9 @@ export class Grantor {
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });
   }
 
-  /** Sends committed rows. The holder decides whether they are recent enough. */
-  fetch(holder: number, { key, rows: names }: Fetch): void {
-    const { engine, owner: { slot, committedLsn: lsn }, send } = this.parts;
+  /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
+  fetch(holder: number, { key, rows: names, epoch, sentMs }: Fetch): void {
+    const { engine, owner: { slot, committedLsn: lsn, canServe }, send } = this.parts;
     const rows: ForeignRow[] = [];
     let bytes = 0;
     for (const name of names) {
@@ -176,7 +176,8 @@ export class Grantor {
       rows.push(toForeignRow(effect, slot, engine.changedLsn(slot, space, key)));
       bytes += bytesOf(effect);
     }
-    send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn } });
+    const clock = canServe ? { epoch, sentMs, ...timesOf(this.parts, slot) } : undefined;
+    send(slot, holder, { $case: "fetchReply", fetchReply: { key, rows, lsn, clock } });
   }
 
   /** The log has lost its records from `fromLsn` on. */

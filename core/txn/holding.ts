@@ -17,7 +17,7 @@ import {
   timesOf,
   toForeignRow,
 } from "./slot.ts";
-import type { Exchange, ExchangeReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
+import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 /** An exchange without a reply is sent again after the first time, then twice as late each time. */
 const [RESEND_MS_MIN, RESEND_MS_MAX] = [40, 320];
@@ -94,7 +94,7 @@ export class Holding {
   #askAtMs = 0;
   /** The last reply, and when it came. */
   #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
-  /** From the last reply, or a later one if this node owns the grantor. */
+  /** From the last reply to an exchange or a fetch, or a later one if this node owns the grantor. */
   #reading: Reading | undefined;
 
   constructor(private readonly parts: SlotParts, readonly grantor: number) {
@@ -155,15 +155,28 @@ export class Holding {
   clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
     const ageMs = beganMs - (this.#reading?.atMs ?? -Infinity);
     if (ageMs > this.parts.pace.stretch(CLOCK_AGE_MS_MAX) && !this.#readLocalClock(nowMs)) {
-      return void this.hurry();
+      if (!this.rows.expectsReply(nowMs)) this.hurry();
+      return undefined;
     }
     return this.clockBounds(nowMs);
   }
 
-  /** Fetches a new reading of the clock of a group's grantor before the last one is too old. */
+  /**
+   * Renews the reading of the clock of a group's grantor before it is too old. That is a record at the grantor. So it is done
+   * only for the slots that this node replicates, which few nodes own. For the others, the fetch of a new key brings a reading.
+   */
   keepClockFresh(nowMs: number): void {
     const isAging = nowMs - (this.#reading?.atMs ?? nowMs) > 0.7 * CLOCK_AGE_MS_MAX;
-    if (isAging && this.#hasGroup && !this.#readLocalClock(nowMs)) this.hurry();
+    if (isAging && this.#hasGroup && this.rows.hasReplica && !this.#readLocalClock(nowMs)) this.hurry();
+  }
+
+  /** The key's name must be in use. */
+  fetched(reply: FetchReply, nowMs: number): void {
+    this.rows.fetched(reply);
+    const { clock } = reply;
+    // In another epoch, `sentMs` may be another process's time.
+    if (clock?.epoch !== this.parts.owner.epoch || nowMs - clock.sentMs > CLOCK_AGE_MS_MAX) return;
+    if (clock.sentMs >= (this.#reading?.sentMs ?? Infinity)) this.#reading = { ...clock, atMs: nowMs };
   }
 
   /** Returns whether this node serves the grantor, and has taken a new reading. */

@@ -176,7 +176,7 @@ export class SlotTransactions {
         break;
       case "fetchReply":
         if (holder.find(from)?.has(readBinary(body.fetchReply.key))) {
-          holder.of(from).rows.fetched(body.fetchReply);
+          holder.of(from).fetched(body.fetchReply, clock.monotonicMs());
         }
     }
     this.#wake();

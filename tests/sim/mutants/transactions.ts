@@ -174,6 +174,13 @@ const ROWS: readonly Row[] = [
     "a key expires early",
   ],
   [
+    "a clock that a former owner has fetched is used",
+    "holding.ts",
+    "clock?.epoch !== this.parts.owner.epoch ||",
+    "clock === undefined ||",
+    "a key expires early",
+  ],
+  [
     "the grantor expires a granted key",
     "slot_transactions.ts",
     "EXPIRY_RECALL_MS);\n    return delegation === undefined;",

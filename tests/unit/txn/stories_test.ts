@@ -288,6 +288,46 @@ story("a TTL goes by the grantor's clock, which must not expire a key that is aw
   assert(ttlMs >= 980 && ttlMs < 1100, `${ttlMs}`);
 });
 
+/** A script of the group q:m: that gives one of its undeclared keys a TTL of a second. */
+const lock = (key: string) =>
+  command(["q:m:"], (context) => {
+    store(context, key, numberAt(context, key) + 1, context.rows.clock(0, key).latestMs + 1000);
+  });
+const [lock1, lock2] = [keyIn(B, "q:m:a"), keyIn(B, "q:m:b")];
+
+story("the fetch of a new key renews the reading of the grantor's clock", async (bench, a, b) => {
+  b.clock.wallAheadMs += 60_000;
+  a.send(lock(lock1));
+  await bench.pass(400);
+  bench.delays = ({ body }) => body?.$case === "exchange";
+  const locked = a.send(lock(lock2));
+  await bench.settle();
+  assertEquals([locked.text !== undefined, bench.delayed], [true, []]);
+  bench.delays = () => false;
+  await bench.pass(20);
+  const ttlMs = b.owner.ttlMs(b.engine.expiresAtMsOf(B, lock2));
+  assert(ttlMs >= 980 && ttlMs < 1100, `${ttlMs}`);
+});
+
+story("a reading that a former owner of the holder has fetched is not used", async (bench, a, b) => {
+  bench.delays = ({ body }) => body?.$case === "fetchReply";
+  a.send(lock(lock1));
+  await bench.settle();
+  bench.delays = () => false;
+  await a.start();
+  a.send(lock(lock1));
+  await bench.pass(20);
+  const { body } = bench.delayed[0]!;
+  assert(body?.$case === "fetchReply");
+  // The former owner's process had another monotonic clock.
+  body.fetchReply.clock!.sentMs += 500;
+  bench.deliver(bench.delayed[0]!);
+  a.send(lock(lock1));
+  await bench.pass(20);
+  const ttlMs = b.owner.ttlMs(b.engine.expiresAtMsOf(B, lock1));
+  assert(ttlMs >= 980, `${ttlMs}`);
+});
+
 story("a list waits for the keys of its range", async (bench, a, b) => {
   await hold(bench, a, b1);
   a.send(set({ [b1]: 1 }));

@@ -119,6 +119,9 @@ export interface Fetch {
   /** The key that the rows belong to. */
   key: Uint8Array;
   rows: Uint8Array[];
+  /** The holder's epoch, and its monotonic time. */
+  epoch: number;
+  sentMs: number;
 }
 
 export interface FetchReply {
@@ -126,6 +129,18 @@ export interface FetchReply {
   rows: ForeignRow[];
   /** The grantor's committed LSN. */
   lsn: number;
+  /** Absent while the grantor has no lease. */
+  clock: FetchedClock | undefined;
+}
+
+/** A reading of the grantor's clock, as in an ExchangeReply. */
+export interface FetchedClock {
+  /** Those of the Fetch. */
+  epoch: number;
+  sentMs: number;
+  nowMs: number;
+  dueMs: number;
+  offsetMs: number;
 }
 
 /** What became of each command of a batch. Stored as a row of the space Replies. */
@@ -883,7 +898,7 @@ export const ExchangeReply = {
 };
 
 function createBaseFetch(): Fetch {
-  return { key: _m0.EMPTY_BYTES, rows: [] };
+  return { key: _m0.EMPTY_BYTES, rows: [], epoch: 0, sentMs: 0 };
 }
 
 export const Fetch = {
@@ -893,6 +908,12 @@ export const Fetch = {
     }
     for (const v of message.rows) {
       writer.uint32(18).bytes(v!);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(24).uint64(message.epoch);
+    }
+    if (message.sentMs !== 0) {
+      writer.uint32(33).double(message.sentMs);
     }
     return writer;
   },
@@ -919,6 +940,20 @@ export const Fetch = {
           reader.countElement();
           message.rows.push(reader.bytes());
           continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.sentMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -928,7 +963,7 @@ export const Fetch = {
 };
 
 function createBaseFetchReply(): FetchReply {
-  return { key: _m0.EMPTY_BYTES, rows: [], lsn: 0 };
+  return { key: _m0.EMPTY_BYTES, rows: [], lsn: 0, clock: undefined };
 }
 
 export const FetchReply = {
@@ -941,6 +976,9 @@ export const FetchReply = {
     }
     if (message.lsn !== 0) {
       writer.uint32(24).uint64(message.lsn);
+    }
+    if (message.clock !== undefined) {
+      FetchedClock.encode(message.clock, writer.uint32(34).fork()).ldelim();
     }
     return writer;
   },
@@ -973,6 +1011,87 @@ export const FetchReply = {
           }
 
           message.lsn = reader.uint64();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.clock = FetchedClock.decode(reader, reader.uint32(), message.clock);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFetchedClock(): FetchedClock {
+  return { epoch: 0, sentMs: 0, nowMs: 0, dueMs: 0, offsetMs: 0 };
+}
+
+export const FetchedClock = {
+  encode(message: FetchedClock, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.epoch !== 0) {
+      writer.uint32(8).uint64(message.epoch);
+    }
+    if (message.sentMs !== 0) {
+      writer.uint32(17).double(message.sentMs);
+    }
+    if (message.nowMs !== 0) {
+      writer.uint32(25).double(message.nowMs);
+    }
+    if (message.dueMs !== 0) {
+      writer.uint32(33).double(message.dueMs);
+    }
+    if (message.offsetMs !== 0) {
+      writer.uint32(41).double(message.offsetMs);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FetchedClock): FetchedClock {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFetchedClock();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.epoch = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 17) {
+            break;
+          }
+
+          message.sentMs = reader.double();
+          continue;
+        case 3:
+          if (tag !== 25) {
+            break;
+          }
+
+          message.nowMs = reader.double();
+          continue;
+        case 4:
+          if (tag !== 33) {
+            break;
+          }
+
+          message.dueMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 41) {
+            break;
+          }
+
+          message.offsetMs = reader.double();
           continue;
       }
       reader.skip(tag);
