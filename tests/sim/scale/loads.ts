@@ -6,9 +6,12 @@ import type { Application, Fleet } from "./fleet.ts";
 /** Of one application. Arrivals are a Poisson process. */
 const WRITES_PER_SECOND = 1000;
 const JOBS_PER_SECOND = 200;
+const SUBSCRIPTIONS_PER_SECOND = 20;
 const VALUE = "v".repeat(100);
-/** Enough keys to have some in every slot. */
-const WARM_KEYS = 1500;
+/** Of one queue. So many keep up with it, and are blocked part of the time. */
+const WORKERS = 2;
+/** With so many keys per slot, hardly any slot has none. */
+const WARM_KEYS_PER_SLOT = 5;
 
 /** Counts what completes, and ends the loops of a workload. */
 export class Progress {
@@ -111,14 +114,15 @@ async function work(application: Application, prefix: string, progress: Progress
   }
 }
 
-/** Each application adds jobs to its own queue, and the next one works on them. */
+/** Each application adds jobs to its own queue, and the next ones work on them. */
 const queues: Load = async (fleet, progress) => {
   const { applications } = fleet;
   const all = prefixes(fleet);
   const producers = applications.map((application) => application.connect());
+  const warmKeys = String(WARM_KEYS_PER_SLOT * fleet.ring.slots.length);
   // A queue that has run for a while holds its part of every slot.
   await fleet.run(
-    Promise.all(all.map((prefix, i) => call(producers[i]!, "warm", prefix, String(WARM_KEYS)))),
+    Promise.all(all.map((prefix, i) => call(producers[i]!, "warm", prefix, warmKeys))),
   );
   for (const [i, prefix] of all.entries()) {
     offer(
@@ -128,8 +132,23 @@ const queues: Load = async (fleet, progress) => {
       JOBS_PER_SECOND,
       () => call(producers[i]!, "add", prefix, VALUE),
     );
-    progress.tasks.push(work(applications[(i + 1) % applications.length]!, prefix, progress));
+    for (let next = i + 1; next <= i + WORKERS; next++) {
+      progress.tasks.push(work(applications[next % applications.length]!, prefix, progress));
+    }
   }
+};
+
+/** A subscription to a new channel, and its end, as Celery makes for each result. */
+const subscriptions: Load = (fleet, progress) => {
+  for (const application of fleet.applications) {
+    offer(fleet, progress, application, SUBSCRIPTIONS_PER_SECOND, async () => {
+      const connection = application.connect();
+      await connection.send("SUBSCRIBE", `result${fleet.random.below(1_000_000)}`);
+      connection.close();
+      progress.operations++;
+    });
+  }
+  return Promise.resolve();
 };
 
 /** The connections stay subscribed. */
@@ -145,6 +164,7 @@ export const LOADS = {
   "SET": writes(1, sets),
   "16 SETs": writes(16, sets),
   "queues": queues,
+  "SUBSCRIBE": subscriptions,
   "subscribed": subscribers,
 } satisfies Record<string, Load>;
 

@@ -14,6 +14,8 @@ const USAGE =
 Counts are per second while idle. Otherwise they are per operation of one data node's share of the load.`;
 
 const [IDLE_MS, LOAD_MS] = [3000, 1000];
+/** In this time delegations end, and nodes delete the replicas that have moved away. */
+const REST_MS = 12_000;
 
 function usage(problem: string): never {
   console.error(`${problem}\n${USAGE}`);
@@ -67,6 +69,7 @@ for (const dataNodes of sizes) {
   await resetScripting();
   const fleet = await Fleet.start({ dataNodes, standbys, isRebalanced: flags["no-rebalance"] !== true });
   for (const name of names) {
+    if (isIdle(name)) await fleet.pass(REST_MS);
     print(
       name,
       await measure(fleet, name, isIdle(name) ? IDLE_MS : LOAD_MS),

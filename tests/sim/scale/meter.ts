@@ -1,11 +1,9 @@
 /** Counts the messages, bytes and fsyncs of each server under one workload. */
 
 import type { Fleet } from "./fleet.ts";
-import { isIdle, type LoadName, LOADS, Progress } from "./loads.ts";
+import { type LoadName, LOADS, Progress } from "./loads.ts";
 
-/** In this time delegations end, and nodes delete the replicas that have moved away. */
-const REST_MS = 12_000;
-const WARM_UP_MS = 300;
+const WARM_UP_MS = 200;
 
 /** Messages and bytes are those that the server sends, plus those that it receives. */
 export interface Counts {
@@ -28,7 +26,6 @@ export interface Measurement {
 export async function measure(fleet: Fleet, name: LoadName, durationMs: number): Promise<Measurement> {
   const { network, nodes, dataNodes, standbys, masters } = fleet.cluster;
   const progress = new Progress();
-  if (isIdle(name)) await fleet.pass(REST_MS);
   await LOADS[name](fleet, progress);
   await fleet.pass(WARM_UP_MS);
   const [byServer, byMethod] = [new Map<string, Counts>(), new Map<string, Counts>()];
