@@ -100,11 +100,15 @@ export class Comparison implements AsyncDisposable {
 
   async #peer(name: string): Promise<RunningPeer> {
     if (!this.#running.has(name)) {
-      await using parts = new AsyncDisposableStack();
-      // In the working directory, because the temporary directory may be in memory.
-      const { path } = parts.use(await TempDirectory.make("."));
-      const peer = await this.plan.peers.get(name)!.start(parts, path);
-      this.#running.set(name, { peer, parts: parts.move() });
+      const parts = new AsyncDisposableStack();
+      try {
+        // In the working directory, because the temporary directory may be in memory.
+        const { path } = parts.use(await TempDirectory.make("."));
+        this.#running.set(name, { peer: await this.plan.peers.get(name)!.start(parts, path), parts });
+      } catch (error) {
+        await parts.disposeAsync();
+        throw error;
+      }
     }
     return this.#running.get(name)!.peer;
   }
