@@ -44,7 +44,7 @@ export class ForeignRows {
    * @param of the key that the row belongs to
    */
   read(space: number, key: string, of: RowName, upcoming?: () => Iterable<string>): AppendedRow | undefined {
-    const name = rowName(space, key);
+    const name = space === Space.Pages ? rowName(space, key) : of;
     const written = this.#written.get(name);
     if (written !== undefined) {
       return { row: written.effect.row, changedLsn: Infinity, pendingLsn: written.lsn };

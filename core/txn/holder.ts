@@ -14,8 +14,11 @@ const TRIM_MS = 100;
 const TRIMMED_MAX = 1024;
 /** A group stays hot for this long after a script has touched one of its undeclared keys. */
 const HOT_MS = 10_000;
-/** A busy group writes to all slots, and each write-back is a record. So many start per tick, and so many after a rest. */
-const WRITE_BACKS = { perTick: 2, burst: 16 };
+/**
+ * A busy group writes to all slots, and each write-back is a record. So many start in each round, and those that have waited
+ * too long besides. Under load all start together, and share an fsync.
+ */
+const WRITE_BACKS = { roundMs: 100, perRound: 20, overdueMs: 400 };
 /** When so many rows get a TTL while one reading of a clock lasts, all readings are renewed ahead of need. */
 const MANY_TTLS = 25;
 
@@ -31,8 +34,8 @@ export class Holder {
   #deliveredSinceMs = 0;
   /** Groups that this slot is the home of, and asks for as a whole; until when. */
   readonly #hotGroups = new Map<Name, number>();
-  /** How many deferred write-backs may start now. */
-  #credit = WRITE_BACKS.burst;
+  /** When the round began, and how many more write-backs of groups may start in it. */
+  #round = { sinceMs: -Infinity, left: 0 };
   /** The foreign rows that were written with a TTL, in the present period and in the one before. */
   #ttls = { sinceMs: 0, count: 0, before: 0 };
 
@@ -115,28 +118,35 @@ export class Holder {
       if (holding.isIdle) this.#holdings.delete(grantor);
       else holding.tick(nowMs);
     }
-    if (this.#holdings.size > 0) this.#tickGroups(nowMs);
+    if (this.#holdings.size > 0) {
+      this.#keepClocksFresh(nowMs);
+      this.#writeGroupsBack(nowMs);
+    }
     for (const [group, untilMs] of this.#hotGroups) if (untilMs <= nowMs) this.#hotGroups.delete(group);
     if (this.#delivered.length > 0 && nowMs - this.#deliveredSinceMs >= TRIM_MS) this.#trim();
   }
 
-  /** Gives the rows that have waited longest their turn. A stale clock would make a whole batch run again. */
-  #tickGroups(nowMs: number): void {
+  /** A stale clock would make a whole batch run again. */
+  #keepClocksFresh(nowMs: number): void {
     if (nowMs - this.#ttls.sinceMs >= CLOCK_AGE_MS_MAX) {
       this.#ttls = { sinceMs: nowMs, count: 0, before: this.#ttls.count };
     }
-    const waiting: Holding[] = [];
-    for (const holding of this.#holdings.values()) {
-      if (this.#ttls.before >= MANY_TTLS) holding.keepClockFresh(nowMs);
-      if (holding.waitingSinceMs < Infinity) waiting.push(holding);
-    }
-    this.#credit = Math.min(WRITE_BACKS.burst, this.#credit + WRITE_BACKS.perTick);
+    if (this.#ttls.before < MANY_TTLS) return;
+    for (const holding of this.#holdings.values()) holding.keepClockFresh(nowMs);
+  }
+
+  /** Gives the rows that have waited longest their turn. */
+  #writeGroupsBack(nowMs: number): void {
+    const isNewRound = nowMs - this.#round.sinceMs >= WRITE_BACKS.roundMs;
+    if (isNewRound) this.#round = { sinceMs: nowMs, left: WRITE_BACKS.perRound };
     // A backup refuses writes until all rows are home.
-    if (waiting.length > this.#credit && this.parts.owner.writeRefusal() === undefined) {
-      waiting.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs).length = this.#credit;
+    const isUrgent = this.parts.owner.writeRefusal() !== undefined;
+    if (this.#round.left <= 0 && !isUrgent) return;
+    const waiting = [...this.#holdings.values()].filter(({ waitingSinceMs }) => waitingSinceMs < Infinity);
+    for (const holding of waiting.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs)) {
+      const isOverdue = nowMs - holding.waitingSinceMs >= WRITE_BACKS.overdueMs;
+      if (this.#round.left-- > 0 || isOverdue || isUrgent) holding.hurry();
     }
-    this.#credit = Math.max(0, this.#credit - waiting.length);
-    for (const holding of waiting) holding.hurry();
   }
 
   #trim(): void {

@@ -33,8 +33,8 @@ const BACKLOG_BYTES_MAX = 1 << 20;
 export const NAME_BYTES_MAX = 256 << 10;
 /** A reading of the grantor's clock is used for this long. Its error grows by 20 % of its age. */
 export const CLOCK_AGE_MS_MAX = 250;
-/** The rows of a group wait for their turn to be written back for at most this long, and up to this size. */
-const DEFERRED = { ms: 500, bytes: BACKLOG_BYTES_MAX / 4 };
+/** Up to this size, the rows of a group wait for their turn to be written back. */
+const DEFERRED_BYTES_MAX = BACKLOG_BYTES_MAX / 4;
 /** So many awaited keys are remembered. */
 const AWAITED_MAX = 64;
 
@@ -276,8 +276,7 @@ export class Holding {
     }
     if (this.#inFlight === undefined && this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) {
       this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
-      const canWait = nowMs - this.#waitingSinceMs < DEFERRED.ms && this.#unsentBytes < DEFERRED.bytes;
-      if (!canWait || !this.#hasGroup) this.hurry();
+      if (this.#unsentBytes > DEFERRED_BYTES_MAX || !this.#hasGroup) this.hurry();
     }
     // A holder that keeps a recalled name for an older command shows that it is alive.
     if (this.#hasRecalls && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();

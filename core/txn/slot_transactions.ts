@@ -36,6 +36,8 @@ export class SlotTransactions {
   readonly #parts: JobParts;
   #isAwake = false;
   #auditedMs = -Infinity;
+  /** It has only delegations, so nothing but their audit is due until it is woken. A busy group leaves all slots so. */
+  #isResting = false;
 
   /** @param activate has {@link tick} called until it returns false */
   constructor(
@@ -204,14 +206,16 @@ export class SlotTransactions {
 
   /** Repeats requests, writes rows back and returns idle names. Returns whether further ticks are needed. */
   tick(nowMs: number): boolean {
+    if (this.#isResting && nowMs - this.#auditedMs < AUDIT_MS) return true;
     if (this.owner.state === "closed") return false;
-    const { access } = this.#parts;
+    const { access, waiters } = this.#parts;
     if (nowMs - this.#auditedMs >= AUDIT_MS) {
       this.#auditedMs = nowMs;
       access.grantor.audit(nowMs);
     }
     access.holder.tick(nowMs);
     this.#advance(nowMs);
+    this.#isResting = !access.grantor.isEmpty && waiters.size === 0 && access.holder.isIdle;
     return !this.#isIdle;
   }
 
@@ -222,6 +226,7 @@ export class SlotTransactions {
 
   /** Commits call back in the middle of the owner's bookkeeping, so nothing runs before the next microtask. */
   #wake(): void {
+    this.#isResting = false;
     if (this.#isAwake) return;
     this.#isAwake = true;
     queueMicrotask(() => {
