@@ -4,6 +4,8 @@
  *
  *     deno task bench:growth [--only keys,members,connections] [--keys 10000000] [--members 1000000]
  *                            [--connections 5000] [--seconds 2]
+ *
+ * The data lie in the temporary directory. With TMPDIR=/dev/shm no read waits for a disk; that takes about 3 GB.
  */
 
 import { parseArgs } from "@std/cli";
@@ -32,18 +34,10 @@ const IN_FLIGHT = 256;
 /** Brings an empty node to a size. Returns the node's CPU time per operation, by operation. */
 type Part = (node: BenchCluster, size: number, seconds: number) => Promise<Figures>;
 
-/** Some virtual machines drop idle pages within a minute. Then the disk would be measured, at the larger size only. */
-async function loadIntoPageCache(directory: string): Promise<void> {
-  const args = [directory, "-type", "f", "-exec", "cat", "{}", "+"];
-  // It may fail for a file that compaction has just deleted.
-  await new Deno.Command("find", { args, stdout: "null", stderr: "null" }).output();
-}
-
 /** Random keys of all, by kv's own client. */
 async function keys(node: BenchCluster, size: number, seconds: number): Promise<Figures> {
   using workload = new Workload([node.master], seconds);
   await workload.fill(size);
-  await loadIntoPageCache(node.directory);
   const any = () => keyOf(Math.floor(Math.random() * size));
   const operations = {
     get: async () => await workload.client.get(any()) ?? Promise.reject(new Error("a key is missing")),
@@ -62,7 +56,6 @@ async function keys(node: BenchCluster, size: number, seconds: number): Promise<
 async function members(node: BenchCluster, size: number, seconds: number): Promise<Figures> {
   using connection = await Connection.open(node.redisPort);
   await fill(connection, size);
-  await loadIntoPageCache(node.directory);
   const figures: Record<string, number> = {};
   // The first pass only lets V8 compile the code.
   for (const share of [0.5, 1]) {
