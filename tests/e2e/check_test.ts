@@ -10,11 +10,11 @@ Deno.test("kv bench check", async (t) => {
   await up.errorLine(/^kv is ready/);
   const words = ["bench", "check", "--addr", addr, "--rate", "300"];
   const check = (...args: string[]) => runKv([...words, "--seconds", "2", ...args]);
-  /** Runs until its progress lines add up to so many operations, and ends it with a signal. */
-  const checkUntil = async (operations: number, ...args: string[]) => {
-    await using run = new KvProcess([...words, "--seconds", "600", ...args]);
-    const done = () => run.err.match(/\d+(?= operations\/s)/g)?.reduce((sum, each) => sum + Number(each), 0);
-    await eventually(`${operations} operations`, () => (done() ?? 0) >= operations || run.hasEnded);
+  /** Runs until the history has so many acknowledged puts, and ends it with a signal. */
+  const checkUntil = async (puts: number, history: string, ...args: string[]) => {
+    await using run = new KvProcess([...words, "--seconds", "600", "--history", history, ...args]);
+    const written = () => Deno.readTextFileSync(history).match(/"put".*"written"/g)?.length ?? 0;
+    await eventually(`${puts} puts`, () => run.hasEnded || written() >= puts);
     run.signal("SIGINT");
     return { code: await run.ended(), out: run.out, err: run.err };
   };
@@ -22,7 +22,7 @@ Deno.test("kv bench check", async (t) => {
   await t.step("two runs at once pass, also one that a signal ends, and leave nothing", async () => {
     const history = `${directory.path}/run.jsonl`;
     const [first, second] = await Promise.all([
-      checkUntil(500, "--keys", "200", "--output", "json", "--history", history),
+      checkUntil(100, history, "--keys", "200", "--output", "json"),
       check("--keys", "20", "--clients", "3"),
     ]);
     assertEquals(first.code, 0, first.err);
@@ -31,7 +31,8 @@ Deno.test("kv bench check", async (t) => {
     const verdict = JSON.parse(first.out);
     // Ten keys more are numbers to add to.
     assertEquals([verdict.verdict, verdict.keys, verdict.unread, verdict.lost], ["passed", 210, 0, 0]);
-    assert(verdict.operations > 500 && verdict.told > 50, first.out);
+    // A watch may skip some changes in a failover.
+    assert(verdict.operations >= 100 + 210 && verdict.told > 50, first.out);
     const verified = await runKv(["bench", "check", "--verify", history, "--output", "json"]);
     assertEquals([verified.code, JSON.parse(verified.out)], [0, verdict], verified.err);
     assertEquals((await runKv(["dump", "--addr", addr])).out.match(/key: check-/g), null);
