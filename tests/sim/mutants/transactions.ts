@@ -141,8 +141,8 @@ const ROWS: readonly Row[] = [
   [
     "the reply is not in the record",
     "batch_job.ts",
-    'if (batch.kind === "write") own.push(this.#replyRow(run.results));',
-    "",
+    "own.push(this.#replyRow(run.results));",
+    ";",
     "a failover loses the reply",
   ],
   [
@@ -225,8 +225,8 @@ const ROWS: readonly Row[] = [
   [
     "each command of a batch has its own age",
     "run.ts",
-    "for (const [i, command] of this.batch.commands.entries()) {",
-    "for (const [i, command] of this.batch.commands.entries()) {\n      this.priority += this.ages[i] - (this.ages[i - 1] ?? this.ages[i]);",
+    "const command = this.batch.commands[i]!;",
+    "const command = this.batch.commands[i]!;\n      this.priority += this.ages[i] - (this.ages[i - 1] ?? this.ages[i]);",
     "commands of one batch wait for each other",
   ],
   [

@@ -16,10 +16,12 @@ const WITHIN_MS = 600_000;
 export interface Shape {
   readonly dataNodes: number;
   readonly standbys: number;
-  /** Whether the operator has run `kv rebalance`. */
+  /** Whether the operator has run `kv admin rebalance`. */
   readonly isRebalanced: boolean;
   /** Default: that of the settings. */
   readonly msn?: number;
+  /** Multiplies the rates of all workloads. Default: 1. */
+  readonly loadFactor?: number;
 }
 
 /** An application with kv's client, and a Redis front end beside it. */
@@ -34,8 +36,10 @@ export class Fleet {
   readonly cluster: Cluster;
   readonly applications: Application[] = [];
   readonly random = new SeededRandom(1);
+  readonly loadFactor: number;
 
-  private constructor({ dataNodes, standbys, msn = defaultConfig().msn }: Shape) {
+  private constructor({ dataNodes, standbys, msn = defaultConfig().msn, loadFactor = 1 }: Shape) {
+    this.loadFactor = loadFactor;
     const plan = quietPlan({ masters: 1, dataNodes, standbys, clients: dataNodes, config: { msn } });
     this.cluster = new Cluster(plan, this.random.fork("cluster"));
     // The invariants of all slots after each event would take hours.

@@ -25,7 +25,7 @@ export type Load = (fleet: Fleet, progress: Progress) => Promise<void>;
 
 /** Calls `arrive` at each arrival, whether or not earlier calls have returned. */
 function offer(
-  { random }: Fleet,
+  { random, loadFactor }: Fleet,
   progress: Progress,
   application: Application,
   perSecond: number,
@@ -34,7 +34,7 @@ function offer(
   const loop = async () => {
     while (progress.isRunning) {
       progress.tasks.push(arrive());
-      await application.sleep(random.exponential(1000 / perSecond));
+      await application.sleep(random.exponential(1000 / perSecond / loadFactor));
     }
   };
   progress.tasks.push(loop());

@@ -16,6 +16,8 @@ Counts are per second while idle. Otherwise they are per operation of one data n
 const [IDLE_MS, LOAD_MS] = [3000, 1000];
 /** In this time delegations end, and nodes delete the replicas that have moved away. */
 const REST_MS = 12_000;
+/** A simulated node takes one message per turn, so it cannot batch its way out of an overload. A standby gets all writes. */
+const LOAD_FACTOR_WITH_STANDBYS = 0.1;
 
 function usage(problem: string): never {
   console.error(`${problem}\n${USAGE}`);
@@ -67,7 +69,13 @@ console.log(["".padEnd(33), ...columns.map((column) => column.padStart(20))].joi
 console.log(["workload         nodes operations", ...columns.map(() => "   msgs  bytes syncs")].join(" |"));
 for (const dataNodes of sizes) {
   await resetScripting();
-  const fleet = await Fleet.start({ dataNodes, standbys, isRebalanced: flags["no-rebalance"] !== true });
+  const loadFactor = standbys > 0 ? LOAD_FACTOR_WITH_STANDBYS : 1;
+  const fleet = await Fleet.start({
+    dataNodes,
+    standbys,
+    loadFactor,
+    isRebalanced: flags["no-rebalance"] !== true,
+  });
   for (const name of names) {
     if (isIdle(name)) await fleet.pass(REST_MS);
     print(
