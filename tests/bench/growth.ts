@@ -5,7 +5,7 @@
  *     deno task bench:growth [--only keys,members,connections] [--keys 10000000] [--members 1000000]
  *                            [--connections 5000] [--seconds 2]
  *
- * The data lie in the temporary directory. With TMPDIR=/dev/shm no read waits for a disk; that takes about 3 GB.
+ * The data lie in the temporary directory. The keys need about 2 GB of page cache, or gets wait for the disk.
  */
 
 import { parseArgs } from "@std/cli";
