@@ -157,23 +157,26 @@ var ASCII_MAX = 127;
 function readBinary(bytes, from = 0, to = bytes.length) {
   if (from === to) return "";
   if (to - from > BYTE_BY_BYTE_MAX) {
+    if (bytes instanceof Buffer) return bytes.toString("latin1", from, to);
     return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString("latin1");
   }
   const codes = new Array(to - from);
   for (let i = 0; i < codes.length; i++) codes[i] = bytes[from + i];
   return String.fromCharCode.apply(null, codes);
 }
+function byteAt(text, at) {
+  return String.prototype.charCodeAt.call(text, at);
+}
 function writeBinary(text, into, at) {
-  for (let i = 0; i < text.length; i++) into[at + i] = text.charCodeAt(i);
+  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
 }
 function bytesFromBinary(text) {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "latin1");
   const bytes = newBytes(text.length);
   writeBinary(text, bytes, 0);
   return bytes;
 }
 var SLAB_BYTES = 16 * 1024;
-var SHARED_BYTES_MAX = 1024;
+var SHARED_BYTES_MAX = 4096;
 var slab = new Uint8Array(SLAB_BYTES);
 var used = 0;
 function newBytes(length) {
@@ -191,12 +194,15 @@ function copyOf(bytes) {
   copy.set(bytes);
   return copy;
 }
+var encoder = new TextEncoder();
 function bytesFromText(text) {
-  if (text.length > BYTE_BY_BYTE_MAX) return Buffer.from(text, "utf8");
-  const bytes = newBytes(text.length);
-  for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i);
-    if (code > ASCII_MAX) return Buffer.from(text, "utf8");
+  const { length } = text, bytes = newBytes(length);
+  if (length > BYTE_BY_BYTE_MAX) {
+    return encoder.encodeInto(text, bytes).read === length ? bytes : encoder.encode(text);
+  }
+  for (let i = 0; i < length; i++) {
+    const code = byteAt(text, i);
+    if (code > ASCII_MAX) return encoder.encode(text);
     bytes[i] = code;
   }
   return bytes;
@@ -249,7 +255,7 @@ var WireType = {
 };
 var shared = new Uint8Array(SHARED_BYTES);
 var used2 = 0;
-var encoder = new TextEncoder();
+var encoder2 = new TextEncoder();
 var decoder = new TextDecoder("utf-8", {
   fatal: true,
   ignoreBOM: true
@@ -313,14 +319,22 @@ var Writer = class _Writer {
     this.#at = at + value.length;
     return this;
   }
+  /** Writes a `bytes` field from a string with one character per byte. */
+  binary(value) {
+    this.#reserve(VARINT_BYTES_MAX + value.length);
+    const at = putVarint(this.#bytes, this.#at, value.length);
+    writeBinary(value, this.#bytes, at);
+    this.#at = at + value.length;
+    return this;
+  }
   /** Copies short ASCII strings, such as ids and addresses, itself: that is faster than calling TextEncoder. */
   string(value) {
-    if (value.length > SHORT_TEXT) return this.bytes(encoder.encode(value));
+    if (value.length > SHORT_TEXT) return this.bytes(encoder2.encode(value));
     this.#reserve(VARINT_BYTES_MAX + value.length);
     let at = putVarint(this.#bytes, this.#at, value.length);
     for (let i = 0; i < value.length; i++) {
       const code = value.charCodeAt(i);
-      if (code > 127) return this.bytes(encoder.encode(value));
+      if (code > 127) return this.bytes(encoder2.encode(value));
       this.#bytes[at++] = code;
     }
     this.#at = at;
@@ -468,6 +482,11 @@ var Reader = class _Reader {
     if (length === 0) return EMPTY_BYTES;
     const from = this.#take(length);
     return this.buf.subarray(from, from + length);
+  }
+  /** Reads a `bytes` field as a string with one character per byte. */
+  binary() {
+    const from = this.#take(this.uint32());
+    return readBinary(this.buf, from, this.pos);
   }
   string() {
     const { buf } = this;
@@ -7402,11 +7421,9 @@ function fnv1a32(bytes) {
   }
   return hash >>> 0;
 }
-function fnv1a32Binary(text) {
+function fnv1a32Binary(text, from = 0) {
   let hash = OFFSET_BASIS;
-  for (let i = 0; i < text.length; i++) {
-    hash = Math.imul(hash ^ text.charCodeAt(i), PRIME);
-  }
+  for (let i = from, { length } = text; i < length; i++) hash = Math.imul(hash ^ byteAt(text, i), PRIME);
   return hash >>> 0;
 }
 function slotOf(hash, msn) {
@@ -7865,14 +7882,7 @@ function answerOf(operation, reply) {
     return TxnReply.decode(ownBytes(reply.value));
   }
   const { version, epoch, ttlMs } = reply;
-  const ttl = ttlMs === 0 ? void 0 : {
-    ttlMs
-  };
-  const found = reply.found ? {
-    value: ownBytes(reply.value),
-    version,
-    ...ttl
-  } : void 0;
+  const found = reply.found ? versioned(ownBytes(reply.value), version, ttlMs) : void 0;
   if (operation.kind === OperationKind.GET || operation.kind === OperationKind.ADD_NUMBER) return found;
   const outcome = OUTCOMES[reply.outcome];
   if (outcome === void 0) {
@@ -7887,6 +7897,16 @@ function answerOf(operation, reply) {
     version,
     epoch,
     present: found
+  };
+}
+function versioned(value, version, ttlMs) {
+  return ttlMs === 0 ? {
+    value,
+    version
+  } : {
+    value,
+    version,
+    ttlMs
   };
 }
 function changedNothing(operation, { outcome }) {
@@ -7999,6 +8019,7 @@ function clockWith(setTimer) {
     monotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
     after,
+    afterTurn: (fire) => void setImmediate(fire),
     sleep: (delayMs) => new Promise((resolve) => after(delayMs, resolve)),
     every(periodMs, fire) {
       const added = {
@@ -10410,21 +10431,24 @@ var TransactionRunner = class {
     const { timeoutMs } = this.#options();
     let cancelTimer = () => {
     };
-    const timedOut = new Promise((_, reject) => {
-      const check = () => {
-        if (attempt.isReading) cancelTimer = clock.after(READ_GRACE_MS, check);
-        else reject(attempt.failure ?? this.#timeoutError("its function has not returned"));
-      };
-      cancelTimer = clock.after(timeoutMs, check);
-    });
+    let stopListening = () => {
+    };
     try {
-      const settled = Promise.allSettled([
-        (async () => await work(attempt))()
-      ]);
-      const [result] = await abortable(Promise.race([
-        settled,
-        timedOut
-      ]), signal);
+      const result = await new Promise((resolve, reject) => {
+        const check = () => {
+          if (attempt.isReading) cancelTimer = clock.after(READ_GRACE_MS, check);
+          else reject(attempt.failure ?? this.#timeoutError("its function has not returned"));
+        };
+        cancelTimer = clock.after(timeoutMs, check);
+        stopListening = onAbort(signal, () => reject(abortedError(signal)));
+        (async () => await work(attempt))().then((value) => resolve({
+          status: "fulfilled",
+          value
+        }), (reason) => resolve({
+          status: "rejected",
+          reason
+        }));
+      });
       const { failure } = attempt;
       if (failure === void 0) return result;
       if (failure.code !== "refused") throw failure;
@@ -10434,6 +10458,7 @@ var TransactionRunner = class {
       };
     } finally {
       cancelTimer();
+      stopListening();
       attempt.end();
     }
   }
@@ -10997,11 +11022,14 @@ var KvClient = class {
   admin;
   #timeoutMs;
   #closing;
+  /** As `#closing.signal.aborted`, which costs every operation a type check. */
+  #isClosed;
   #watchWarningMs;
   databases;
   constructor(options) {
     this.options = options;
     this.#closing = new AbortController();
+    this.#isClosed = false;
     this.#watchWarningMs = -Infinity;
     this.databases = {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
@@ -11051,8 +11079,8 @@ var KvClient = class {
         signal,
         timeoutMs
       });
-      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
-      if ((await this.ring({
+      if (this.#isClosed) throw new KvError("refused", "the client is closed");
+      if ((this.#source.current ?? await this.ring({
         signal,
         timeoutMs
       })).level < TRANSACTIONS_LEVEL) {
@@ -11183,7 +11211,8 @@ var KvClient = class {
     return attached;
   }
   close() {
-    if (this.#closing.signal.aborted) return;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     this.#closing.abort(closedError());
     this.#source.close();
     this.#dispatcher.close();
@@ -11238,7 +11267,8 @@ var KvClient = class {
   }
   /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
   async #scoped(options, work) {
-    const scope = new Scope(this.#closing.signal, options?.signal);
+    if (options?.signal === void 0) return await work(this.#context(options));
+    const scope = new Scope(this.#closing.signal, options.signal);
     try {
       return await work(this.#context(options, scope.signal));
     } finally {
@@ -11269,22 +11299,14 @@ var KvClient = class {
     };
     const reply = await this.options.transport.call(address, kv.get, request, this.#timeoutMs);
     const { found, value, version, ttlMs } = reply;
-    if (!found) return void 0;
-    return ttlMs === 0 ? {
-      value,
-      version
-    } : {
-      value,
-      version,
-      ttlMs
-    };
+    return found ? versioned(value, version, ttlMs) : void 0;
   }
   /** `T` is the result of this kind of operation. */
   #run(kind, key, value, options) {
     const signal = options?.signal;
     let operation;
     const result = new Promise((resolve, reject) => {
-      if (this.#closing.signal.aborted) throw new KvError("refused", "the client is closed");
+      if (this.#isClosed) throw new KvError("refused", "the client is closed");
       if (signal?.aborted) throw abortedError(signal);
       const keyBytes = bytesOf(key);
       const bytes = value === NO_VALUE2 ? NO_VALUE2 : bytesOf(value);
@@ -11298,7 +11320,7 @@ var KvClient = class {
       operation = new Operation2(kind, keyBytes, bytes, condition, ttlMs, timeoutMs, deadlineMs, ids, resolve, reject);
       this.#dispatcher.start(operation);
     });
-    if (signal === void 0) return result;
+    if (signal === void 0 || signal === this.#closing.signal) return result;
     return result.finally(onAbort(signal, () => operation && this.#dispatcher.abort(operation, abortedError(signal))));
   }
   #timeoutOf(options) {
@@ -12359,6 +12381,7 @@ function sessionOf(socket) {
 var DIRECT_PATHS = /* @__PURE__ */ new Set([
   "/kv.v1.KV/Operate",
   "/kv.v1.Cluster/Replicate",
+  "/kv.v1.Delegation/Deliver",
   "/kv.v1.Redis/Run"
 ]);
 var Frame = {
@@ -13058,16 +13081,16 @@ function describe2(value) {
 // core/client/package/keys.ts
 var ESCAPE_BASE = 56320;
 var ESCAPE = /([\udc80-\udcff])/u;
-var encoder2 = new TextEncoder();
+var encoder3 = new TextEncoder();
 var decoder2 = new TextDecoder("utf-8", {
   ignoreBOM: true
 });
 function bytesOfName(name) {
-  if (name.isWellFormed()) return encoder2.encode(name);
+  if (name.isWellFormed()) return encoder3.encode(name);
   const bytesOf2 = (part, i) => i % 2 === 1 ? [
     part.charCodeAt(0) - ESCAPE_BASE
   ] : [
-    ...encoder2.encode(part)
+    ...encoder3.encode(part)
   ];
   return Uint8Array.from(name.split(ESCAPE).flatMap(bytesOf2));
 }
@@ -13119,7 +13142,7 @@ var Namespace = class {
   #bytes;
   constructor(prefix) {
     this.prefix = prefix;
-    this.#bytes = encoder2.encode(prefix);
+    this.#bytes = encoder3.encode(prefix);
   }
   /** The key as the cluster knows it. `key` comes from {@link checkedKey}. */
   full(key) {
