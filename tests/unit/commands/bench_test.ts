@@ -108,6 +108,7 @@ function steppingClock(operationMs: number): Clock {
     monotonicMs: () => nowMs += operationMs,
     wallMs: unused,
     after: unused,
+    afterTurn: unused,
     every: unused,
     sleep(delayMs) {
       nowMs += delayMs;
