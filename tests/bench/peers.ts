@@ -5,7 +5,7 @@
  *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
  *                           [--rounds 3] [--seconds 0.8] [--warm 1] [--tls] [--json]
  *
- * --quick      one short round without kv-redis, in under three minutes rather than eight
+ * --quick      one short round without kv-redis, in under three minutes rather than nine
  * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
  * --only       stores: kv2, kv-redis, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
  * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout
