@@ -46,6 +46,8 @@ export class Background {
       this.#ready.reject(error);
     };
     this.#ready.promise.catch(() => {});
+    // A key that is written and deleted during a gap has no other event, and the gap is its excuse.
+    for (const key of keys) this.#events.set(key, []);
     this.#changes = client.watch({ prefix });
     this.#watch().catch(failed);
     this.#work = Promise.all([this.#list(), this.#lock(), this.#lock()]).catch(failed);
