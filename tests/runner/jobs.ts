@@ -38,7 +38,7 @@ export const BUILD: Job = { stage: "build", ...command("bin/kv", `${PROJECT}/scr
 
 const SEEDS = 200;
 const FUZZ_SECONDS = "60";
-const CONTENTION = ["tests/e2e/transactions_test.ts"];
+const CONTENTION = ["tests/e2e/transactions_test.ts", "tests/e2e/chaos_test.ts"];
 
 export function stages(): Stage[] {
   // The source of core decides the seeds and the tables. So one commit always has the same result, and each change of
