@@ -5,7 +5,7 @@
  * Keys, arguments and page names are binary strings: one character per byte.
  */
 
-import type { Garbage, Row } from "./rows.ts";
+import type { Garbage, Row, RowHead } from "./rows.ts";
 
 /** The replies of a command, or of a batch, that logs none. */
 export const REPLY_BYTES_MAX = 32 << 20;
@@ -17,6 +17,8 @@ export const REPLY_BYTES_MAX = 32 << 20;
 export interface Rows {
   /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
   read(space: number, key: string): Row | undefined;
+  /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */
+  head(space: number, key: string): RowHead | undefined;
   /** Replaces or deletes the row, and nothing else: the caller sees to the pages of a collection. */
   write(space: number, key: string, row: Row | undefined): void;
   /**

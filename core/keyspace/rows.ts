@@ -26,12 +26,16 @@ export type RowType = typeof RowType[keyof typeof RowType];
 /** By {@link RowType}, as Redis' `TYPE` names them. */
 export const TYPE_NAMES = ["string", "hash", "list", "set", "zset", "stream"] as const;
 
-export interface Row {
+/** What is known of a row without reading its value. */
+export interface RowHead {
   readonly type: RowType;
-  /** Never modified. */
-  readonly value: Uint8Array;
   /** 0: never. */
   readonly expiresAtMs: number;
+}
+
+export interface Row extends RowHead {
+  /** Never modified. */
+  readonly value: Uint8Array;
 }
 
 /** A change of one row. Here `expiresAtMs` goes by the clock of the row's slot. */

@@ -40,7 +40,7 @@ export function runTransaction(context: Context, transaction: Transaction): Tran
   const database: Database = { rows, db: 0, notify: (...args) => context.notify(...args) };
   for (const [key, write] of writes) {
     if (failed.length === 0) apply(database, key, write);
-    else rows.read(0, key);
+    else rows.head(0, key);
   }
   return { failed, values };
 }

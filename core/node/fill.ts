@@ -53,7 +53,7 @@ export function bindFill(services: Services, transactions: Transactions, clock: 
 
 function fill({ rows }: Context, { space, key: bytes, value, ttlMs }: FilledRow): boolean {
   const key = readBinary(bytes);
-  if (rows.read(space, key) !== undefined) return false;
+  if (rows.head(space, key) !== undefined) return false;
   const expiresAtMs = ttlMs === 0 ? 0 : rows.clock(space, key).latestMs + ttlMs;
   rows.write(space, key, { type: RowType.String, value, expiresAtMs });
   return true;

@@ -268,7 +268,8 @@ export class Lists {
 
   #described(slot: number, db: number, key: string, withValue: boolean): BrowsedEntry {
     const { engine } = this;
-    const { type, version, expiresAtMs } = known(engine.rowInfo(slot, db, key), "the row of a browsed key");
+    const info = known(engine.rowInfo(slot, db, key), "the row of a browsed key");
+    const { type, version, expiresAtMs, valueBytes } = info;
     const isString = type === RowType.String;
     return {
       key: bytesFromBinary(key),
@@ -276,7 +277,7 @@ export class Lists {
       type: TYPE_NAMES[type],
       version,
       ttlMs: this.slots.ownerAt(slot).wireTtlMs(expiresAtMs),
-      bytes: isString ? engine.valueBytes(slot, db, key) : 0,
+      bytes: isString ? valueBytes : 0,
       value: isString && withValue
         ? known(engine.readUncached(slot, key, db), "a browsed value").value
         : EMPTY,

@@ -23,7 +23,11 @@ export interface AppendedRow {
   readonly changedLsn: number;
   /** The record that must commit before the row may be shown; 0: none. */
   readonly pendingLsn: number;
+  /** Defined if the row is a string whose value has not been read: its length. `row.value` is then empty. */
+  readonly unreadBytes?: number;
 }
+
+const UNREAD = new Uint8Array(0);
 
 /** What a record stores for deduplication. */
 export interface Stamp {
@@ -149,6 +153,15 @@ export class Appender {
       changedLsn: entry?.version ?? this.#engine.changedLsn(slot, space, key, hash),
       pendingLsn: 0,
     };
+  }
+
+  /** Like {@link row}, but a committed string comes from the index alone, without its value. */
+  head(space: number, key: string, hash: number): AppendedRow {
+    const isCommitted = this.pending.lastOfRow(space, key, hash) === undefined;
+    const info = isCommitted ? this.#engine.rowInfo(this.owner.slot, space, key, hash) : undefined;
+    if (info?.type !== RowType.String) return this.row(space, key, hash);
+    const row = { type: info.type, value: UNREAD, expiresAtMs: info.expiresAtMs };
+    return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
   }
 
   /**

@@ -340,19 +340,13 @@ export class Engine {
     return row < 0 ? undefined : this.#infoOf(row);
   }
 
-  /** The length of a committed row's value; 0 if there is no such row. */
-  valueBytes(slot: number, space: number, key: string): number {
-    const { entries } = this.recovered;
-    const row = entries.rowOf(this.#intact(slot), space, key);
-    return row < 0 ? 0 : entries.places.valueBytes(row);
-  }
-
   #infoOf(row: number): RowInfo {
     const { places } = this.recovered.entries;
     return {
       version: places.version(row),
       type: typeIn(places.tag(row)),
       expiresAtMs: places.expiresAtMs(row),
+      valueBytes: places.valueBytes(row),
     };
   }
 

@@ -1,6 +1,7 @@
 /** The rows that one run has written, private until the run appends them as a record. */
 
 import { type Effect, Space } from "../keyspace/rows.ts";
+import type { AppendedRow } from "../replication/appender.ts";
 import { bytesOf } from "./slot.ts";
 
 /** A row that the run has written, or has read and may write. */
@@ -49,9 +50,9 @@ export class Overlay {
     this.bytes += bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
   }
 
-  /** The run has read this row from below the overlay. */
-  noteStored(slot: number, space: number, key: string, row: Effect["row"]): void {
-    if (row !== undefined) this.#cellOf(slot, space, key).storedBytes = sizeOf(row);
+  /** The run has found this row below the overlay. */
+  noteStored(slot: number, space: number, key: string, { row, unreadBytes = 0 }: AppendedRow): void {
+    if (row !== undefined) this.#cellOf(slot, space, key).storedBytes = sizeOf(row) + unreadBytes;
   }
 
   savepoint(): void {

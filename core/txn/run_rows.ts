@@ -7,6 +7,7 @@ import {
   type Garbage,
   isKeySpace,
   type Row,
+  type RowHead,
   type RowName,
   rowName,
   RowType,
@@ -34,6 +35,9 @@ export type Miss = () => boolean;
 
 /** Ends a trial run that cannot go on without what it has missed. One instance: it is thrown often, and never shown. */
 export const MISSED = new Abort("a row is missing");
+
+/** How much of a row a command uses. */
+type Need = "head" | "value";
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
 
@@ -80,9 +84,11 @@ export class RunRows implements Rows {
   }
 
   read(space: number, key: string): Row | undefined {
-    const { row } = this.#keyRow(space, key);
-    if (row === undefined || row.expiresAtMs === 0) return row;
-    return { ...row, expiresAtMs: Math.ceil(row.expiresAtMs - this.#offsetMs(this.#slotOf(key))) };
+    return this.#inUnixTime(key, this.#keyRow(space, key, "value").row);
+  }
+
+  head(space: number, key: string): RowHead | undefined {
+    return this.#inUnixTime(key, this.#keyRow(space, key, "head").row);
   }
 
   write(space: number, key: string, row: Row | undefined): void {
@@ -110,7 +116,7 @@ export class RunRows implements Rows {
     const claim = this.#claim(space, key, false);
     const written = this.overlay.get(claim.slot, Space.Pages, page);
     if (written !== undefined) return written.row?.value;
-    const found = claim.holds ? this.#stored(claim, Space.Pages, page, upcoming) : undefined;
+    const found = claim.holds ? this.#stored(claim, Space.Pages, page, "value", upcoming) : undefined;
     if (found === undefined) throw MISSED;
     return found.row?.value;
   }
@@ -149,7 +155,7 @@ export class RunRows implements Rows {
   }
 
   version(space: number, key: string): number {
-    const { row, changedLsn } = this.#keyRow(space, key);
+    const { row, changedLsn } = this.#keyRow(space, key, "head");
     if (row === undefined) return 0;
     const slot = this.#slotOf(key);
     if (changedLsn < Infinity || this.overlay.get(slot, space, key) !== undefined) return changedLsn;
@@ -166,7 +172,7 @@ export class RunRows implements Rows {
   }
 
   position(space: number, key: string): number {
-    const { changedLsn } = this.#keyRow(space, key);
+    const { changedLsn } = this.#keyRow(space, key, "head");
     const { owner } = this.parts;
     const slot = this.#slotOf(key);
     if (!isValid(key)) return 0;
@@ -181,7 +187,7 @@ export class RunRows implements Rows {
   }
 
   isUnchangedSince(space: number, key: string, position: number): boolean {
-    return this.#keyRow(space, key).changedLsn <= position;
+    return this.#keyRow(space, key, "head").changedLsn <= position;
   }
 
   /** Keeps the readings of other slots' clocks that this run has used fresh for the next run. */
@@ -194,14 +200,20 @@ export class RunRows implements Rows {
     return () => this.access.holder.of(slot).clock(this.parts.clock.monotonicMs()) !== undefined;
   }
 
+  #inUnixTime(key: string, row: Row | undefined): Row | undefined {
+    if (row === undefined || row.expiresAtMs === 0) return row;
+    return { ...row, expiresAtMs: Math.ceil(row.expiresAtMs - this.#offsetMs(this.#slotOf(key))) };
+  }
+
   /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
-  #keyRow(space: number, key: string): AppendedRow {
+  #keyRow(space: number, key: string, need: Need): AppendedRow {
     if (!isValid(key)) return ABSENT;
     const claim = this.#claim(space, key, false);
     const written = this.overlay.get(claim.slot, space, key);
+    if (need === "value" && this.#lastStored?.unreadBytes !== undefined) this.#lastStored = undefined;
     const found = written !== undefined
       ? { row: written.row, changedLsn: Infinity, pendingLsn: 0 }
-      : (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key) : undefined) ?? ABSENT;
+      : (claim.holds ? this.#lastStored ??= this.#stored(claim, space, key, need) : undefined) ?? ABSENT;
     const { row } = found;
     if (row === undefined || row.expiresAtMs === 0) return found;
     const expiresAtMs = row.expiresAtMs - this.#offsetMs(claim.slot);
@@ -226,9 +238,10 @@ export class RunRows implements Rows {
     claim: KeyClaim,
     space: number,
     key: string,
+    need: Need,
     upcoming?: () => Iterable<string>,
   ): AppendedRow | undefined {
-    const found = this.#tryRead(claim, space, key, upcoming);
+    const found = this.#tryRead(claim, space, key, need, upcoming);
     if (found === undefined) {
       if ((this.access.holder.find(claim.slot)?.rows.cachedBytes ?? 0) > 2 * FETCHED_BYTES_MAX) {
         throw new Refusal(
@@ -242,18 +255,20 @@ export class RunRows implements Rows {
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
-    if (!this.run.isReadOnly) this.overlay.noteStored(claim.slot, space, key, found.row);
+    if (!this.run.isReadOnly) this.overlay.noteStored(claim.slot, space, key, found);
     return found;
   }
 
   #isReadable(claim: KeyClaim, space: number, key: string): boolean {
-    return this.access.acquire(claim, this.run.priority) && this.#tryRead(claim, space, key) !== undefined;
+    return this.access.acquire(claim, this.run.priority) &&
+      this.#tryRead(claim, space, key, "head") !== undefined;
   }
 
   #tryRead(
     claim: KeyClaim,
     space: number,
     key: string,
+    need: Need,
     upcoming?: () => Iterable<string>,
   ): AppendedRow | undefined {
     const { engine, owner } = this.parts;
@@ -261,7 +276,8 @@ export class RunRows implements Rows {
       return this.access.holder.of(claim.slot).rows.read(space, key, claim.key, upcoming);
     }
     const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
-    return isFileFree(engine, key, "read") ? owner.appender.row(space, key, hash) : undefined;
+    if (!isFileFree(engine, key, "read")) return undefined;
+    return need === "head" ? owner.appender.head(space, key, hash) : owner.appender.row(space, key, hash);
   }
 
   /** Checks the user's right, and whether this slot may use the key. */

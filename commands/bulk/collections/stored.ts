@@ -73,6 +73,6 @@ function refuse(): never {
 }
 
 const NO_ROWS: Rows = {
-  ...{ read: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
+  ...{ read: refuse, head: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
   ...{ shareSlot: refuse, clock: refuse, version: refuse, position: refuse, isUnchangedSince: refuse },
 };

@@ -1,7 +1,7 @@
 /** How commands read, replace and delete whole keys of the session's database, whatever their type. */
 
 import { garbageOf } from "../garbage.ts";
-import type { Row, RowType } from "../rows.ts";
+import { type Row, RowType } from "../rows.ts";
 import type { Session } from "./command.ts";
 import { wrongType } from "./errors.ts";
 
@@ -49,8 +49,9 @@ export function deleteKey(session: Database, key: string, db: number = session.d
 
 /** Makes the key's pages garbage; the caller replaces or deletes its row. Returns whether the key exists. */
 export function discardPages({ rows }: Database, key: string, db: number): boolean {
-  const row = rows.read(db, key);
-  const garbage = row && garbageOf(row);
+  const head = rows.head(db, key);
+  const collection = head && head.type !== RowType.String ? rows.read(db, key) : undefined;
+  const garbage = collection && garbageOf(collection);
   if (garbage !== undefined) rows.writeGarbage(db, key, garbage);
-  return row !== undefined;
+  return head !== undefined;
 }

@@ -96,7 +96,7 @@ function expire(session: Session, args: Args, form: TimeForm): number {
 }
 
 function report({ rows, db }: Session, key: string, { unitMs, isRelative }: TimeForm): number {
-  const row = rows.read(db, key);
+  const row = rows.head(db, key);
   if (row === undefined) return -2;
   if (row.expiresAtMs === 0) return -1;
   return Math.round(Math.max(0, row.expiresAtMs - (isRelative ? rows.clock(db, key).latestMs : 0)) / unitMs);

@@ -1,7 +1,7 @@
 /** Commands on keys of any type. */
 
 import { TYPE_NAMES } from "../rows.ts";
-import { deleteKey, readAll } from "./access.ts";
+import { deleteKey } from "./access.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import type { Reply } from "./reply.ts";
 
@@ -9,12 +9,12 @@ function del(session: Session, args: Args): Reply {
   return args.slice(1).filter((key) => deleteKey(session, key)).length;
 }
 
-function exists(session: Session, args: Args): Reply {
-  return readAll(session, args.slice(1)).filter((row) => row !== undefined).length;
+function exists({ rows, db }: Session, args: Args): Reply {
+  return args.slice(1).filter((key) => rows.head(db, key) !== undefined).length;
 }
 
 function type({ rows, db }: Session, args: Args): Reply {
-  const row = rows.read(db, args[1]!);
+  const row = rows.head(db, args[1]!);
   return { type: "status", text: row === undefined ? "none" : TYPE_NAMES[row.type] };
 }
 

@@ -339,7 +339,7 @@ function hashOf(key: string, hash: number): number {
 type EntryRecord = Pick<LogRecord, "key" | "lsn" | "value" | "hash" | "expiresAtMs">;
 
 /** A committed entry. `value` must not be modified. */
-export interface Entry extends RowInfo {
+export interface Entry extends Omit<RowInfo, "valueBytes"> {
   readonly value: Uint8Array;
 }
 
@@ -349,6 +349,7 @@ export interface RowInfo {
   readonly version: number;
   /** When the key expires, by the slot clock; 0 if it has no TTL. */
   readonly expiresAtMs: number;
+  readonly valueBytes: number;
 }
 
 /** A record of a data file, as the index needs it. */

@@ -141,6 +141,7 @@ export class MemoryKeyspace {
         this.context.notify("x", "expired", space, key);
         return undefined;
       },
+      head: (space, key) => rows.read(space, key),
       write: (space, key, row) => {
         if (row !== undefined) this.#checkLimits(key, row);
         this.#set(this.keys, rowName(space, key), row);

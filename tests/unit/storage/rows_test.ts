@@ -54,7 +54,12 @@ Deno.test("rows: a key is another row in each space, and only the databases coun
   const { keys, rows, collections, bytes } = engine.slot(1);
   assertEquals({ keys, rows, collections, bytes }, { keys: 2, rows: 3, collections: 1, bytes: 16 });
   assertEquals([engine.typeOf(1, "k"), engine.typeOf(1, "absent")], [RowType.Hash, RowType.String]);
-  assertEquals(engine.rowInfo(1, 3, "k"), { version: 1, type: RowType.String, expiresAtMs: 70 });
+  assertEquals(engine.rowInfo(1, 3, "k"), {
+    version: 1,
+    type: RowType.String,
+    expiresAtMs: 70,
+    valueBytes: 5,
+  });
   assertEquals(engine.expiredKeys(0, 100, 70).keys, [{ slot: 1, space: 3, key: "k" }]);
   await written(engine, () => put(engine, 1, "k", "plain"));
   assertEquals([engine.typeOf(1, "k"), engine.slot(1).collections], [RowType.String, 0]);

@@ -186,3 +186,27 @@ Deno.test("delegation: a holder waits for a locked file of a grantor on its own 
   const { text } = await run(complete(holder, command(["bob"], (context) => numberAt(context, "bob"))));
   assertEquals([text, stage.cluster.violations], ["7", []]);
 });
+
+Deno.test("runs: a string's head comes from the index, and a later read still gets the value", async () => {
+  const { run, complete, slotOf, nodeOf, client } = await world();
+  await run(client.put("ann", "7", { ttlMs: 60_000 }));
+  const { storage } = nodeOf(slotOf("ann"))!.program!;
+  const readRow = storage.readRow.bind(storage);
+  let reads = 0;
+  storage.readRow = (
+    slot,
+    space,
+    key,
+    hash,
+  ) => (reads += Number(key === "ann"), readRow(slot, space, key, hash));
+  const { text } = await run(complete(
+    slotOf("ann"),
+    command(["ann"], (context) => {
+      const { rows } = context, head = rows.head(0, "ann")!;
+      const [version, readsOfHead] = [rows.version(0, "ann"), reads];
+      const isAlike = Math.abs(head.expiresAtMs - rows.read(0, "ann")!.expiresAtMs) <= 1;
+      return [version > 0, readsOfHead, isAlike, numberAt(context, "ann"), reads];
+    }),
+  ));
+  assertEquals(text, "true,0,true,7,1");
+});

@@ -58,13 +58,14 @@ function store(session: Session, key: string, text: string, expiresAtMs = 0): vo
 function set(session: Session, args: Args, text: string, { condition, ttl, get, time }: Options): Reply {
   const key = args[1]!;
   const expiry = time && parseExpiry(session, args, time.text, time.form, true);
-  const old = get ? readTyped(session, key, RowType.String) : session.rows.read(session.db, key);
+  const oldValue = get ? readString(session, key) : undefined;
+  const old = session.rows.head(session.db, key);
   const applies = condition !== (old === undefined ? "xx" : "nx");
   if (applies) {
     store(session, key, text, ttl === "keepttl" ? old?.expiresAtMs : expiry?.atMs);
     if (expiry !== undefined) session.notify("g", "expire", session.db, key);
   }
-  if (get) return old?.value ?? null;
+  if (get) return oldValue ?? null;
   return applies ? OK : null;
 }
 
