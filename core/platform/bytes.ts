@@ -9,6 +9,8 @@ import { assert } from "./assert.ts";
 const BYTE_BY_BYTE_MAX = 64;
 const ASCII_MAX = 0x7f;
 
+const encoder = new TextEncoder();
+
 /** The binary string of the bytes from `from` to `to`. */
 export function readBinary(bytes: Uint8Array, from = 0, to: number = bytes.length): string {
   if (from === to) return "";
@@ -36,8 +38,11 @@ export function writeBinary(text: string, into: Uint8Array, at: number): void {
 
 /** The bytes of a binary string. Deno's `Buffer.from` is slower at any length. */
 export function bytesFromBinary(text: string): Uint8Array {
-  const bytes = newBytes(text.length);
-  writeBinary(text, bytes, 0);
+  const { length } = text, bytes = newBytes(length);
+  // ASCII is the same in UTF-8, which the runtime encodes several times as fast.
+  if (length <= BYTE_BY_BYTE_MAX || encoder.encodeInto(text, bytes).read < length) {
+    writeBinary(text, bytes, 0);
+  }
   return bytes;
 }
 
@@ -45,7 +50,7 @@ const SLAB_BYTES = 16 * 1024;
 /** Longer arrays get memory of their own: they would leave much of a slab unused, and hold it for long. */
 const SHARED_BYTES_MAX = 4096;
 
-let slab = new Uint8Array(SLAB_BYTES);
+let slab = new ArrayBuffer(SLAB_BYTES);
 let used = 0;
 
 /**
@@ -57,11 +62,11 @@ export function newBytes(length: number): Uint8Array {
   assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
   if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
-    slab = new Uint8Array(SLAB_BYTES);
+    slab = new ArrayBuffer(SLAB_BYTES);
     used = 0;
   }
   used += length;
-  return slab.subarray(used - length, used);
+  return new Uint8Array(slab, used - length, length);
 }
 
 /** A copy of the bytes. The `slice` of a Buffer would be a view. */
@@ -70,8 +75,6 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   copy.set(bytes);
   return copy;
 }
-
-const encoder = new TextEncoder();
 
 /** The text in UTF-8. Most text is ASCII, and so takes one byte per character. */
 export function bytesFromText(text: string): Uint8Array {

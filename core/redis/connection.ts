@@ -52,6 +52,8 @@ export class Connection implements ByteReceiver, Link {
   #mayBlock = false;
   #state: "open" | "quitting" | "closed" = "open";
   #isAdvancing = false;
+  /** The commands of a pipeline start together, so they share one reading of the clock. */
+  #advancedMs: number | undefined = undefined;
   #isPaused = false;
   #cancelUnreadTimer: Cancel | undefined = undefined;
   readonly #cancelLoginTimer: Cancel | undefined;
@@ -151,6 +153,7 @@ export class Connection implements ByteReceiver, Link {
 
   /** Starts all commands that may start. True if the input has run out. */
   #advance(): boolean {
+    this.#advancedMs = undefined;
     while (this.#state === "open" && this.#holds === this.#subscribing && !this.#mayBlock && this.#hasRoom) {
       const request = this.#next ?? this.#parser.next(this.session.isAuthenticated);
       if (request === undefined) return true;
@@ -233,7 +236,8 @@ export class Connection implements ByteReceiver, Link {
     const { session, server } = this, { clock } = server.world;
     const wasOff = session.replies === "off", isSilent = this.#isSilent();
     const mayBlock = command.flags.includes("blocking");
-    const slot = this.#output.reserve(), startMs = session.activeMs = clock.monotonicMs();
+    const slot = this.#output.reserve(),
+      startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
     session.lastCommand = command.name;
     this.#inFlight++;
     this.#inFlightBytes += bytes;

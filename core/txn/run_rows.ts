@@ -68,6 +68,8 @@ export class RunRows implements Rows {
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
   #clocks: Map<number, ClockReading> | undefined;
+  /** Of this slot's clock. It stands still during a run, as the readings do. */
+  #ownOffsetMs: number | undefined;
 
   constructor(
     private readonly parts: SlotParts,
@@ -139,7 +141,7 @@ export class RunRows implements Rows {
     if (known !== undefined) return known;
     const { clock, owner, ownership: { clocks } } = this.parts;
     if (slot === owner.slot || !isValid(key)) {
-      const offsetMs = clocks.offsetMs(owner.slot);
+      const offsetMs = this.#offsetMs(owner.slot);
       const latestMs = Math.ceil(clocks.expiryAfter(owner.slot, 0) - offsetMs);
       const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs };
       if (slot === owner.slot) readings.set(slot, reading);
@@ -276,7 +278,7 @@ export class RunRows implements Rows {
       return this.access.holder.of(claim.slot).rows.read(space, key, claim.key, upcoming);
     }
     const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
-    if (!isFileFree(engine, key, "read")) return undefined;
+    if (!isFileFree(engine, key, "read", hash)) return undefined;
     return need === "head" ? owner.appender.head(space, key, hash) : owner.appender.row(space, key, hash);
   }
 
@@ -359,7 +361,8 @@ export class RunRows implements Rows {
 
   #offsetMs(slot: number): number {
     const { owner, ownership } = this.parts;
-    return slot === owner.slot ? ownership.clocks.offsetMs(slot) : this.access.holder.of(slot).offsetMs;
+    if (slot !== owner.slot) return this.access.holder.of(slot).offsetMs;
+    return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);
   }
 
   #slotOf(key: string): number {

@@ -55,8 +55,13 @@ export function compareMarks(a: Mark = NO_MARK, b: Mark = NO_MARK): number {
 }
 
 /** Whether the lock of the file that holds this key can be had now. No lock of a run outlasts its turn. */
-export function isFileFree(engine: Engine, key: string, access: "read" | "write"): boolean {
-  const lock = engine.lockOf(fnv1a32Binary(key));
+export function isFileFree(
+  engine: Engine,
+  key: string,
+  access: "read" | "write",
+  hash: number = fnv1a32Binary(key),
+): boolean {
+  const lock = engine.lockOf(hash);
   if (access === "read" ? !lock.tryRead() : !lock.tryWrite()) return false;
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();

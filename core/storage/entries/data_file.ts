@@ -241,7 +241,9 @@ export class DataFile {
 
   #block(number: number): Uint8Array {
     const { cache } = this.parts;
-    const held = this.#dirty[number - this.#dirtyFrom] ?? cache.get(this.id, number);
+    const held = number < this.#dirtyFrom
+      ? cache.get(this.id, number)
+      : this.#dirty[number - this.#dirtyFrom];
     if (held !== undefined) return held;
     const block = cache.take();
     block.fill(0, known(this.#file, "the file of a complete block").read(block, number * BLOCK_BYTES));
