@@ -19,6 +19,8 @@ import type { NotDone } from "../../../proto/gen/kv/v1/txn.ts";
 const BATCH_BYTES = 1 << 20;
 /** A pass over a connection looks at this many jobs, so that a long pipeline costs linear time. */
 const WINDOW = 512;
+/** So many new jobs are sent without waiting for the end of the turn, while they are still in the CPU's cache. */
+const EARLY_FLUSH_JOBS = 128;
 /** A job that was not done waits at most this long. Its pins at the owner last longer. */
 const NOT_DONE_BACKOFF_MS_MAX = 20;
 /** A long job, and those behind it in its connection or on its keys, get so many timeouts. */
@@ -79,6 +81,8 @@ export class Dispatcher {
   /** The lines that have jobs, or have had some since the last sweep. */
   readonly #active = new Set<Line>();
   #awake: Line[] = [];
+  /** Jobs that were added since the last flush. */
+  #added = 0;
   #lines = 0;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
@@ -104,6 +108,7 @@ export class Dispatcher {
     this.#active.add(line);
     this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
     this.#wake(line);
+    if (++this.#added === EARLY_FLUSH_JOBS) queueMicrotask(this.#flush);
   }
 
   close(): void {
@@ -129,6 +134,7 @@ export class Dispatcher {
   readonly #flush = (): void => {
     const lines = this.#awake;
     this.#awake = [];
+    this.#added = 0;
     for (const line of lines) line.isAwake = false;
     const round = new Round(this.ports.clock.monotonicMs());
     for (const line of lines) if (!this.#isClosed) this.#pass(line, round);
