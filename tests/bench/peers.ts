@@ -3,9 +3,9 @@
  * tests/bench/README.md, where the method is.
  *
  *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
- *                           [--rounds 3] [--seconds 0.8] [--warm 1] [--tls] [--json]
+ *                           [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]
  *
- * --quick      one short round without kv-redis, in under three minutes rather than nine
+ * --quick      one short round without kv-redis, in under three minutes rather than thirteen
  * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
  * --only       stores: kv2, kv-redis, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
  * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout
@@ -49,7 +49,7 @@ const PEERS: readonly Peer[] = [
   kvrocks,
 ];
 
-const FULL = { rounds: 3, seconds: 0.8, warmSeconds: 1 };
+const FULL = { rounds: 3, seconds: 1, warmSeconds: 2 };
 const QUICK = { rounds: 1, seconds: 0.4, warmSeconds: 0.6 };
 
 /** The counterparts of kv2 and kv-nodes, where those are chosen. */

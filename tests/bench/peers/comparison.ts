@@ -11,8 +11,8 @@ import { type Group, OWN_CLIENTS, type Workload } from "./workloads.ts";
 const STEP_MS_MAX = 120_000;
 /** A warm-up is made of runs of this length. */
 const WARM_RUN_SECONDS = 0.2;
-/** The first workload of a store or of a client warms up this many times as long: V8 has compiled nothing yet. */
-const COLD_FACTOR = 3;
+/** The first workload of a group, and of a server that V8 compiles, warm up this many times as long. */
+const [NEW_GROUP_FACTOR, NEW_SERVER_FACTOR] = [3, 7];
 
 /** The number of keys that are written continuously while the owner is killed. */
 const PROBES = 16;
@@ -78,11 +78,14 @@ export class Comparison implements AsyncDisposable {
     await using parts = new AsyncDisposableStack();
     const loads = new Map<string, Load>();
     for (const name of this.#namesOf(group)) {
-      const isCold = !this.#running.has(name) || workload === group.workloads[0];
+      const { isCompiledLate = false } = peers.get(name)!;
+      const factor = Math.max(
+        isCompiledLate && !this.#running.has(name) ? NEW_SERVER_FACTOR : 1,
+        (workload === group.workloads[0] ? NEW_GROUP_FACTOR : 1) * (group.warmFactor ?? 1),
+      );
       const peer = await this.#peer(name);
       const load = parts.use(await this.#step(name, workload.open(peer, group.prepared)));
-      const isCompiledLate = group.isCompiledLate || peers.get(name)!.isCompiledLate;
-      const warm = isCompiledLate ? warmSeconds * (isCold ? COLD_FACTOR : 1) * (group.warmFactor ?? 1) : 0;
+      const warm = isCompiledLate || group.isCompiledLate ? warmSeconds * factor : 0;
       await this.#step(name, warmUp(load, warm), warm);
       loads.set(name, load);
     }
