@@ -154,6 +154,7 @@ function end(message) {
 // core/platform/bytes.ts
 var BYTE_BY_BYTE_MAX = 64;
 var ASCII_MAX = 127;
+var encoder = new TextEncoder();
 function readBinary(bytes, from = 0, to = bytes.length) {
   if (from === to) return "";
   if (to - from > BYTE_BY_BYTE_MAX) {
@@ -171,30 +172,31 @@ function writeBinary(text, into, at) {
   for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
 }
 function bytesFromBinary(text) {
-  const bytes = newBytes(text.length);
-  writeBinary(text, bytes, 0);
+  const { length } = text, bytes = newBytes(length);
+  if (length <= BYTE_BY_BYTE_MAX || encoder.encodeInto(text, bytes).read < length) {
+    writeBinary(text, bytes, 0);
+  }
   return bytes;
 }
 var SLAB_BYTES = 16 * 1024;
 var SHARED_BYTES_MAX = 4096;
-var slab = new Uint8Array(SLAB_BYTES);
+var slab = new ArrayBuffer(SLAB_BYTES);
 var used = 0;
 function newBytes(length) {
   assert(Number.isInteger(length) && length >= 0, "the length of new bytes is an integer, 0 or more");
   if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
-    slab = new Uint8Array(SLAB_BYTES);
+    slab = new ArrayBuffer(SLAB_BYTES);
     used = 0;
   }
   used += length;
-  return slab.subarray(used - length, used);
+  return new Uint8Array(slab, used - length, length);
 }
 function copyOf(bytes) {
   const copy = newBytes(bytes.length);
   copy.set(bytes);
   return copy;
 }
-var encoder = new TextEncoder();
 function bytesFromText(text) {
   const { length } = text, bytes = newBytes(length);
   if (length > BYTE_BY_BYTE_MAX) {

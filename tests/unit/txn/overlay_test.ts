@@ -1,0 +1,17 @@
+import { assertEquals } from "@std/assert";
+import { RowType } from "../../../core/keyspace/rows.ts";
+import { Overlay } from "../../../core/txn/overlay.ts";
+
+const stringOf = (bytes: number) => ({ type: RowType.String, value: new Uint8Array(bytes), expiresAtMs: 0 });
+
+Deno.test("overlay: a write grows the data only if it is longer than the old value, read or not", () => {
+  for (const stored of [{ row: stringOf(10) }, { row: stringOf(0), unreadBytes: 10 }]) {
+    const grows = [9, 10, 11].map((bytes) => {
+      const overlay = new Overlay();
+      overlay.noteStored(1, 0, "k", { ...stored, changedLsn: 1, pendingLsn: 0 });
+      overlay.set(1, { space: 0, key: "k", row: stringOf(bytes), expired: false });
+      return overlay.grows;
+    });
+    assertEquals(grows, [false, false, true]);
+  }
+});
