@@ -35,7 +35,7 @@ import {
 } from "../../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 
-/** With this many batches or bytes in flight, further requests wait. A front end has a write batch for each slot at most. */
+/** With this many batches or bytes in flight, further requests wait. */
 const BATCHES_MAX = 2048;
 const BATCH_BYTES_MAX = 32 << 20;
 /** With this much unsent, results and messages are dropped. The front end asks again, or reports a gap. */

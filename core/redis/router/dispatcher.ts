@@ -11,7 +11,8 @@ import type { Link } from "./link.ts";
 import type { Links } from "./links.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
 import type { Routes } from "./routes.ts";
-import { type Settled, SlotWriter } from "./writer.ts";
+import type { Settled, SlotWriter } from "./writer.ts";
+import { type Length, Writers } from "./writers.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import type { NotDone } from "../../../proto/gen/kv/v1/txn.ts";
 
@@ -25,8 +26,6 @@ const EARLY_FLUSH_JOBS = 128;
 const NOT_DONE_BACKOFF_MS_MAX = 20;
 /** A long job, and those behind it in its connection or on its keys, get so many timeouts. */
 const LONG_TIMEOUTS = 6;
-/** So many long write jobs are in flight for one slot. */
-const LONG_WRITERS_MAX = 4;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
 
@@ -48,10 +47,18 @@ export class Line {
 class Batch {
   readonly entries: { readonly job: Job; readonly line: Line }[] = [];
   bytes = 0;
-  /** That of a long job. */
-  writer: SlotWriter | undefined;
 
-  constructor(readonly link: Link, readonly slot: number, readonly writes: boolean) {}
+  /** @param writer undefined for a read batch */
+  constructor(
+    readonly link: Link,
+    readonly slot: number,
+    readonly length: Length,
+    readonly writer: SlotWriter | undefined,
+  ) {}
+
+  get writes(): boolean {
+    return this.writer !== undefined;
+  }
 
   hasSpaceFor(job: Job): boolean {
     const first = this.entries[0]?.job;
@@ -71,12 +78,10 @@ class Round {
   constructor(readonly nowMs: number) {}
 }
 
-/** For each slot one write batch is in flight, and what comes meanwhile forms the next. Read batches are not limited. */
+/** While a slot has all its write batches in flight, what comes forms the next one. Read batches are not limited. */
 export class Dispatcher {
-  readonly #writers: (SlotWriter | undefined)[] = [];
-  /** By slot: those of long jobs, each with a client ID of its own. */
-  readonly #longWriters = new Map<number, SlotWriter[]>();
-  /** By slot: the lines that wait for the write batch in flight, in the order of their arrival. */
+  readonly #writers: Writers;
+  /** By slot: the lines that wait for a writer, in the order of their arrival. */
   readonly #stalled: (Set<Line> | undefined)[] = [];
   /** The lines that have jobs, or have had some since the last sweep. */
   readonly #active = new Set<Line>();
@@ -93,6 +98,7 @@ export class Dispatcher {
     private readonly order: Order,
     private readonly ports: Pick<World, "clock" | "random">,
   ) {
+    this.#writers = new Writers(links, ports);
     links.onRing(() => this.#ringChanged());
   }
 
@@ -114,7 +120,7 @@ export class Dispatcher {
   close(): void {
     this.#isClosed = true;
     this.#cancelSweep?.();
-    for (const writer of this.#allWriters()) writer.close();
+    for (const writer of this.#writers.all) writer.close();
     for (const line of this.#active) {
       line.timer?.cancel();
       for (const job of line.jobs) {
@@ -178,41 +184,16 @@ export class Dispatcher {
     }
     const link = this.links.ready(slot, line.wake);
     if (link === undefined || slot === undefined) return undefined;
-    if (job.isLong) return this.#longBatchFor(line, job, new Batch(link, slot, job.writes), round);
-    const open = job.writes ? round.writes : round.reads;
-    const known = open.get(slot);
+    const length = job.isLong ? "long" : "short";
+    const open = job.isLong ? undefined : job.writes ? round.writes : round.reads;
+    const known = open?.get(slot);
     if (known?.hasSpaceFor(job)) return known;
-    if (job.writes && (known !== undefined || this.#writers[slot]?.isBusy)) {
-      return void (this.#stalled[slot] ??= new Set()).add(line);
-    }
-    const batch = new Batch(link, slot, job.writes);
-    open.set(slot, batch);
+    const writer = job.writes ? this.#writers.take(slot, length) : undefined;
+    if (job.writes && writer === undefined) return void (this.#stalled[slot] ??= new Set()).add(line);
+    const batch = new Batch(link, slot, length, writer);
+    open?.set(slot, batch);
     round.batches.push(batch);
     return batch;
-  }
-
-  /** Undefined if all long writers of the slot are busy. */
-  #longBatchFor(line: Line, job: Job, batch: Batch, round: Round): Batch | undefined {
-    if (job.writes) {
-      const { slot } = batch;
-      const writers = this.#longWriters.get(slot) ?? this.#longWriters.set(slot, []).get(slot)!;
-      const isFree = (writer: SlotWriter) =>
-        !writer.isBusy && !round.batches.some((other) => other.writer === writer);
-      if (!writers.some(isFree) && writers.length < LONG_WRITERS_MAX) {
-        writers.push(new SlotWriter(slot, this.links, this.ports));
-      }
-      batch.writer = writers.find(isFree);
-      if (batch.writer === undefined) return void (this.#stalled[slot] ??= new Set()).add(line);
-    }
-    round.batches.push(batch);
-    return batch;
-  }
-
-  #allWriters(): SlotWriter[] {
-    return [
-      ...this.#writers.filter((writer) => writer !== undefined),
-      ...[...this.#longWriters.values()].flat(),
-    ];
   }
 
   #wakeAt(line: Line, atMs: number): void {
@@ -227,10 +208,9 @@ export class Dispatcher {
   }
 
   #send(batch: Batch): void {
-    const { link, slot, entries, bytes } = batch;
+    const { link, slot, entries, bytes, writer } = batch;
     const units = entries.map(({ job, line }) => job.attempt(line.id));
-    if (batch.writes) {
-      const writer = batch.writer ?? (this.#writers[slot] ??= new SlotWriter(slot, this.links, this.ports));
+    if (writer !== undefined) {
       return writer.send(link, units, bytes, (settled) => this.#settled(batch, settled));
     }
     const read = {
@@ -267,7 +247,8 @@ export class Dispatcher {
         this.#wake(line);
       }
     }
-    if (batch.writes) {
+    if (batch.writer !== undefined) {
+      this.#writers.release(batch.writer, batch.length);
       for (const line of this.#stalled[batch.slot] ?? []) this.#wake(line);
       this.#stalled[batch.slot] = undefined;
     }
@@ -328,7 +309,7 @@ export class Dispatcher {
 
   /** The reason for a backoff may be gone with the old ring. */
   #ringChanged(): void {
-    for (const writer of this.#allWriters()) writer.hurry();
+    for (const writer of this.#writers.all) writer.hurry();
     for (const line of this.#active) {
       for (const job of line.jobs) if (job.failures > 0) [job.notBeforeMs, job.failures] = [0, 0];
       this.#wake(line);

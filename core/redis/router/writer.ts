@@ -1,5 +1,5 @@
 /**
- * The write batches of one slot and user, one at a time. A batch is sent once. If its reply is lost, the writer inquires
+ * Write batches for one slot under one client ID, one at a time. A batch is sent once. If its reply is lost, the writer inquires
  * until an owner settles it: that owner returns the logged results, or logs that the batch never runs. So a popped element
  * is not lost in a failover, and no pop is repeated for a client that has gone.
  */
@@ -29,19 +29,15 @@ export class SlotWriter {
   #cancelBackoff: Cancel | undefined;
 
   constructor(
-    private readonly slot: number,
+    readonly slot: number,
     private readonly links: Links,
     private readonly ports: Pick<World, "clock" | "random">,
   ) {
     this.#clientId = uuidV7(ports.clock, ports.random);
   }
 
-  get isBusy(): boolean {
-    return this.#flight !== undefined;
-  }
-
   send(link: Link, units: RedisUnit[], bytes: number, done: (settled: Settled) => void): void {
-    assert(this.#flight === undefined, "one write batch is in flight per slot and user");
+    assert(this.#flight === undefined, "a writer has one batch in flight");
     const batch = {
       slot: this.slot,
       kind: BatchKind.WRITE_BATCH,

@@ -20,17 +20,33 @@ Deno.test("commands reach their owners in batches", async (t) => {
   });
 
   await t.step(
-    "the writes of a turn share a batch, and those that come meanwhile form the next",
+    "the writes of a turn share a batch, two are in flight, and the rest form the next",
     async () => {
-      const before = count(BatchKind.WRITE_BATCH);
-      const first = range(20).map(() => connect().send("incr hot"));
-      await stage.until("the batch is sent", () => count(BatchKind.WRITE_BATCH) > before);
-      const second = [];
-      for (const _ of range(20)) second.push(connect().send("incr hot")), await Promise.resolve();
-      assertEquals((await run(Promise.all([...first, ...second]))).map(Number), range(40).map((i) => i + 1));
-      assertEquals(count(BatchKind.WRITE_BATCH) - before, 2);
+      await call("get hot");
+      const before = batches.length, replies = [];
+      for (const _ of range(5)) {
+        replies.push(...range(10).map(() => connect().send("incr hot")));
+        await stage.pass(0.01);
+      }
+      assertEquals(batches.length - before, 2);
+      const counts = (await run(Promise.all(replies))).map(Number);
+      assertEquals(counts.toSorted((a, b) => a - b), range(50).map((i) => i + 1));
+      const sent = batches.slice(before);
+      assertEquals(sent.map(({ units }) => units.length), [10, 10, 30]);
+      assertEquals(new Set(sent.map(({ clientId }) => clientId.join())).size, 2);
     },
   );
+
+  await t.step("a turn with 128 new jobs sends them before it ends", async () => {
+    const before = batches.length;
+    const replies = [];
+    for (const jobs of [100, 28, 10]) {
+      replies.push(...range(jobs).map(() => connect().send("get hot")));
+      await Promise.resolve();
+    }
+    await run(Promise.all(replies));
+    assertEquals(batches.slice(before).map(({ units }) => units.length), [128, 10]);
+  });
 
   await t.step("a pipeline sees its own writes, over keys of all slots", async () => {
     const connection = connect();
@@ -106,6 +122,20 @@ Deno.test("a write whose reply is lost gets its logged reply from the next owner
   assertEquals(count(BatchKind.WRITE_BATCH), 2);
   assert(count(BatchKind.INQUIRY) > 0);
   assertEquals(await call("get n"), "42");
+});
+
+Deno.test("two write batches whose replies are lost each get their own, and neither runs again", async () => {
+  const { call, connect, count, killAtCommit, run, stage } = await world();
+  await call("set n 0");
+  killAtCommit("n");
+  const first = connect().send("incr n");
+  await stage.pass(10);
+  const second = connect().send("incrby n 10");
+  await stage.pass(10);
+  assertEquals([count(BatchKind.WRITE_BATCH), count(BatchKind.INQUIRY)], [3, 0]);
+  assertEquals(await run(Promise.all([first, second])), ["1", "11"]);
+  assert(count(BatchKind.INQUIRY) >= 2);
+  assertEquals([await call("get n"), count(BatchKind.WRITE_BATCH)], ["11", 3]);
 });
 
 Deno.test("counters are exact and pipelines keep their order while owners die and pause", async () => {
