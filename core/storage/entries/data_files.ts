@@ -3,7 +3,8 @@
 import { assert, known } from "../../platform/assert.ts";
 import type { Disk } from "../../platform/ports.ts";
 import { fileCount, fileIndex, fileIndexPath } from "../../ring/keys.ts";
-import { BLOCK_BYTES, BlockCache, DataFile } from "./data_file.ts";
+import { BLOCK_BYTES, BlockCache } from "./block_cache.ts";
+import { DataFile } from "./data_file.ts";
 import { seedOf } from "./data_record.ts";
 
 /** One of the files over which keys are spread by hash: its lock, and its one or two generations. */

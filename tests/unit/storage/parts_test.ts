@@ -4,7 +4,8 @@ import { Buffer } from "node:buffer";
 import { crc32, crc32Within, placeSeed } from "../../../core/platform/checksum.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { DiskError } from "../../../core/platform/ports.ts";
-import { BLOCK_BYTES, BlockCache, DataFile } from "../../../core/storage/entries/data_file.ts";
+import { BLOCK_BYTES, BlockCache } from "../../../core/storage/entries/block_cache.ts";
+import { DataFile } from "../../../core/storage/entries/data_file.ts";
 import { FileLock } from "../../../core/storage/entries/data_files.ts";
 import {
   dataRecordBytes,
@@ -417,6 +418,23 @@ Deno.test("crc: matches zlib for short and long inputs", () => {
       assertEquals(crc32Within(bytes, from, from + length, seed), expected);
     }
   }
+});
+
+Deno.test("data file: a full cache takes a block on its second miss, so single reads evict nothing", () => {
+  const disk = new SimDisk(new TestClock(), seeded(1));
+  const cache = new BlockCache(64 * BLOCK_BYTES);
+  const file = new DataFile({ id: 1, index: 0, generation: 0, path: "data", seed: 0, disk, cache }, 0);
+  const blocks = Array.from({ length: 256 }, (_, number) => number);
+  for (const number of blocks) file.append(new Uint8Array(BLOCK_BYTES).fill(number));
+  file.flush();
+  const cached = () => blocks.filter((number) => cache.get(1, number) !== undefined);
+  const read = (number: number) =>
+    assertEquals([...file.read(number * BLOCK_BYTES + 9, 2)], [number, number]);
+  const before = cached();
+  blocks.slice(0, 100).forEach(read);
+  assertEquals([cached(), before.includes(99)], [before, false]);
+  read(99);
+  assertEquals([cached().length, cached().includes(99)], [64, true]);
 });
 
 Deno.test("data file: reads back what was appended, whenever blocks are written or refused by a full disk", () => {

@@ -7,7 +7,8 @@ import { DiskError, type DiskFile } from "../../../core/platform/ports.ts";
 import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 import { fileIndex, fnv1a32Binary } from "../../../core/ring/keys.ts";
 import { Engine } from "../../../core/storage/engine.ts";
-import { BlockCache, DataFile } from "../../../core/storage/entries/data_file.ts";
+import { BlockCache } from "../../../core/storage/entries/block_cache.ts";
+import { DataFile } from "../../../core/storage/entries/data_file.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
 import { commitAll, openOn, put, recordFor, seeded, SETTINGS, TestClock, textOf, written } from "./world.ts";
 
