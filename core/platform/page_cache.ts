@@ -6,6 +6,8 @@ import type { Clock } from "./ports.ts";
 const [MISS_MS, MISS_MS_PER_BYTE] = [0.1, 1e-6];
 /** The cache is cold after this many misses in about this many reads. A few prove nothing: reads get preempted. */
 const [MISSES_MAX, RECENT_READS] = [10, 256];
+/** About what a prefetch costs the event loop. While the mean read waits less than this, blocking is cheaper. */
+const PREFETCH_MS = 0.05;
 /** A read after a prefetch never misses. So the cache counts as cold for this time, and is then measured again. */
 const COLD_MS = 30_000;
 /** Prefetches that run at once. Each takes a file descriptor, and one of the threads that syncs need, too. */
@@ -20,8 +22,9 @@ type Read = () => Promise<void>;
 
 /** Keeps the event loop from waiting for the disk, where the system's page cache does not hold all values. */
 export class PageCache {
-  /** Recent misses, with exponential decay per read. */
+  /** Recent misses and their time, with exponential decay per read. */
   #misses = 0;
+  #missedMs = 0;
   #coldUntilMs = 0;
   /** Batches run one after the other. */
   #lastBatch = Promise.resolve();
@@ -36,9 +39,12 @@ export class PageCache {
   /** Records a blocking read that has just ended. */
   wasRead(bytes: number, startMs: number): void {
     const endMs = this.clock.monotonicMs();
-    const isMiss = endMs - startMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
+    const tookMs = endMs - startMs, isMiss = tookMs > MISS_MS + bytes * MISS_MS_PER_BYTE;
     this.#misses += Number(isMiss) - this.#misses / RECENT_READS;
-    if (this.#misses > MISSES_MAX) this.#coldUntilMs = endMs + COLD_MS;
+    this.#missedMs += (isMiss ? tookMs : 0) - this.#missedMs / RECENT_READS;
+    if (this.#misses > MISSES_MAX && this.#missedMs > RECENT_READS * PREFETCH_MS) {
+      this.#coldUntilMs = endMs + COLD_MS;
+    }
   }
 
   /** Every get calls this, so it reads the clock only when it must. */

@@ -12,15 +12,19 @@ function reading() {
   return { clock, cache, read };
 }
 
-Deno.test("page cache: it is cold for a while after many slow reads, and not after rare or long ones", () => {
+Deno.test("page cache: it is cold for a while after many slow reads, and not after rare, long or cheap misses", () => {
   const { clock, cache, read } = reading();
   for (let i = 0; i < 100; i++) {
     read(99, 0.01);
     read(1, 50);
   }
   read(1000, 0.5, 1 << 20);
+  for (let i = 0; i < 100; i++) {
+    read(9, 0.01);
+    read(1, 0.2);
+  }
   assertEquals(cache.isCold, false);
-  read(12, 0.5);
+  read(12, 1);
   read(1000, 0.01);
   assertEquals(cache.isCold, true);
   clock.advance(30_000);
@@ -29,7 +33,7 @@ Deno.test("page cache: it is cold for a while after many slow reads, and not aft
 
 Deno.test("page cache: running and queued prefetches are bounded, and a failed one blocks no other", async () => {
   const { cache, read } = reading();
-  read(12, 1);
+  read(12, 2);
   let [running, most, ended] = [0, 0, 0];
   const failing = async () => {
     most = Math.max(most, ++running);
@@ -46,7 +50,7 @@ Deno.test("page cache: running and queued prefetches are bounded, and a failed o
 
 Deno.test("page cache: no read is queued behind a prefetch that hangs", async () => {
   const { clock, cache, read } = reading();
-  read(12, 1);
+  read(12, 2);
   const meanwhile: boolean[] = [];
   await cache.prefetch(() => {
     for (const ms of [999, 1]) {
