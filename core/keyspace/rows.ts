@@ -9,7 +9,7 @@ export const Space = {
   Pages: 16,
   /** Subtrees of deleted collections, until their pages have been deleted. */
   Garbage: 17,
-  /** The reply to the last write batch of each front end, by client ID; and the last published messages. */
+  /** The reply to the last write batch of each client ID; and the last published messages. */
   Replies: 18,
   /** What this slot has delegated, by holder. */
   Grants: 19,
