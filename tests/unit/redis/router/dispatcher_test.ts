@@ -11,7 +11,7 @@ import { world } from "./world.ts";
 const range = (count: number) => Array.from({ length: count }, (_, i) => i);
 
 Deno.test("commands reach their owners in batches", async (t) => {
-  const { batches, call, client, connect, count, keysBeside, newRouter, run, stage } = await world();
+  const { batches, call, client, connect, keysBeside, newRouter, run, stage } = await world();
   const slotOf = (key: string) => stage.cluster.slotOf(key);
 
   await t.step("a string is the same key for the native client", async () => {
