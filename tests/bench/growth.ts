@@ -3,7 +3,7 @@
  * to restart after `kill -9`. Prints a table with the factors. The flags give the larger sizes.
  *
  *     deno task bench:growth [--only keys,members,connections] [--keys 10000000] [--members 1000000]
- *                            [--connections 5000] [--seconds 2]
+ *                            [--connections 5000] [--seconds 1]
  *
  * The data lie in the temporary directory. The keys need about 2 GB of page cache, or gets wait for the disk.
  */
@@ -14,7 +14,7 @@ import { Connection } from "../differential/resp.ts";
 import { TempDirectory } from "../e2e/harness/process.ts";
 import { type BenchCluster, ONE_NODE, startCluster } from "./cluster.ts";
 import { usedUs } from "./cpu_time.ts";
-import type { Figures } from "./failover/figures.ts";
+import { type Figures, percentile } from "./failover/figures.ts";
 import { measure } from "./load.ts";
 import * as comparison from "./peers/comparison.ts";
 import { KEYS, VALUE } from "./peers/peer.ts";
@@ -30,55 +30,55 @@ const GROWTH = 10;
 /** CPU time per operation may grow by this factor. Memory and restart time may grow as the size does. */
 const CPU_FACTOR_MAX = 2;
 const IN_FLIGHT = 256;
+const WARM_SECONDS = 3;
+const ROUNDS = 5;
 
-/** Brings an empty node to a size. Returns the node's CPU time per operation, by operation. */
-type Part = (node: BenchCluster, size: number, seconds: number) => Promise<Figures>;
+/** Runs one operation for a while. Returns the node's CPU time per operation. */
+type Probe = (seconds: number) => Promise<number>;
+type Probes = AsyncGenerator<readonly [operation: string, Probe], void>;
+/** Brings an empty node to a size. Each probe is valid until the next one is requested. */
+type Part = (node: BenchCluster, size: number) => Probes;
 
 /** Random keys of all, by kv's own client. */
-async function keys(node: BenchCluster, size: number, seconds: number): Promise<Figures> {
-  using workload = new Workload([node.master], seconds);
+async function* keys(node: BenchCluster, size: number): Probes {
+  using workload = new Workload([node.master], 1);
   await workload.fill(size);
   const any = () => keyOf(Math.floor(Math.random() * size));
   const operations = {
     get: async () => await workload.client.get(any()) ?? Promise.reject(new Error("a key is missing")),
     put: () => workload.client.put(any(), VALUE),
   };
-  const figures: Record<string, number> = {};
   for (const [name, operate] of Object.entries(operations)) {
-    let beforeUs = 0;
-    const { operations } = await measure(IN_FLIGHT, seconds, operate, () => beforeUs = usedUs([node])[0]!);
-    figures[name] = (usedUs([node])[0]! - beforeUs) / operations;
+    yield [name, async (seconds) => {
+      let beforeUs = 0;
+      const { operations } = await measure(IN_FLIGHT, seconds, operate, () => beforeUs = usedUs([node])[0]!);
+      return (usedUs([node])[0]! - beforeUs) / operations;
+    }];
   }
-  return figures;
 }
 
 /** One collection of each type. */
-async function members(node: BenchCluster, size: number, seconds: number): Promise<Figures> {
+async function* members(node: BenchCluster, size: number): Probes {
   using connection = await Connection.open(node.redisPort);
   await fill(connection, size);
-  const figures: Record<string, number> = {};
-  // The first pass only lets V8 compile the code.
-  for (const share of [0.5, 1]) {
-    for (const [name, next] of usesAt(size)) {
-      figures[name] = await cpuPerCommand(node, connection, next, seconds * share / 2);
-    }
+  for (const [name, next] of usesAt(size)) {
+    yield [name, (seconds) => cpuPerCommand(node, connection, next, seconds)];
   }
-  return figures;
 }
 
 /** Every connection has one command in flight. */
-async function connections(node: BenchCluster, size: number, seconds: number): Promise<Figures> {
+async function* connections(node: BenchCluster, size: number): Probes {
   await using directory = await TempDirectory.make();
   const client = await buildGo("peers/resp.go", directory.path);
   await prepareWith(node, KEYS.map((key) => ["SET", key, VALUE]));
-  const figures: Record<string, number> = {};
+  const processes = { owner: [node.pid] };
   for (const commands of [SET, { command: ["GET", RANDOM_KEY], reply: `$${VALUE.length}\r\n` }]) {
     await using load = commandLoad(client, node, { ...commands, connections: size });
-    await comparison.warmUp(load, seconds);
-    const { cpuUs } = await comparison.measure({ processes: { owner: [node.pid] } }, load, seconds);
-    figures[commands.command[0]!] = cpuUs.owner!;
+    yield [
+      commands.command[0]!,
+      async (seconds) => (await comparison.measure({ processes }, load, seconds)).cpuUs.owner!,
+    ];
   }
-  return figures;
 }
 
 const PARTS: Readonly<Record<string, readonly [Part, large: number]>> = {
@@ -89,40 +89,78 @@ const PARTS: Readonly<Record<string, readonly [Part, large: number]>> = {
 
 const ended = interruption();
 
-/** The lines of the table for one size. */
-async function measureAt(part: Part, size: number, seconds: number) {
-  await using node = await startCluster(ONE_NODE);
-  const cpuUs = await Promise.race([part(node, size, seconds), ended]);
+/** A line of the table, with the figures of each round. */
+interface Line {
+  readonly what: string;
+  readonly small: readonly number[];
+  readonly large: readonly number[];
+  readonly factorMax: number;
+}
+
+/** The two sizes take turns, so that a change in the machine's speed hits both. */
+async function compareCpu(smallProbes: Probes, largeProbes: Probes, seconds: number): Promise<Line[]> {
+  await using _ = largeProbes;
+  const lines: Line[] = [];
+  for await (const [operation, probeSmall] of smallProbes) {
+    const [, probeLarge] = (await largeProbes.next()).value!;
+    await probeSmall(WARM_SECONDS);
+    await probeLarge(WARM_SECONDS);
+    const small: number[] = [], large: number[] = [];
+    for (let round = 0; round < ROUNDS; round++) {
+      small.push(await probeSmall(seconds));
+      large.push(await probeLarge(seconds));
+    }
+    lines.push({ what: `CPU time per ${operation} (us)`, small, large, factorMax: CPU_FACTOR_MAX });
+  }
+  return lines;
+}
+
+/** Kills the node, and starts it again. */
+async function measureRestart(node: BenchCluster): Promise<Figures> {
   const { mostMiB } = node.memory();
   await node.end("SIGKILL");
   const restarted = await startCluster(ONE_NODE, node.directory);
   const restartedMiB = restarted.memory().mostMiB;
   await restarted.end("SIGKILL");
-  return [
-    ...Object.entries(cpuUs).map(([name, us]) => [`CPU time per ${name} (us)`, us, CPU_FACTOR_MAX] as const),
-    ["peak memory (MiB)", mostMiB, GROWTH],
-    ["restart (s)", restarted.startMs / 1000, GROWTH],
-    ["peak memory of the restart (MiB)", restartedMiB, GROWTH],
-  ] as const;
+  return {
+    "peak memory (MiB)": mostMiB,
+    "restart (s)": restarted.startMs / 1000,
+    "peak memory of the restart (MiB)": restartedMiB,
+  };
+}
+
+async function compare(part: Part, smallSize: number, largeSize: number, seconds: number): Promise<Line[]> {
+  await using smallNode = await startCluster(ONE_NODE);
+  await using largeNode = await startCluster(ONE_NODE);
+  const cpu = await Promise.race([
+    compareCpu(part(smallNode, smallSize), part(largeNode, largeSize), seconds),
+    ended,
+  ]);
+  const [small, large] = [await measureRestart(smallNode), await measureRestart(largeNode)];
+  const others = Object.keys(small)
+    .map((what) => ({ what, small: [small[what]!], large: [large[what]!], factorMax: GROWTH }));
+  return [...cpu, ...others];
+}
+
+function cellsOf({ what, small, large, factorMax }: Line): string[] {
+  const median = (values: readonly number[]) => percentile(values, 50);
+  const factor = median(large.map((figure, round) => figure / small[round]!));
+  const figures = [rounded(median(small)), rounded(median(large)), factor.toFixed(1), `${factorMax}`];
+  return [what, ...figures, factor <= factorMax ? "yes" : "no"];
 }
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, { string: ["only", "seconds", ...Object.keys(PARTS)] });
-  const seconds = secondsFlag("seconds", flags.seconds, 2);
+  const seconds = secondsFlag("seconds", flags.seconds, 1);
   const chosen = listFlag("only", flags.only, Object.keys(PARTS))
     .map((name) => [name, countFlag(name, flags[name], PARTS[name]![1])] as const);
   const rows: string[][] = [];
   for (const [name, size] of chosen) {
-    const sizes = [Math.ceil(size / GROWTH), size];
+    const sizes = [Math.ceil(size / GROWTH), size] as const;
     const title = `${sizes.map((each) => each.toLocaleString("en-US")).join(" to ")} ${name}`;
     console.error(title);
-    const small = await measureAt(PARTS[name]![0], sizes[0]!, seconds);
-    const large = await measureAt(PARTS[name]![0], size, seconds);
-    for (const [i, [what, before, limit]] of small.entries()) {
-      const after = large[i]![1];
-      const figures = [rounded(before), rounded(after), (after / before).toFixed(1), `${limit}`];
-      rows.push([i === 0 ? title : "", what, ...figures, after / before <= limit ? "yes" : "no"]);
-    }
+    const lines = await compare(PARTS[name]![0], ...sizes, seconds);
+    rows.push(...lines.map((line, i) => [i === 0 ? title : "", ...cellsOf(line)]));
   }
   console.log(markdownTable(["growth", "of", "small", "large", "factor", "limit", "met"], rows, 2));
   console.log(`\nAll on one machine: ${hardware()}.`);

@@ -139,7 +139,7 @@ export class Comparison implements AsyncDisposable {
 }
 
 /** Makes at least one run. */
-export async function warmUp(load: Load, seconds: number): Promise<void> {
+async function warmUp(load: Load, seconds: number): Promise<void> {
   const runs = Math.max(1, Math.round(seconds / WARM_RUN_SECONDS));
   for (let i = 0; i < runs; i++) {
     await load.prepare?.(WARM_RUN_SECONDS);
