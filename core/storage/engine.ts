@@ -442,14 +442,9 @@ export class Engine {
 
   /** Resolves when {@link read} will not block on the disk. Returns undefined if it is unlikely to block. */
   prefetch(key: string, hash: number): Promise<void> | undefined {
-    return this.prefetchRow(slotOf(hash, this.#slots.length), 0, key, hash);
-  }
-
-  /** Like {@link prefetch}, for {@link readRow}. */
-  prefetchRow(slot: number, space: number, key: string, hash?: number): Promise<void> | undefined {
     if (!this.options.disk.isCold()) return undefined;
     const { entries } = this.recovered;
-    const row = entries.rowOf(this.#slot(slot), space, key, hash);
+    const row = entries.rowOf(this.#slot(slotOf(hash, this.#slots.length)), 0, key, hash);
     return row < 0 ? undefined : entries.prefetch(row);
   }
 
