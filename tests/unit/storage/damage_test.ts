@@ -319,14 +319,18 @@ Deno.test("storage: a record that becomes corrupt at run time is not served", as
   await engine.close();
 });
 
-Deno.test("storage: a corrupt value that is overwritten unread costs no data, also after a restart", async () => {
+Deno.test("storage: a corrupt value that is overwritten unread matters only to a crash before the next checkpoint", async () => {
   const disk = newDisk();
   const engine = await openOn(disk, { cacheBytesMax: 0 });
   await written(engine, () => put(engine, 1, "key", "x".repeat(10_000)));
   await engine.checkpoint();
-  disk.flip(largest(disk), 100, 0);
+  const path = largest(disk);
+  disk.flip(path, 100, 0);
   assertEquals(engine.rowInfo(1, 0, "key")?.valueBytes, 10_000);
   await written(engine, () => put(engine, 1, "key", "new"));
+  const crashed = await openOn(disk.copy());
+  assertEquals(crashed.slot(1).damage?.file, path);
+  await crashed.close();
   await engine.close();
   const again = await openOn(disk);
   assertEquals([again.slot(1).damage, textOf(again.read(1, "key", 0)!.value)], [undefined, "new"]);
