@@ -1,20 +1,20 @@
 /** `kv backup`: saves all keys and users of a running cluster in a file, or verifies such a file. */
 
 import { dirname } from "node:path";
-import { FORMAT, slotOrder, STRINGS_FORMAT } from "./backup/format.ts";
+import { FORMAT, slotOrder, STRINGS_FORMAT } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
-import { BackupFile } from "./backup/reader.ts";
-import { type SlotRows, Spool } from "./backup/spool.ts";
-import { usersOf } from "./backup/users.ts";
-import { nextVersion } from "./backup/versions.ts";
-import { BackupWriter, targetOf } from "./backup/writer.ts";
-import type { CollectionType } from "./bulk/collections/parts.ts";
-import { isWhole, readStored } from "./bulk/collections/stored.ts";
-import { keyName, Rejections } from "./bulk/limits.ts";
+import { BackupFile } from "../core/bulk/backup/reader.ts";
+import { type SlotRows, Spool } from "../core/bulk/backup/spool.ts";
+import { usersOf } from "../core/bulk/backup/users.ts";
+import { nextVersion } from "../core/bulk/backup/versions.ts";
+import { BackupWriter, targetOf } from "../core/bulk/backup/writer.ts";
+import type { CollectionType } from "../core/bulk/collections/parts.ts";
+import { isWhole, readStored } from "../core/bulk/collections/stored.ts";
+import { keyName, Rejections } from "../core/bulk/limits.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import type { SavedRow } from "../core/client/api.ts";
-import { countOf } from "./status/cluster_view.ts";
+import { countOf } from "../core/console/cluster_view.ts";
 import { Space } from "../core/keyspace/rows.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock } from "../core/platform/system.ts";

@@ -5,8 +5,8 @@
 
 import { pathsBelow } from "../core/cluster/registry.ts";
 import type { Coordinator } from "../core/coordination/coordinator.ts";
-import { checkDiskSpace, Migration } from "../core/migration/directory.ts";
-import { translateRing, withMigratedRing } from "../core/migration/ring.ts";
+import { checkDiskSpace, Migration } from "../core/upgrade/directory.ts";
+import { translateRing, withMigratedRing } from "../core/upgrade/ring.ts";
 import { checkMembership, type Identity, readIdentity } from "../core/node/directory.ts";
 import type { Config } from "../core/platform/config.ts";
 import { messageOf } from "../core/platform/errors.ts";

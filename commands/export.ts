@@ -1,17 +1,17 @@
 /** `kv export`: prints keys as JSON lines, which `kv import` reads. */
 
-import { partToJson } from "./bulk/collections/json.ts";
-import { inTurn, readLive } from "./bulk/collections/live.ts";
-import { isCollectionType } from "./bulk/collections/parts.ts";
-import type { Entry } from "./bulk/entry.ts";
-import { keyFields } from "./bulk/json.ts";
-import { cappedTtlMs, keyName } from "./bulk/limits.ts";
-import { RedisCalls } from "./bulk/redis_calls.ts";
+import { partToJson } from "../core/bulk/collections/json.ts";
+import { inTurn, readLive } from "../core/bulk/collections/live.ts";
+import { isCollectionType } from "../core/bulk/collections/parts.ts";
+import type { Entry } from "../core/bulk/entry.ts";
+import { keyFields } from "../core/bulk/json.ts";
+import { cappedTtlMs, keyName } from "../core/bulk/limits.ts";
+import { RedisCalls } from "../core/router/calls.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag } from "./framework/command.ts";
 import { bytesOf, jsonLine } from "./framework/io.ts";
 import { databaseOf } from "./keyspace/stored.ts";
-import { noKeyMessage } from "./lists.ts";
+import { noKeyMessage } from "./listing.ts";
 import type { Client, KeyInfo, Listed } from "../core/client/api.ts";
 import { DATABASES } from "../core/keyspace/rows.ts";
 import { readBinary } from "../core/platform/bytes.ts";

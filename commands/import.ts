@@ -1,9 +1,9 @@
 /** `kv import`: puts the keys of a JSON lines file, of Redis or of etcd. The sources are in `import/`. */
 
-import { destinationOf } from "./bulk/collections/write.ts";
-import { type Entry, NO_VALUE, Sieve, sizesOf } from "./bulk/entry.ts";
-import { clusterLimits, keyName, type Limits, limitViolation, Rejections } from "./bulk/limits.ts";
-import { BulkPut } from "./bulk/put.ts";
+import { destinationOf } from "../core/bulk/collections/write.ts";
+import { type Entry, NO_VALUE, Sieve, sizesOf } from "../core/bulk/entry.ts";
+import { clusterLimits, keyName, type Limits, limitViolation, Rejections } from "../core/bulk/limits.ts";
+import { BulkPut } from "../core/bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import {
   clientFlags,

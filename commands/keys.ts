@@ -13,7 +13,7 @@ import {
 } from "./framework/command.ts";
 import { bytesOf, quoted, readValue } from "./framework/io.ts";
 import { NOT_FOUND } from "./get.ts";
-import { warnOfWildcard } from "./lists.ts";
+import { warnOfWildcard } from "./listing.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, WriteOptions, WriteResult } from "../core/client/api.ts";
 import { PartialFailure } from "../core/client/bulk.ts";

@@ -12,7 +12,7 @@ import {
   UsageError,
 } from "./framework/command.ts";
 import { duration, size } from "./framework/io.ts";
-import { countOf, memberNamed, nameOf, slotsName, viewOf } from "./status/cluster_view.ts";
+import { countOf, memberNamed, nameOf, slotsName, viewOf } from "../core/console/cluster_view.ts";
 import { type Moves, movesFor, rebalancedRing, ringWithNewcomer } from "./status/moves.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { withoutMember } from "../core/ring/placement.ts";

@@ -1,11 +1,11 @@
 /** `kv restore`: checks a backup against a cluster, raises the versions, then writes the keys and the users. */
 
 import { lowerPriority } from "./backup/priority.ts";
-import { BackupFile, type SavedKey, type Summary } from "./backup/reader.ts";
-import { addUser, isSameUser } from "./backup/users.ts";
-import { raiseVersions } from "./backup/versions.ts";
-import { destinationOf } from "./bulk/collections/write.ts";
-import { type Entry, Sieve, sizesOf } from "./bulk/entry.ts";
+import { BackupFile, type SavedKey, type Summary } from "../core/bulk/backup/reader.ts";
+import { addUser, isSameUser } from "../core/bulk/backup/users.ts";
+import { raiseVersions } from "../core/bulk/backup/versions.ts";
+import { destinationOf } from "../core/bulk/collections/write.ts";
+import { type Entry, Sieve, sizesOf } from "../core/bulk/entry.ts";
 import {
   cappedTtlMs,
   clusterLimits,
@@ -13,12 +13,12 @@ import {
   type Limits,
   limitViolation,
   Rejections,
-} from "./bulk/limits.ts";
-import { BulkPut, inBatches } from "./bulk/put.ts";
+} from "../core/bulk/limits.ts";
+import { BulkPut, inBatches } from "../core/bulk/put.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
-import { countOf } from "./status/cluster_view.ts";
+import { countOf } from "../core/console/cluster_view.ts";
 import { Space } from "../core/keyspace/rows.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";

@@ -181,7 +181,7 @@ async function serverOptions({ flags, config }: Context, name: string) {
     ? undefined
     : listenAddress(text, { defaultPort: 0, isEncrypted: config.tls !== "off" });
   const world = await realWorld(config, name);
-  const { withMigratedRing } = await import("../core/migration/ring.ts");
+  const { withMigratedRing } = await import("../core/upgrade/ring.ts");
   const coordinator = withMigratedRing(await zookeeper(config, world), config.root, world.log);
   return { world, coordinator, config, address, advertised };
 }

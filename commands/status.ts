@@ -4,8 +4,8 @@ import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framewo
 import { duration, type Io, jsonLine, painted, size } from "./framework/io.ts";
 import { masterState, roleInRing, serverTable } from "./status/table.ts";
 import type { ClusterStatus, ServerStatus, SyncSummary } from "../core/client/api.ts";
-import { countOf } from "./status/cluster_view.ts";
-import { type Health, healthOf } from "./status/health.ts";
+import { countOf } from "../core/console/cluster_view.ts";
+import { type Health, healthOf } from "../core/console/health.ts";
 import { wrap } from "../core/platform/config.ts";
 import { UnreachableError } from "../core/platform/errors.ts";
 import { jsonField } from "../core/platform/text.ts";

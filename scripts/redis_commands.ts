@@ -1,6 +1,6 @@
 /** Writes the table of commands into the manual's page for Redis users: `deno task redis:commands`. */
 
-import { ALL_COMMANDS } from "../core/redis/catalog.ts";
+import { ALL_COMMANDS } from "../core/frontend/catalog.ts";
 
 export const PAGE = new URL("../commands/REDIS.md", import.meta.url);
 

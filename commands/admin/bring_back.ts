@@ -1,8 +1,8 @@
 /** `kv admin bring-back`: writes the keys of a quarantined replica again, where no client has changed them since. */
 
-import { type OldKey, type OldWrite, type Quarantine, readQuarantine } from "./quarantine.ts";
+import { type OldKey, type OldWrite, type Quarantine, readQuarantine } from "../../core/bulk/quarantine.ts";
 import { confirmed } from "./steps.ts";
-import { readStored } from "../bulk/collections/stored.ts";
+import { readStored } from "../../core/bulk/collections/stored.ts";
 import {
   CollectionWriter,
   type Condition,
@@ -10,14 +10,14 @@ import {
   destinationOf,
   putString,
   runIf,
-} from "../bulk/collections/write.ts";
-import { keyFields } from "../bulk/json.ts";
-import { cappedTtlMs, clusterLimits, keyName, type Limits, limitViolation } from "../bulk/limits.ts";
-import { inBatches } from "../bulk/put.ts";
+} from "../../core/bulk/collections/write.ts";
+import { keyFields } from "../../core/bulk/json.ts";
+import { cappedTtlMs, clusterLimits, keyName, type Limits, limitViolation } from "../../core/bulk/limits.ts";
+import { inBatches } from "../../core/bulk/put.ts";
 import { type Context, ExitCode, exitCodeOf, printResult } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
 import type { Client, Listed, WriteOptions } from "../../core/client/api.ts";
-import { countOf } from "../status/cluster_view.ts";
+import { countOf } from "../../core/console/cluster_view.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";

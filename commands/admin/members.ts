@@ -3,8 +3,8 @@
 import { confirmed, untilDone } from "./steps.ts";
 import { type Context, ExitCode, printResult } from "../framework/command.ts";
 import { movesText } from "../plan.ts";
-import { type ClusterView, countOf, memberNamed, viewOf } from "../status/cluster_view.ts";
-import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../status/health.ts";
+import { type ClusterView, countOf, memberNamed, viewOf } from "../../core/console/cluster_view.ts";
+import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../core/console/health.ts";
 import { movesFor, rebalancedRing } from "../status/moves.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { placementOf } from "../../core/ring/placement.ts";

@@ -4,7 +4,7 @@
  */
 
 import { confirmed, untilDone } from "./steps.ts";
-import { keyFields } from "../bulk/json.ts";
+import { keyFields } from "../../core/bulk/json.ts";
 import { type Context, ExitCode, printResult, UnfinishedError, UsageError } from "../framework/command.ts";
 import { oneLine, size } from "../framework/io.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -17,7 +17,7 @@ import {
   slotsName,
   slotsNamed,
   viewOf,
-} from "../status/cluster_view.ts";
+} from "../../core/console/cluster_view.ts";
 import { DATABASES } from "../../core/keyspace/rows.ts";
 import { known } from "../../core/platform/assert.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";

@@ -1,7 +1,7 @@
 /** The background work of `kv bench check`: a watch of all keys, lists, and two contenders for a lock. */
 
 import type { Recorder } from "./recorder.ts";
-import type { Told } from "../../core/check/told.ts";
+import type { Told } from "../../core/check/watches.ts";
 import type { Watched } from "../../core/check/verdict.ts";
 import type { Change, Client } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";

@@ -2,14 +2,14 @@
 
 import { type HistoryLine, HistoryWriter, openHistory } from "./history_file.ts";
 import { type CheckedRun, parseMix, runCheck, type RunOptions } from "./load.ts";
-import { isTransactionLine } from "./transactions/lines.ts";
+import { isTransactionLine } from "../../core/workload/lines.ts";
 import { reportText } from "./transactions/report.ts";
 import { checkTransactions, verifyTransactions } from "./transactions/run.ts";
 import { type Context, ExitCode, printResult, refuseTyped, UsageError } from "../framework/command.ts";
 import { stopSignal } from "../framework/io.ts";
 import { describe } from "../../core/check/history.ts";
 import { lineOf, recordOf, Records } from "../../core/check/records.ts";
-import { lineOfTold, type Told, toldOf } from "../../core/check/told.ts";
+import { lineOfTold, type Told, toldOf } from "../../core/check/watches.ts";
 import {
   judge,
   type KeyViolation,

@@ -6,7 +6,7 @@
 import { KvError } from "../../core/platform/errors.ts";
 import { VALUE_BYTES_MAX } from "../../core/platform/limits.ts";
 import { printable } from "../../core/platform/text.ts";
-export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "./escapes.ts";
+export { bytesOf, jsonLine, oneLine, oneWord, quoted, wordOf } from "../../core/platform/escapes.ts";
 
 export interface Io {
   readonly stdinIsTerminal: boolean;

@@ -1,8 +1,8 @@
 /** Reads the lines of `kv export`, also as people and other programs write them. */
 
-import { PART_FIELDS, PartParser } from "../bulk/collections/json.ts";
-import { type Entry, NO_VALUE } from "../bulk/entry.ts";
-import { bytesField, FieldError, type Fields, fromLine, integerField } from "../bulk/json.ts";
+import { PART_FIELDS, PartParser } from "../../core/bulk/collections/json.ts";
+import { type Entry, NO_VALUE } from "../../core/bulk/entry.ts";
+import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
 import { DATABASES, rowName } from "../../core/keyspace/rows.ts";

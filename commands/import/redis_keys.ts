@@ -2,17 +2,17 @@
 
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
 import type { SourceKey } from "./source.ts";
-import { GONE, inTurn, NO_TTL, readLive } from "../bulk/collections/live.ts";
+import { GONE, inTurn, NO_TTL, readLive } from "../../core/bulk/collections/live.ts";
 import {
   type CollectionType,
   isCollectionType,
   ITEM_WORDS_MAX,
   type Part,
-} from "../bulk/collections/parts.ts";
-import { ChangedError } from "../bulk/collections/read.ts";
-import { NO_VALUE } from "../bulk/entry.ts";
-import { inBatches } from "../bulk/put.ts";
-import type { Call, Value } from "../bulk/redis_calls.ts";
+} from "../../core/bulk/collections/parts.ts";
+import { ChangedError } from "../../core/bulk/collections/read.ts";
+import { NO_VALUE } from "../../core/bulk/entry.ts";
+import { inBatches } from "../../core/bulk/put.ts";
+import type { Call, Value } from "../../core/router/calls.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";

@@ -1,8 +1,8 @@
 /** Prints the members of a collection for `kv get`, page by page. Only a command that meets a collection loads this file. */
 
 import { lastField, leadingField } from "./fields.ts";
-import { type Member, type MemberPage, readMembers } from "./members.ts";
-import { RedisCalls } from "../bulk/redis_calls.ts";
+import { type Member, type MemberPage, readMembers } from "../../core/bulk/collections/members.ts";
+import { RedisCalls } from "../../core/router/calls.ts";
 import { type Io, jsonLine, quoted } from "../framework/io.ts";
 import type { Client, Listed } from "../../core/client/api.ts";
 import { KvError } from "../../core/platform/errors.ts";

@@ -1,6 +1,6 @@
 /** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the console. */
 
-import { ConsoleRoutes } from "./console/routes.ts";
+import { ConsoleRoutes } from "../../core/console/routes.ts";
 import { HttpListener, type HttpReply, type HttpRequest } from "./listener.ts";
 import { type Monitored, type Source, sourceOf } from "./sources.ts";
 import { VERSION } from "../../core/cluster/rings.ts";

@@ -7,7 +7,7 @@ import { pathsBelow } from "../../core/cluster/registry.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
 import { EmbeddedCoordinator, readSavedNode } from "../../core/coordination/embedded.ts";
 import { Master } from "../../core/master/master.ts";
-import { withMigratedRing } from "../../core/migration/ring.ts";
+import { withMigratedRing } from "../../core/upgrade/ring.ts";
 import { DataNode } from "../../core/node/data_node.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
 import { KvError } from "../../core/platform/errors.ts";

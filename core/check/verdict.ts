@@ -11,7 +11,7 @@ import {
   type ViolationKind,
 } from "./history.ts";
 import type { Records } from "./records.ts";
-import { checkWatchEvents, type Told } from "./told.ts";
+import { checkWatchEvents, type Told } from "./watches.ts";
 
 /** Conditional writes are counted separately. */
 export type OperationKind = Request["kind"] | "put-if" | "delete-if";

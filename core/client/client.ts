@@ -29,7 +29,7 @@ import { deleteAll, putAll } from "./bulk.ts";
 import { browse, describe, ringWithDatabases } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
-import { count, list, type ListContext } from "./lists.ts";
+import { count, list, type ListContext } from "./listing.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "../ring/tickets.ts";

@@ -2,7 +2,7 @@
 
 import { abortable } from "./abort.ts";
 import type { BrowseOptions, BrowsePage, DescribeOptions, KeyInfo } from "./api.ts";
-import { askOwners, deadlineOf, type ListContext } from "./lists.ts";
+import { askOwners, deadlineOf, type ListContext } from "./listing.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";

@@ -2,7 +2,7 @@
 
 import { abortable } from "./abort.ts";
 import type { FilledRow } from "./api.ts";
-import { type ListContext, pause } from "./lists.ts";
+import { type ListContext, pause } from "./listing.ts";
 import { isPermanent } from "./operation.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { backoffMs } from "../platform/system.ts";

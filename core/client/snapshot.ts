@@ -2,7 +2,7 @@
 
 import { abortable } from "./abort.ts";
 import type { SnapshotSink } from "./api.ts";
-import { type ListContext, pause } from "./lists.ts";
+import { type ListContext, pause } from "./listing.ts";
 import { isPermanent } from "./operation.ts";
 import { findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";

@@ -7,7 +7,7 @@
 
 import { onAbort } from "./abort.ts";
 import type { Change } from "./api.ts";
-import type { ListContext } from "./lists.ts";
+import type { ListContext } from "./listing.ts";
 import { isPermanent } from "./operation.ts";
 import type { Range } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";

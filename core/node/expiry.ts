@@ -1,7 +1,7 @@
 /** Deletes expired rows that no operation touches. */
 
 import type { Cancel, Clock } from "../platform/ports.ts";
-import type { Executor } from "./executor.ts";
+import type { Executor } from "./native/executor.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { Engine } from "../storage/engine.ts";
 

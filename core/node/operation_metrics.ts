@@ -1,7 +1,7 @@
 /** Counts and latencies of the operations that a node has served, for /metrics and `kv status`. */
 
 import { TrafficSteps } from "./traffic.ts";
-import { commandOf, COMMANDS } from "../keyspace/commands.ts";
+import { commandOf, COMMANDS } from "../keyspace/native/table.ts";
 import { Histogram, type Metric } from "../platform/metrics.ts";
 import { ErrorCode, Outcome, type Reply } from "../../proto/gen/kv/v1/kv.ts";
 

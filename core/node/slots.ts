@@ -3,7 +3,7 @@
 import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
 import { MasterCalls } from "./membership.ts";
-import { Senders } from "./operate_stream.ts";
+import { Senders } from "./native/operate_stream.ts";
 import { RedisService } from "./redis/service.ts";
 import type { Settle } from "./settle.ts";
 import { Watches } from "./watches.ts";

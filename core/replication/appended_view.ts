@@ -1,6 +1,6 @@
 /** The view that a write is decided on: a key's last appended state, committed or not. */
 
-import type { WriteView } from "../keyspace/command.ts";
+import type { WriteView } from "../keyspace/native/command.ts";
 import { type Row, RowType } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import type { Engine } from "../storage/engine.ts";

@@ -1,6 +1,6 @@
 /** The appended state of a slot at its owner: decides writes on it, turns them into records, and tracks them until they commit. */
 
-import type { Decision } from "../keyspace/command.ts";
+import type { Decision } from "../keyspace/native/command.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import { type Effect, type Row, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";

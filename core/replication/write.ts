@@ -1,6 +1,6 @@
 /** A write as it reaches the owner of its slot, and the caller that waits for its result. */
 
-import type { WriteArguments, WriteCommand } from "../keyspace/command.ts";
+import type { WriteArguments, WriteCommand } from "../keyspace/native/command.ts";
 import { crc32 } from "../platform/checksum.ts";
 import { KvError } from "../platform/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";

@@ -9,7 +9,7 @@
 import { parseArgs } from "@std/cli";
 import { startCluster } from "./cluster.ts";
 import { usedUs } from "./cpu_time.ts";
-import { PERIODS_MS } from "../../commands/monitor/page/periods.js";
+import { PERIODS_MS } from "../../core/console/page/periods.js";
 import { connect } from "../../core/client/connect.ts";
 import { freePort } from "../e2e/harness/ports.ts";
 import { pause } from "../e2e/harness/process.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import http from "node:http";
 import { text } from "node:stream/consumers";
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import type { History } from "../../commands/monitor/console/api.ts";
+import type { History } from "../../core/console/api.ts";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { hasRedisCli, portOf, PYTHON, redisCli } from "./redis/programs.ts";
-import { ALL_COMMANDS } from "../../core/redis/catalog.ts";
+import { ALL_COMMANDS } from "../../core/frontend/catalog.ts";
 
 /** A directory with replies of redis-server 7.0.15, and their player. They are no part of the project. */
 const RECORDINGS = Deno.env.get("KV_REDIS_RECORDINGS");

@@ -1,7 +1,7 @@
 /** Draws from the seed what a run consists of: topology, settings, workload and faults. */
 
-import type { NATIVE_WAYS } from "../../commands/bench/transactions/native.ts";
-import type { REDIS_WAYS } from "../../commands/bench/transactions/redis.ts";
+import type { NATIVE_WAYS } from "../../core/workload/native.ts";
+import type { REDIS_WAYS } from "../../core/workload/redis.ts";
 import { type Config, defaultConfig } from "../../core/platform/config.ts";
 import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";

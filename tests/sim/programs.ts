@@ -10,7 +10,7 @@ import {
   type Request,
   SURE_SHARE,
 } from "../../core/check/history.ts";
-import { checkWatchEvents, type Told } from "../../core/check/told.ts";
+import { checkWatchEvents, type Told } from "../../core/check/watches.ts";
 import type { Client } from "../../core/client/api.ts";
 import type { Change } from "../../core/client/package.d.ts";
 import { KvError as PackageError } from "../../core/client/package/errors.ts";

@@ -3,7 +3,7 @@
 import { type Context, FlagValues, UsageError } from "../../framework/command.ts";
 import { type Endpoint, endpointOf, isUrl } from "../../import/endpoint.ts";
 import { RedisConnection, RedisError } from "../../import/redis_connection.ts";
-import type { Redis } from "./redis.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { CERTIFICATE_FILES } from "../../../core/platform/certificates.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";

@@ -8150,7 +8150,7 @@ function upgradeFirst() {
   return new KvError("refused", message);
 }
 
-// core/client/lists.ts
+// core/client/listing.ts
 var OWNER_CHECK_MS = 500;
 var UINT32_MAX2 = 2 ** 32 - 1;
 async function* list(context, range, settings, signal) {

@@ -9,7 +9,7 @@
  * replied still takes the write-backs of slower ones.
  */
 
-import type { ListContext } from "../lists.ts";
+import type { ListContext } from "../listing.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
 import { addressOf, type Ring } from "../../ring/ring.ts";

@@ -2,7 +2,7 @@
 
 import { ownerAddress } from "./cut.ts";
 import type { SavedRow, SnapshotSink } from "../api.ts";
-import type { ListContext } from "../lists.ts";
+import type { ListContext } from "../listing.ts";
 import { isPermanent } from "../operation.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";

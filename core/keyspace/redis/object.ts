@@ -11,7 +11,7 @@ import { StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError, unknownSubcommand, wrongArity } from "./errors.ts";
 import { MemberMap } from "./members/collection.ts";
-import { isIntegerSet } from "./members/sets.ts";
+import { isIntegerSet } from "./sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";

@@ -9,7 +9,7 @@ import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError, wrongType } from "./errors.ts";
 import { MemberMap } from "./members/collection.ts";
 import { spendOnRepeat } from "./members/repeats.ts";
-import { inReplyOrder } from "./members/sets.ts";
+import { inReplyOrder } from "./sets.ts";
 import { doubleOf, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { scoredOf } from "./zsets/encoding.ts";

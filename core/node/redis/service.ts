@@ -14,7 +14,7 @@ import { Channels } from "./channels.ts";
 import { KeyWaits } from "./key_waits.ts";
 import { MessageHistory } from "./message_history.ts";
 import { NamedClients } from "./named_clients.ts";
-import { RedisStream } from "./stream.ts";
+import { RedisStream } from "./router_connection.ts";
 
 interface ServiceParts {
   readonly nodeId: string;

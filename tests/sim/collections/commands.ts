@@ -1,6 +1,6 @@
 /** Sends several Redis commands as one atomic command. */
 
-import type { Redis } from "../../../commands/bench/transactions/redis.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import type { Transaction } from "../../../core/check/serializable.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 

@@ -1,7 +1,7 @@
 /** The producers and consumers of one queue. */
 
-import { outcomeOf } from "../../../commands/bench/transactions/ledger.ts";
-import type { Redis } from "../../../commands/bench/transactions/redis.ts";
+import { outcomeOf } from "../../../core/workload/ledger.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
 import type { WorkloadClient } from "../client.ts";
 import type { CollectionPlan, QueueKind } from "../plan.ts";

@@ -1,6 +1,6 @@
 /** The kinds of queue, as job libraries build them from Redis commands. Each has two keys that elements wait in. */
 
-import type { Redis } from "../../../commands/bench/transactions/redis.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { QueueKind } from "../plan.ts";
 import type { SeededRandom } from "../world/random.ts";

@@ -3,8 +3,8 @@
  * journal. That reveals the serial order, of those without a reply too, and a replay in that order must explain all replies.
  */
 
-import { outcomeOf } from "../../../commands/bench/transactions/ledger.ts";
-import type { Redis } from "../../../commands/bench/transactions/redis.ts";
+import { outcomeOf } from "../../../core/workload/ledger.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { WorkloadClient } from "../client.ts";
 import { type CollectionPlan, type CollectionType, keyIn, slotOfKey } from "../plan.ts";

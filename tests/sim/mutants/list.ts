@@ -552,7 +552,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a read reports expiry without logging it",
-    file: "core/node/executor.ts",
+    file: "core/node/native/executor.ts",
     find: "if (owner.ttlMs(view.expiresAtMs) === 0) {",
     replace:
       "if (owner.ttlMs(view.expiresAtMs) === 0) return reader.notFound();\n      if (view.version < 0) {",
@@ -644,7 +644,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the next page starts one key too late",
-    file: "core/node/lists.ts",
+    file: "core/node/listing.ts",
     find: "next: bytesFromBinary(key) }",
     replace: "next: bytesFromBinary(`${key}\\0`) }",
     why: "a list omits keys",
@@ -652,11 +652,11 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a list does not check the lease",
-    file: "core/node/lists.ts",
+    file: "core/node/listing.ts",
     find: "this.slots.ownerAt(slot).checkLease()",
     replace: "this.slots.ownerAt(slot)",
     why: "a deposed owner lists overwritten values",
     // A list confirms its slots just before it reads, so a seed would need the lease to lapse within one page.
-    test: "tests/unit/node/lists_test.ts",
+    test: "tests/unit/node/listing_test.ts",
   },
 ];

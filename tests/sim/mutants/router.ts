@@ -3,18 +3,18 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
-  test: "tests/unit/redis/router/stories_test.ts",
+  test: "tests/unit/router/stories_test.ts",
 }, [
   [
     "a blocked client has two tries in flight",
-    "redis/router/blocking.ts",
+    "router/blocking.ts",
     "blocker.attempt === undefined && (isDue ||",
     "(isDue ||",
     "it pops two elements",
   ],
   [
     "an element is popped for a client that has gone",
-    "redis/router/blocking.ts",
+    "router/blocking.ts",
     "if (blocker.done === undefined) this.#pushBack(blocker, completion);",
     "",
     "the element is lost",
@@ -35,35 +35,35 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   ],
   [
     "a wait is not sent again after a failure",
-    "redis/router/key_wait.ts",
+    "router/key_wait.ts",
     "if (!isTransient(response)) return this.#fire(response);",
     "if (!isTransient(response)) return this.#fire(response);\n      else return;",
     "a client stays blocked after a failover",
   ],
   [
     "a push overtakes an HSET",
-    "redis/router/job.ts",
+    "router/job.ts",
     '  "list",\n',
     "",
     "a worker gets a job that has no data yet",
   ],
   [
     "a command overtakes an earlier one on its key",
-    "redis/router/order.ts",
+    "router/order.ts",
     "place = join(place, this.#byKey.get(key));",
     ";",
     "a read sees a later write of its connection",
   ],
   [
     "a read overtakes a write of several keys",
-    "redis/router/order.ts",
+    "router/order.ts",
     "if (isWide) this.#wideWrites = join(this.#wideWrites, place);",
     "",
     "a connection does not see what its script has written",
   ],
   [
     "a write batch is sent again instead of an inquiry",
-    "redis/router/writer.ts",
+    "router/writer.ts",
     "return mayHaveRun ? this.#inquire() : this.#settle(response);",
     "return this.#settle(response);",
     "a failover pops twice",

@@ -1,6 +1,6 @@
 /** The operations that clients have in flight, their Redis connections, and the errors that they may get. */
 
-import type { Redis } from "../../../commands/bench/transactions/redis.ts";
+import type { Redis } from "../../../core/workload/redis.ts";
 import { KvError, messageOf } from "../../../core/platform/errors.ts";
 import type { WorkloadClient } from "../client.ts";
 import { SimSockets } from "../world/sockets.ts";

@@ -3,9 +3,9 @@
  * check of their own: a value is never stale, never expires early, and never comes back.
  */
 
-import { outcomeOf } from "../../../commands/bench/transactions/ledger.ts";
-import type { NATIVE_WAYS } from "../../../commands/bench/transactions/native.ts";
-import type { Redis, REDIS_WAYS } from "../../../commands/bench/transactions/redis.ts";
+import { outcomeOf } from "../../../core/workload/ledger.ts";
+import type { NATIVE_WAYS } from "../../../core/workload/native.ts";
+import type { Redis, REDIS_WAYS } from "../../../core/workload/redis.ts";
 import { SURE_SHARE } from "../../../core/check/history.ts";
 import type { Versioned } from "../../../core/client/api.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";

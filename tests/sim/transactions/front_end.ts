@@ -1,8 +1,8 @@
 /** A Redis front end as the program of a simulated machine. */
 
 import type { Address, World } from "../../../core/platform/ports.ts";
-import type { FrontEnd } from "../../../core/redis/front_end.ts";
-import { startFrontEnd } from "../../../core/redis/start.ts";
+import type { FrontEnd } from "../../../core/frontend/front_end.ts";
+import { startFrontEnd } from "../../../core/frontend/start.ts";
 import type { Program } from "../machine.ts";
 import { SimSockets } from "../world/sockets.ts";
 

@@ -1,7 +1,7 @@
 /** A minimal RESP2 client on the byte-stream port. Real libraries would use the real network and clock. */
 
 import { Buffer } from "node:buffer";
-import { errorOfReply, type Redis } from "../../../commands/bench/transactions/redis.ts";
+import { errorOfReply, type Redis } from "../../../core/workload/redis.ts";
 import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";

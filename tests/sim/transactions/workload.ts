@@ -1,8 +1,8 @@
 /** The simulated clients' transactions, through `transact`, native calls and Redis front ends, and their checks. */
 
-import { type Attempt, Ledger, type List } from "../../../commands/bench/transactions/ledger.ts";
-import { NATIVE_WAYS } from "../../../commands/bench/transactions/native.ts";
-import { REDIS_WAYS } from "../../../commands/bench/transactions/redis.ts";
+import { type Attempt, Ledger, type List } from "../../../core/workload/ledger.ts";
+import { NATIVE_WAYS } from "../../../core/workload/native.ts";
+import { REDIS_WAYS } from "../../../core/workload/redis.ts";
 import { anomalyText, type Transaction } from "../../../core/check/serializable.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
 import { TIMEOUTS_MS, type WorkloadClient } from "../client.ts";

@@ -8,7 +8,7 @@ import {
   type Request,
 } from "../../../core/check/history.ts";
 import { lineOf, type OperationRecord, recordOf, Records } from "../../../core/check/records.ts";
-import { lineOfTold, type Told, toldOf } from "../../../core/check/told.ts";
+import { lineOfTold, type Told, toldOf } from "../../../core/check/watches.ts";
 import { judge } from "../../../core/check/verdict.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { checkGeneral } from "../../sim/general.ts";

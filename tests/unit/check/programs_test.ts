@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { checkCounter } from "../../../core/check/counter.ts";
 import type { KeyOperation, Request } from "../../../core/check/history.ts";
-import { checkWatchEvents, type Told } from "../../../core/check/told.ts";
+import { checkWatchEvents, type Told } from "../../../core/check/watches.ts";
 import { absent, failed, get, op, put, remove, saw, unknown, written } from "./operations.ts";
 
 const add: Request = { kind: "add" };

@@ -1,7 +1,7 @@
 /** `kv bench check --transactions`: its verdicts, also on saved histories, and its refusals. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { lineOfTransaction } from "../../../commands/bench/transactions/lines.ts";
+import { lineOfTransaction } from "../../../core/workload/lines.ts";
 import { program } from "../../../commands/program.ts";
 import type { Access, Transaction } from "../../../core/check/serializable.ts";
 import { KvError } from "../../../core/platform/errors.ts";

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { Background } from "../../../commands/bench/background.ts";
 import type { Recorder } from "../../../commands/bench/recorder.ts";
-import { checkWatchEvents } from "../../../core/check/told.ts";
+import { checkWatchEvents } from "../../../core/check/watches.ts";
 import type { Client } from "../../../core/client/api.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock as clock, systemRandom as random } from "../../../core/platform/system.ts";

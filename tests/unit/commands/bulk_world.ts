@@ -23,7 +23,7 @@ import { rowName, Space, TYPE_NAMES } from "../../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
-import type { Lane, Unit } from "../../../core/redis/backend.ts";
+import type { Lane, Unit } from "../../../core/router/backend.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
 import { LEVEL } from "../../../core/ring/ring.ts";
 import { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";

@@ -7,7 +7,7 @@ import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { bytes, hasty } from "./fake.ts";
 import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
 import { fuzz } from "../fuzz.ts";
-import { Spool } from "../../../commands/backup/spool.ts";
+import { Spool } from "../../../core/bulk/backup/spool.ts";
 import { jsonLine } from "../../../commands/framework/io.ts";
 import { Space, TYPE_NAMES } from "../../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";

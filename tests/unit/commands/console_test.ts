@@ -1,10 +1,10 @@
 /** The console's server without a browser: its past, and whom it shows keys. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { eventsOf } from "../../../commands/monitor/console/events.ts";
-import { Past } from "../../../commands/monitor/console/past.ts";
-import { Query } from "../../../commands/monitor/console/query.ts";
-import { whyForeign } from "../../../commands/monitor/console/same_site.ts";
+import { eventsOf } from "../../../core/console/events.ts";
+import { Past } from "../../../core/console/past.ts";
+import { Query } from "../../../core/console/query.ts";
+import { whyForeign } from "../../../core/console/same_site.ts";
 import type { HttpRequest } from "../../../commands/monitor/listener.ts";
 import { HISTORY_MS, layoutOf, Layouts } from "../../../core/cluster/history.ts";
 import { HISTORY_STEPS, TrafficSteps } from "../../../core/node/traffic.ts";

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { ClusterView, memberNamed, slotsName } from "../../../commands/status/cluster_view.ts";
-import { healthOf, reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../commands/status/health.ts";
+import { ClusterView, memberNamed, slotsName } from "../../../core/console/cluster_view.ts";
+import { healthOf, reasonsAgainstMasterStop, reasonsAgainstStop } from "../../../core/console/health.ts";
 import { movesFor, ringWithNewcomer } from "../../../commands/status/moves.ts";
 import { KvError, UnreachableError } from "../../../core/platform/errors.ts";
 import { withoutMember } from "../../../core/ring/placement.ts";

@@ -3,8 +3,8 @@
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { fuzz } from "../fuzz.ts";
-import { destinationOf } from "../../../commands/bulk/collections/write.ts";
-import { BulkPut } from "../../../commands/bulk/put.ts";
+import { destinationOf } from "../../../core/bulk/collections/write.ts";
+import { BulkPut } from "../../../core/bulk/put.ts";
 import { Bar } from "../../../commands/framework/bar.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
 import type { Io } from "../../../commands/framework/io.ts";

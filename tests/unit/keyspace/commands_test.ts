@@ -1,8 +1,8 @@
 /** The commands as pure functions: no cluster, no disk. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import type { WriteArguments, WriteCommand, WriteView } from "../../../core/keyspace/command.ts";
-import { commandOf, COMMANDS } from "../../../core/keyspace/commands.ts";
+import type { WriteArguments, WriteCommand, WriteView } from "../../../core/keyspace/native/command.ts";
+import { commandOf, COMMANDS } from "../../../core/keyspace/native/table.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { NO_IDENTITY, requestHash } from "../../../core/replication/write.ts";
 import { Outcome } from "../../../proto/gen/kv/v1/kv.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RowType } from "../../../core/keyspace/rows.ts";
-import { Lists } from "../../../core/node/lists.ts";
+import { Lists } from "../../../core/node/listing.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";

@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
-import { COMMANDS } from "../../../core/keyspace/commands.ts";
-import { Executor, type IncomingWrite, type Reader } from "../../../core/node/executor.ts";
-import { OperateStream, Senders } from "../../../core/node/operate_stream.ts";
+import { COMMANDS } from "../../../core/keyspace/native/table.ts";
+import { Executor, type IncomingWrite, type Reader } from "../../../core/node/native/executor.ts";
+import { OperateStream, Senders } from "../../../core/node/native/operate_stream.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock, uuidV7 } from "../../../core/platform/system.ts";

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { diskBound, treeFaults, unreclaimed } from "../../sim/invariants/space.ts";
-import { world } from "../redis/router/world.ts";
+import { world } from "../router/world.ts";
 
 /** Adds a job, and finishes the oldest one once 100 wait. It has no spaces but tabs, since `send` splits at spaces. */
 const TURN = `

@@ -4,7 +4,7 @@ import { assert, assertEquals, fail } from "@std/assert";
 import { RingKeeper } from "../../../core/cluster/rings.ts";
 import { NodeSlots } from "../../../core/node/slots.ts";
 import { MasterCalls } from "../../../core/node/membership.ts";
-import { COMMANDS } from "../../../core/keyspace/commands.ts";
+import { COMMANDS } from "../../../core/keyspace/native/table.ts";
 import { type Config, defaultConfig } from "../../../core/platform/config.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Log } from "../../../core/platform/ports.ts";

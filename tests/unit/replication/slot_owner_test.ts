@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { COMMANDS } from "../../../core/keyspace/commands.ts";
+import { COMMANDS } from "../../../core/keyspace/native/table.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { RESULTS_MAX } from "../../../core/platform/limits.ts";

@@ -1,4 +1,4 @@
-import { COMMANDS } from "../../../core/keyspace/commands.ts";
+import { COMMANDS } from "../../../core/keyspace/native/table.ts";
 import { bytesFromBinary } from "../../../core/platform/bytes.ts";
 import type { Waiter, WriteRequest } from "../../../core/replication/write.ts";
 import { fnv1a32Binary } from "../../../core/ring/keys.ts";

@@ -1,7 +1,7 @@
 /** What operators and clients learn while a transaction's slot is unavailable. */
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { healthOf } from "../../../commands/status/health.ts";
+import { healthOf } from "../../../core/console/health.ts";
 import { waitingKeys } from "../../../core/node/waiting_keys.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { UserRights } from "../../../core/ring/users.ts";

@@ -1,0 +1,30 @@
+/**
+ * The format of a backup: JSON lines in gzip, so that `zcat` shows it. A header is followed by the keys of each slot, each
+ * slot by its count and checksum, and all by an end line. commands/BACKUP.md has the fields.
+ */
+
+import type { User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** The newest format: it has collections and databases. Readers ignore fields that they do not know. */
+export const FORMAT = 2;
+/** A backup with only strings of database 0 has this format, which every release reads. */
+export const STRINGS_FORMAT = 1;
+/** The first bytes of the uncompressed text, in every format. */
+export const SIGNATURE = '{"kvBackup"';
+
+export interface Header {
+  readonly clusterId: string;
+  readonly slots: number;
+  /** The moment of the backup, in milliseconds since 1970. */
+  readonly atMs: number;
+  /** False: each slot is of a moment of its own. */
+  readonly isOfOneMoment: boolean;
+  /** Undefined: the backup was made by an older kv, or by a user who may not read the users. */
+  readonly users: readonly User[] | undefined;
+}
+
+/** The order of the slots in the file. Consecutive ones belong to different nodes, which spreads the load. */
+export function slotOrder(slots: number): readonly number[] {
+  const step = Math.ceil(slots / 4);
+  return Array.from({ length: slots }, (_, slot) => slot).sort((a, b) => a % step - b % step || a - b);
+}

@@ -1,0 +1,309 @@
+/** Reads and validates a backup as a stream. Memory is bounded by the longest line, whatever the file claims. */
+
+import { createHash } from "node:crypto";
+import { FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
+import { usersFromJson } from "./users.ts";
+import { PartParser } from "../collections/json.ts";
+import { type Entry, NO_VALUE, sizesOf } from "../entry.ts";
+import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../json.ts";
+import { HIGHEST_LIMITS, limitViolation } from "../limits.ts";
+import { DATABASES, isKeySpace, rowName, Space } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { MSN_MAX } from "../../platform/limits.ts";
+import { type Line, lineBatches } from "../../platform/text_input.ts";
+import { RAISED_VERSION_MAX } from "../../ring/ring.ts";
+
+/** Its space may also be `Space.System`. */
+export interface SavedKey extends Omit<Entry, "ttlMs"> {
+  /** In milliseconds since 1970. Undefined: no TTL. */
+  readonly expiresMs: number | undefined;
+}
+
+/** Facts about a complete backup. */
+export interface Summary extends Header {
+  readonly keys: number;
+  /** Those of the keys that are not strings of database 0. */
+  readonly otherKeys: number;
+  /** The cluster had given out no higher version when the backup ended. */
+  readonly versions: number;
+  readonly longestKeyBytes: number;
+  readonly longestValueBytes: number;
+}
+
+type Bytes = Uint8Array<ArrayBuffer>;
+type Chunks = AsyncIterable<Bytes> | Iterable<Bytes>;
+
+const READ_BYTES = 2 ** 16;
+/** Deflate expands at most 1032 times, so one step of decompression gives at most 4 MiB. */
+const INFLATE_BYTES = 2 ** 12;
+/** The last time that a `Date` can hold. */
+const DATE_MS_MAX = 8.64e15;
+/** The memory for keys that are out of order in their slot; see `Parser.#checkUnique`. */
+const UNORDERED_BYTES_MAX = 16 * 2 ** 20;
+const SET_ENTRY_BYTES = 64;
+
+/** An open backup. It can be read several times, and stays the same if a newer backup replaces the file. */
+export class BackupFile implements Disposable {
+  private constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
+
+  /** @throws KvError `invalid` */
+  static async open(path: string): Promise<BackupFile> {
+    try {
+      if ((await Deno.stat(path)).isDirectory) throw new Error("it is a directory");
+      return new BackupFile(path, await Deno.open(path));
+    } catch (cause) {
+      const why = cause instanceof Deno.errors.NotFound ? "there is no such file" : messageOf(cause);
+      throw new KvError("invalid", `${path} cannot be read: ${why}`, {}, { cause });
+    }
+  }
+
+  /** False for a pipe, which can be read only once. */
+  get isSeekable(): boolean {
+    return this.file.statSync().isFile;
+  }
+
+  /** Whether the file begins as a backup does. It may be corrupt further on. */
+  async hasSignature(): Promise<boolean> {
+    let start = "";
+    try {
+      for await (const chunk of decompressed(this.#chunks())) {
+        start += readBinary(chunk.subarray(0, SIGNATURE.length));
+        if (start.length >= SIGNATURE.length) break;
+      }
+    } catch {
+      // It is not gzip, or is cut off within the signature.
+    }
+    return start.startsWith(SIGNATURE);
+  }
+
+  /** Reads all of the file. See {@link parseBackup}. */
+  async verify(afterSlot?: () => Promise<void>): Promise<Summary> {
+    const keys = parseBackup(this.#chunks(), this.path, afterSlot);
+    for (;;) {
+      const next = await keys.next();
+      if (next.done) return next.value;
+    }
+  }
+
+  /** Yields keys before their checksum is known: call {@link verify} first. */
+  keys(): AsyncIterable<readonly SavedKey[]> {
+    return parseBackup(this.#chunks(), this.path);
+  }
+
+  [Symbol.dispose](): void {
+    this.file.close();
+  }
+
+  async *#chunks(): AsyncGenerator<Bytes> {
+    if (this.isSeekable) await this.file.seek(0, Deno.SeekMode.Start);
+    for (;;) {
+      const chunk = new Uint8Array(READ_BYTES);
+      const count = this.file.readSync(chunk);
+      if (count === null) return;
+      yield chunk.subarray(0, count);
+    }
+  }
+}
+
+/**
+ * Yields the keys of a backup in batches, and returns its summary. A restore can write all that this function accepts into
+ * a cluster with the highest limits.
+ *
+ * @throws KvError `invalid` if anything is missing or malformed
+ */
+export async function* parseBackup(
+  chunks: Chunks,
+  name: string,
+  afterSlot?: () => Promise<void>,
+): AsyncGenerator<SavedKey[], Summary> {
+  const parser = new Parser();
+  try {
+    for await (const lines of lineBatches(decompressed(chunks), "the uncompressed text")) {
+      const slotsBefore = parser.slots;
+      yield parser.take(lines);
+      if (parser.slots > slotsBefore) await afterSlot?.();
+    }
+    return parser.summary();
+  } catch (cause) {
+    if (!(cause instanceof KvError)) throw cause;
+    throw new KvError("invalid", `${name} is no complete backup: ${cause.message}`, {}, { cause });
+  }
+}
+
+async function* decompressed(chunks: Chunks): AsyncGenerator<Uint8Array> {
+  let start = "";
+  async function* pieces(): AsyncGenerator<Bytes> {
+    for await (const chunk of chunks) {
+      start ||= readBinary(chunk.subarray(0, SIGNATURE.length));
+      for (let from = 0; from < chunk.length; from += INFLATE_BYTES) {
+        yield chunk.subarray(from, from + INFLATE_BYTES);
+      }
+    }
+  }
+  try {
+    yield* ReadableStream.from(pieces()).pipeThrough(new DecompressionStream("gzip"));
+  } catch (cause) {
+    throw new KvError("invalid", whyNotGzip(start, cause), {}, { cause });
+  }
+}
+
+function whyNotGzip(start: string, cause: unknown): string {
+  if (start === "") return "it is empty";
+  if (start === SIGNATURE) return "it has been uncompressed. Compress it again with gzip";
+  if (start.startsWith('{"key')) return "it looks like the output of kv export, which kv import reads";
+  return start.startsWith("\x1f")
+    ? `it is cut off or corrupt (${messageOf(cause)})`
+    : "it is not a gzip file";
+}
+
+/** Checks the lines of a backup, in order. */
+class Parser {
+  /** The number of slots that are complete. */
+  slots = 0;
+  #header: Header | undefined;
+  #order: readonly number[] = [];
+  #hasEnded = false;
+  readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
+  #slot = newSlot();
+  readonly #parts = new PartParser();
+
+  /** Returns the keys among the lines. */
+  take(lines: readonly Line[]): SavedKey[] {
+    const keys: SavedKey[] = [];
+    for (const line of lines) {
+      fromLine(line, (fields) => {
+        if (this.#hasEnded) throw new FieldError("it comes after the end of the backup");
+        if (this.#header === undefined) this.#takeHeader(fields);
+        else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
+          keys.push(this.#takeKey(fields, line));
+        } else if (this.#parts.isOpen) {
+          throw new FieldError('the line before it has "more", but the key ends');
+        } else if ("end" in fields) this.#takeEnd(fields);
+        else this.#takeSlotEnd(fields);
+      });
+    }
+    this.#hashLines();
+    return keys;
+  }
+
+  summary(): Summary {
+    if (this.#header === undefined || !this.#hasEnded) throw new KvError("invalid", "its end is missing");
+    return { ...this.#header, ...this.#totals };
+  }
+
+  #takeHeader(fields: Fields): void {
+    const { kvBackup, clusterId, users } = fields;
+    if (typeof kvBackup === "number" && kvBackup > FORMAT) {
+      throw new FieldError(`it has format ${kvBackup}, and this kv reads up to ${FORMAT}: use a newer kv`);
+    }
+    if (kvBackup !== FORMAT && kvBackup !== STRINGS_FORMAT || typeof clusterId !== "string") {
+      throw new FieldError("not the header of a backup");
+    }
+    const slots = integerField(fields, "slots", 1, MSN_MAX);
+    const atMs = integerField(fields, "atMs", 0, DATE_MS_MAX);
+    this.#header = {
+      clusterId,
+      slots,
+      atMs,
+      isOfOneMoment: fields["oneMoment"] === true,
+      users: users === undefined ? undefined : usersFromJson(users),
+    };
+    this.#order = slotOrder(slots);
+  }
+
+  #takeKey(fields: Fields, line: Line): SavedKey {
+    // Format 1 has the other databases as spaces, too.
+    const isRow = "space" in fields;
+    const space = isRow
+      ? integerField(fields, "space", 1, Space.System)
+      : "db" in fields
+      ? integerField(fields, "db", 0, DATABASES - 1)
+      : 0;
+    if (!isKeySpace(space)) throw new FieldError(`there is no database ${space}`);
+    const key = bytesField(fields, isRow ? "row" : "key");
+    const name = rowName(space, readBinary(key));
+    const part = this.#parts.parse(fields, name);
+    if (part !== undefined && isRow) throw new FieldError('a line with "space" is not a string');
+    const value = part === undefined ? bytesField(fields, "value") : NO_VALUE;
+    // The limit of values does not apply to function libraries.
+    const sizes = sizesOf({ key, part, value: space === Space.System ? NO_VALUE : value });
+    const violation = limitViolation(HIGHEST_LIMITS, sizes);
+    if (violation !== undefined) throw new FieldError(violation);
+    const totals = this.#totals;
+    if ("version" in fields) this.#noteVersion(fields, "version");
+    totals.longestKeyBytes = Math.max(totals.longestKeyBytes, key.length, sizes.nameBytes ?? 0);
+    totals.longestValueBytes = Math.max(totals.longestValueBytes, sizes.valueBytes);
+    if (part?.isFirst ?? true) {
+      this.#checkUnique(name);
+      if (space > 0 || part !== undefined) totals.otherKeys++;
+      this.#slot.keys++;
+    }
+    this.#slot.unhashed.push(line.text());
+    return { space, key, value, part, expiresMs: expiryField(fields) };
+  }
+
+  /**
+   * Refuses a repeated key: a small file can expand to endless repetitions. kv writes the keys of a slot in ascending
+   * order, which needs no memory to check. Keys that an editor has moved are remembered, up to a limit.
+   */
+  #checkUnique(name: string): void {
+    const slot = this.#slot;
+    if (name > slot.highest) {
+      slot.highest = name;
+      return;
+    }
+    if (name === slot.highest || slot.unordered.has(name)) throw new FieldError("the key occurs twice");
+    slot.unordered.add(name);
+    slot.unorderedBytes += name.length + SET_ENTRY_BYTES;
+    if (slot.unorderedBytes > UNORDERED_BYTES_MAX) throw new FieldError("the keys of a slot are not sorted");
+  }
+
+  #takeSlotEnd({ slot, keys, sha256 }: Fields): void {
+    const expected = this.#order[this.slots];
+    if (expected === undefined) throw new FieldError("expected the end of the backup");
+    if (slot !== expected) throw new FieldError(`expected a key, or the end of slot ${expected}`);
+    this.#hashLines();
+    if (keys !== this.#slot.keys || sha256 !== this.#slot.hash.digest("hex")) {
+      throw new FieldError(`slot ${expected} does not match its checksum`);
+    }
+    this.#totals.keys += this.#slot.keys;
+    this.#slot = newSlot();
+    this.slots++;
+  }
+
+  #takeEnd(fields: Fields): void {
+    if (this.slots < this.#order.length) {
+      throw new FieldError(`the backup ends after ${this.slots} of ${this.#order.length} slots`);
+    }
+    if (this.#slot.keys > 0 || fields["keys"] !== this.#totals.keys) {
+      throw new FieldError("the number of keys does not match");
+    }
+    this.#noteVersion(fields, "versions");
+    this.#hasEnded = true;
+  }
+
+  #noteVersion(fields: Fields, name: string): void {
+    this.#totals.versions = Math.max(
+      this.#totals.versions,
+      integerField(fields, name, 0, RAISED_VERSION_MAX),
+    );
+  }
+
+  /** One update for many lines costs far less than one for each. */
+  #hashLines(): void {
+    const { hash, unhashed } = this.#slot;
+    if (unhashed.length > 0) hash.update(unhashed.splice(0).join("\n") + "\n");
+  }
+}
+
+function newSlot() {
+  return {
+    keys: 0,
+    hash: createHash("sha256"),
+    unhashed: [] as string[],
+    highest: "",
+    unordered: new Set<string>(),
+    unorderedBytes: 0,
+  };
+}

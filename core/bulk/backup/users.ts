@@ -1,0 +1,119 @@
+/** The users in a backup: how they are read from a cluster, stored as JSON, and added to another cluster. */
+
+import { bytesField, FieldError, objectOf } from "../json.ts";
+import type { Client } from "../../client/api.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError, messageOf } from "../../platform/errors.ts";
+import { jsonField } from "../../platform/text.ts";
+import { membersOf, type Ring } from "../../ring/ring.ts";
+import { withUserChange } from "../../ring/users.ts";
+import type { ChangeUserRequest } from "../../../proto/gen/kv/v1/admin.ts";
+import { KeyAccess, type Rule, type User } from "../../../proto/gen/kv/v1/ring.ts";
+
+/** By {@link KeyAccess}. */
+const ACCESS_WORDS = ["none", "read", "write"];
+const TOKEN_HASH = /^([0-9a-f]{64})?$/;
+
+/** The users of the cluster; undefined if this client may not see them. */
+export async function usersOf(client: Client, ring: Ring): Promise<readonly User[] | undefined> {
+  if (ring.users !== undefined && ring.users.length > 0) return ring.users;
+  // Servers remove the users from the ring that they send to a non-admin. An empty admin call shows which case this is.
+  let failure: unknown = new KvError("unavailable", "the cluster has no data node");
+  for (const { ref } of membersOf(ring)) {
+    try {
+      await client.admin.copies(ref, []);
+      return [];
+    } catch (error) {
+      if (error instanceof KvError && error.code === "forbidden") return undefined;
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+/** Older servers stored any hash and any access level. The JSON has what these amount to. */
+export function userToJson({ name, tokenHash, admin, rules }: User): Readonly<Record<string, unknown>> {
+  return {
+    name,
+    tokenHash: TOKEN_HASH.test(tokenHash) ? tokenHash : "",
+    admin,
+    rules: rules.map(({ prefix, access }) => ({
+      ...jsonField("prefix", prefix),
+      access: ACCESS_WORDS[Math.max(KeyAccess.NONE, Math.min(KeyAccess.WRITE, access))],
+    })),
+  };
+}
+
+/** @throws FieldError unless a master would accept every user */
+export function usersFromJson(json: unknown): User[] {
+  if (!Array.isArray(json)) throw new FieldError('"users" is not an array');
+  const users = json.map(userFromJson);
+  if (new Set(users.map(({ name }) => name)).size < users.length) throw new FieldError("a user occurs twice");
+  return users;
+}
+
+function userFromJson(json: unknown): User {
+  const { name, tokenHash, admin, rules } = objectOf(json, "a user");
+  const isWellFormed = typeof name === "string" && typeof tokenHash === "string" &&
+    TOKEN_HASH.test(tokenHash) && typeof admin === "boolean" && Array.isArray(rules);
+  if (!isWellFormed) throw new FieldError('a user needs "name", "tokenHash", "admin" and "rules"');
+  let users: readonly User[] | string = [];
+  for (const change of changesFor({ name, tokenHash, admin, rules: rules.map(ruleFromJson) }, [])) {
+    users = withUserChange(users, { name, change });
+    if (typeof users === "string") {
+      throw new FieldError("a user has an invalid name, or rules beyond the limits");
+    }
+  }
+  return users[0]!;
+}
+
+function ruleFromJson(json: unknown): Rule {
+  const fields = objectOf(json, "a rule");
+  const access = ACCESS_WORDS.indexOf(fields["access"] as string);
+  if (access < 0) throw new FieldError('"access" is not none, read or write');
+  return { prefix: bytesField(fields, "prefix"), access };
+}
+
+/** The changes that create the user. A rule replaces one with the same prefix, so `first` does not affect the result. */
+function changesFor(user: User, first: readonly Rule[]): ChangeUserRequest["change"][] {
+  return [
+    { $case: "add", add: user.tokenHash },
+    ...[...first, ...user.rules].map((allow) => ({ $case: "allow" as const, allow })),
+    ...user.admin ? [{ $case: "admin" as const, admin: true }] : [],
+  ];
+}
+
+/** The rules that take away a part of what a shorter prefix grants, the longest first. */
+function restrictions(rules: readonly Rule[]): Rule[] {
+  const restricts = (rule: Rule, wider: Rule) =>
+    rule.access < wider.access && readBinary(rule.prefix).startsWith(readBinary(wider.prefix));
+  return rules.filter((rule) => rules.some((wider) => restricts(rule, wider)))
+    .sort((a, b) => b.prefix.length - a.prefix.length);
+}
+
+/** Whether two users have the same token and rights. */
+export function isSameUser(a: User, b: User): boolean {
+  return JSON.stringify(userToJson(a)) === JSON.stringify(userToJson(b));
+}
+
+/**
+ * Adds a user, one right at a time. Restrictions come first, so the user never has more rights than in the end. Resolves
+ * with the version of the ring that has them all.
+ */
+export async function addUser(client: Client, user: User): Promise<number> {
+  const { name } = user;
+  let [ringVersion, isAdded] = [0, false];
+  try {
+    for (const change of changesFor(user, restrictions(user.rules))) {
+      ringVersion = (await client.admin.changeUser({ name, change })).version;
+      isAdded = true;
+    }
+    return ringVersion;
+  } catch (cause) {
+    const code = cause instanceof KvError ? cause.code : "internal";
+    const mayExist = isAdded || code === "outcome-unknown";
+    const advice = mayExist ? `. The user may lack rights: first run kv user remove ${name}` : "";
+    const message = `the user ${name} was not restored: ${messageOf(cause)}${advice}`;
+    throw new KvError(mayExist ? "outcome-unknown" : code, message, {}, { cause });
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * Keeps versions from repeating across restores. Clients may still hold versions and fencing tokens of the lost cluster,
+ * and of every earlier restore. The file cannot know of those, so the floor comes from the wall clock: one version per
+ * microsecond, which no slot's writes can overtake.
+ */
+
+import type { Summary } from "./reader.ts";
+import type { Client } from "../../client/api.ts";
+import { systemClock } from "../../platform/system.ts";
+import { lsnOfWrite, RAISED_VERSION_MAX, type Ring, SKIP_STEP, SKIPPED_LSNS } from "../../ring/ring.ts";
+
+const VERSIONS_PER_MS = 1000;
+const STEP_MS = SKIP_STEP / VERSIONS_PER_MS;
+
+/** The highest version that the next write of any slot gets. After a restore, some slots have yet to skip. */
+export async function nextVersion(client: Client): Promise<number> {
+  const { ring, servers } = await client.status();
+  const lsns = servers.flatMap(({ reply }) => reply?.slots ?? []).map(({ lastLsn }) => lastLsn);
+  return [0, ...lsns].reduce(
+    (max, lsn) => Math.max(max, lsnOfWrite(lsn, ring?.versionsAbove ?? 0, ring?.level)),
+    0,
+  );
+}
+
+/** The version above which a restore at `nowMs` starts. It grows with `nowMs`, for any backup. */
+export function versionFloor({ versions, atMs }: Pick<Summary, "versions" | "atMs">, nowMs: number): number {
+  const clock = nowMs * VERSIONS_PER_MS;
+  if (versions <= atMs * VERSIONS_PER_MS && atMs <= nowMs) return clock;
+  // A forced owner has put versions ahead of the clock, or a clock is wrong. The lost cluster went on writing from there.
+  return Math.max(clock, versions + SKIPPED_LSNS + Math.max(0, nowMs - atMs) * VERSIONS_PER_MS);
+}
+
+/** Resolves with a ring whose owners give every write a version above the floor. `isInUse`: the cluster has keys. */
+export async function raiseVersions(client: Client, backup: Summary, isInUse: boolean): Promise<Ring> {
+  const ring = await client.ring();
+  const { versionsAbove = 0, clusterId } = ring;
+  // Raising them again would put this cluster's versions ahead of the clock, and so ahead of the next restore.
+  const isRaised = versionsAbove > 0 && (versionsAbove > backup.versions || clusterId === backup.clusterId);
+  if (isInUse && isRaised) return ring;
+  // Waiting for the next step gives every later restore a higher floor.
+  const stepMs = (Math.floor(systemClock.wallMs() / STEP_MS) + 1) * STEP_MS;
+  await systemClock.sleep(stepMs - systemClock.wallMs());
+  // The master adds SKIPPED_LSNS.
+  const above = versionFloor(backup, stepMs) - SKIPPED_LSNS;
+  return await client.admin.raiseVersions(Math.max(0, Math.min(above, RAISED_VERSION_MAX)));
+}

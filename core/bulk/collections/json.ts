@@ -1,0 +1,220 @@
+/** The lines of a collection in exports and backups. commands/BACKUP.md has the fields. */
+
+import {
+  type CollectionType,
+  isCollectionType,
+  type Item,
+  ITEM_WORDS_MAX,
+  type Part,
+  SECTIONS,
+} from "./parts.ts";
+import { bytesField, FieldError, type Fields, integerField, objectOf } from "../json.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { utf8 } from "../../platform/text.ts";
+
+/** What a line of a collection may have, beside the fields of any key. */
+export const PART_FIELDS: readonly string[] = ["type", "more", ...SECTIONS];
+
+const ID_PART_MAX = 2n ** 64n - 1n;
+/** A file can name endless groups, and each must be remembered. */
+const GROUP_BYTES_MAX = 64 << 20;
+const GROUP_ENTRY_BYTES = 100;
+/** The scores that JSON has no number for. */
+const SPECIAL_SCORES: readonly unknown[] = ["inf", "-inf", "-0"];
+
+/** The fields of a part's line. */
+export function partToJson({ type, items, isLast }: Part): Fields {
+  const fields: Record<string, unknown> = { type };
+  for (const [section, some] of Map.groupBy(items, ({ section }) => section)) {
+    const all = some.map((item) => itemToJson(type, item));
+    fields[section] = section === "state" ? all[0] : all;
+  }
+  return isLast ? fields : { ...fields, more: true };
+}
+
+function itemToJson(type: CollectionType, { section, words }: Item): unknown {
+  const [a, b, c, d, e] = words as [string, string, string, string, string];
+  const count = (word: string) => word === "" ? undefined : Number(word);
+  switch (section) {
+    case "members":
+      if (type === "zset") return [textOf(a), SPECIAL_SCORES.includes(b) ? b : Number(b)];
+      return type === "hash" ? words.map(textOf) : textOf(a);
+    case "groups":
+      return { name: textOf(a), lastId: b, entriesRead: count(c) };
+    case "consumers":
+      return { group: textOf(a), name: textOf(b) };
+    case "pending":
+      return { group: textOf(a), consumer: textOf(b), id: c, deliveredMs: count(d), deliveries: count(e) };
+    case "entries":
+      return words.map(textOf);
+    case "state":
+      return { lastId: a, entriesAdded: count(b), maxDeletedId: c || undefined };
+  }
+}
+
+function isAscii(text: string): boolean {
+  return !/[\x80-\uffff]/.test(text);
+}
+
+function textOf(word: string): string | { base64: string } {
+  if (isAscii(word)) return word;
+  const bytes = bytesFromBinary(word);
+  return utf8(bytes) ?? { base64: bytes.toBase64() };
+}
+
+function wordOf(json: unknown): string {
+  if (typeof json === "string" && isAscii(json)) return json;
+  const base64 = (json as Fields | null | undefined)?.["base64"];
+  try {
+    return readBinary(
+      bytesField(typeof json === "string" ? { value: json } : { valueBase64: base64 }, "value"),
+    );
+  } catch {
+    throw new FieldError('a name or element is neither a well-formed string nor {"base64":"..."}');
+  }
+}
+
+function arrayOf(json: unknown, what: string, fits: (length: number) => boolean = () => true): unknown[] {
+  if (Array.isArray(json) && fits(json.length)) return json;
+  throw new FieldError(what);
+}
+
+function memberOf(type: CollectionType, json: unknown): string[] {
+  if (type === "list" || type === "set") return [wordOf(json)];
+  const shape = type === "hash" ? "[field, value]" : "[member, score]";
+  const [name, value] = arrayOf(json, `a member of a ${type} is not ${shape}`, (length) => length === 2);
+  if (type === "hash") return [wordOf(name), wordOf(value)];
+  if (Number.isFinite(value) || SPECIAL_SCORES.includes(value)) return [wordOf(name), String(value)];
+  throw new FieldError('a score is not a number, "inf" or "-inf"');
+}
+
+/** A stream ID as one number. */
+function idOf(json: unknown): bigint {
+  const [, ms, sequence] = typeof json === "string" && /^(\d{1,20})-(\d{1,20})$/.exec(json) || [];
+  if (ms !== undefined && BigInt(ms) <= ID_PART_MAX && BigInt(sequence!) <= ID_PART_MAX) {
+    return BigInt(ms) << 64n | BigInt(sequence!);
+  }
+  throw new FieldError('a stream ID is not of the form "1700000000000-0"');
+}
+
+function countOf(fields: Fields, name: string, isOptional = false): string {
+  return isOptional && fields[name] === undefined
+    ? ""
+    : `${integerField(fields, name, 0, Number.MAX_SAFE_INTEGER)}`;
+}
+
+/** Reads the items of one stream, and checks what Redis' commands would refuse. */
+class StreamParser {
+  hasEnded = false;
+  /** Of the last item, as an index of `SECTIONS`. */
+  #section = 0;
+  /** The highest pending ID, by group. */
+  readonly #groups = new Map<string, bigint>();
+  #groupBytes = 0;
+  #lastId = 0n;
+  #entries = 0;
+
+  item(section: Exclude<Item["section"], "members">, json: unknown): Item {
+    if (SECTIONS.indexOf(section) < this.#section || this.hasEnded) {
+      throw new FieldError(`the order in a stream is ${SECTIONS.slice(1).join(", ")}`);
+    }
+    this.#section = SECTIONS.indexOf(section);
+    if (section === "entries") return { section, words: this.#entry(json) };
+    const fields = objectOf(json, section === "state" ? '"state"' : `an item of "${section}"`);
+    if (section === "groups") return { section, words: this.#group(fields) };
+    if (section === "state") return { section, words: this.#state(fields) };
+    const group = wordOf(fields["group"]);
+    const highest = this.#groups.get(group);
+    if (highest === undefined) throw new FieldError(`an item of "${section}" names an unknown group`);
+    if (section === "consumers") return { section, words: [group, wordOf(fields["name"])] };
+    const id = idOf(fields["id"]);
+    if (id <= highest) throw new FieldError("the pending IDs of a group do not ascend");
+    this.#groups.set(group, id);
+    const counts = [countOf(fields, "deliveredMs"), countOf(fields, "deliveries")];
+    return { section, words: [group, wordOf(fields["consumer"]), fields["id"] as string, ...counts] };
+  }
+
+  #group(fields: Fields): string[] {
+    const name = wordOf(fields["name"]);
+    idOf(fields["lastId"]);
+    if (this.#groups.has(name)) throw new FieldError("a group occurs twice");
+    this.#groupBytes += name.length + GROUP_ENTRY_BYTES;
+    if (this.#groupBytes > GROUP_BYTES_MAX) throw new FieldError("the stream has too many groups");
+    this.#groups.set(name, 0n);
+    return [name, fields["lastId"] as string, countOf(fields, "entriesRead", true)];
+  }
+
+  #entry(json: unknown): string[] {
+    const fits = (length: number) => length >= 3 && length % 2 === 1;
+    const words = arrayOf(json, "an entry is not [ID, field, value, ...]", fits);
+    if (words.length > ITEM_WORDS_MAX) throw new FieldError(`an entry has over ${ITEM_WORDS_MAX / 2} fields`);
+    const id = idOf(words[0]);
+    if (id <= this.#lastId) throw new FieldError("the IDs of the entries do not ascend");
+    this.#lastId = id;
+    this.#entries++;
+    return words.map(wordOf);
+  }
+
+  #state(fields: Fields): string[] {
+    const { lastId, maxDeletedId = "0-0" } = fields;
+    const added = countOf(fields, "entriesAdded", true);
+    if (idOf(lastId) < this.#lastId || idOf(lastId) < idOf(maxDeletedId)) {
+      throw new FieldError('"lastId" is below another ID of the stream');
+    }
+    if (added !== "" && Number(added) < this.#entries) {
+      throw new FieldError('"entriesAdded" is below the number of entries');
+    }
+    this.hasEnded = true;
+    // The writer's stand-in entries must not count.
+    return [lastId as string, added || `${this.#entries}`, maxDeletedId as string];
+  }
+}
+
+/** Reads the collections of a file. A cluster with the highest limits takes all that it accepts, but too large elements. */
+export class PartParser {
+  #open: { readonly name: string; readonly type: CollectionType; readonly stream: StreamParser } | undefined;
+
+  /** The last line has announced another one. */
+  get isOpen(): boolean {
+    return this.#open !== undefined;
+  }
+
+  /**
+   * To be called for every line of a key. Undefined: the key is a string.
+   *
+   * @param name tells keys apart, with their databases
+   * @throws FieldError
+   */
+  parse(fields: Fields, name: string): Part | undefined {
+    const { type, more = false } = fields;
+    const isString = "value" in fields || "valueBase64" in fields || type === undefined || type === "string";
+    const before = this.#open;
+    if (before !== undefined && (isString || before.name !== name || before.type !== type)) {
+      throw new FieldError('the line before it has "more", but this one does not continue that key');
+    }
+    if (isString) return undefined;
+    if (!isCollectionType(type)) {
+      throw new FieldError('"type" is not string, hash, list, set, zset or stream');
+    }
+    if (typeof more !== "boolean") throw new FieldError('"more" is not true or false');
+    const open = before ?? { name, type, stream: new StreamParser() };
+    const items = SECTIONS.flatMap((section) => {
+      if (fields[section] === undefined) return [];
+      if ((section === "members") === (type === "stream")) {
+        throw new FieldError(`a ${type} has no "${section}"`);
+      }
+      const all = section === "state"
+        ? [fields[section]]
+        : arrayOf(fields[section], `"${section}" is not an array`);
+      return all.map((json): Item =>
+        section === "members" ? { section, words: memberOf(type, json) } : open.stream.item(section, json)
+      );
+    });
+    if (type === "stream" && open.stream.hasEnded === more) {
+      throw new FieldError('a stream needs "state" in its last line, as in "state":{"lastId":"5-0"}');
+    }
+    if (items.length === 0) throw new FieldError(`it has no ${type === "stream" ? "entries" : "members"}`);
+    this.#open = more ? open : undefined;
+    return { type, items, isFirst: before === undefined, isLast: !more };
+  }
+}

@@ -1,0 +1,103 @@
+/** A collection on its way between a file and a server: a series of items, in parts of bounded size. */
+
+import { TYPE_NAMES } from "../../keyspace/rows.ts";
+
+export type CollectionType = Exclude<typeof TYPE_NAMES[number], "string">;
+
+/** In the order in which a stream's items come. All other types have only members. */
+export const SECTIONS = ["members", "groups", "consumers", "pending", "entries", "state"] as const;
+export type Section = typeof SECTIONS[number];
+
+/**
+ * Its words are binary strings. A word in brackets is empty if it is unknown.
+ *
+ * - members: element; or field, value; or member, score
+ * - groups: name, last delivered ID, [entries read]
+ * - consumers: group, name
+ * - pending: group, consumer, ID, Unix time of the delivery, number of deliveries. Sorted by ID within a group
+ * - entries: ID, then fields and values. Sorted by ID
+ * - state, once: last ID, [entries added], [highest deleted ID]
+ */
+export interface Item {
+  readonly section: Section;
+  readonly words: readonly string[];
+}
+
+/** The parts of a collection follow each other directly. */
+export interface Part {
+  readonly type: CollectionType;
+  readonly items: readonly Item[];
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+}
+
+/** One command can add a part to a collection of any size, although each item may change two pages. */
+const PART_ITEMS_MAX = 500;
+const PART_BYTES_MAX = 256 << 10;
+/** What a word takes in a request beside its bytes. It also keeps the number of words in bounds. */
+const WORD_BYTES = 16;
+/** A request has at most 100,000 words. */
+export const ITEM_WORDS_MAX = 90_000;
+
+export function isCollectionType(name: unknown): name is CollectionType {
+  return name !== "string" && TYPE_NAMES.some((each) => each === name);
+}
+
+export function bytesOfItems(items: readonly Item[]): number {
+  let bytes = 0;
+  for (const { words } of items) for (const { length } of words) bytes += length + WORD_BYTES;
+  return bytes;
+}
+
+/** The size of the largest item, as the limit of an element counts it. */
+export function largestElement({ type, items }: Pick<Part, "type" | "items">): number {
+  const sum = (words: readonly string[]) => words.reduce((bytes, { length }) => bytes + length, 0);
+  const sizeOf = ({ section, words }: Item) =>
+    section === "entries" ? sum(words) - words[0]!.length : section !== "members" ? 0 : sum(
+      type === "zset" ? words.slice(0, 1) : words,
+    );
+  return items.reduce((max, item) => Math.max(max, sizeOf(item)), 0);
+}
+
+/** The length of the longest name of a group or consumer. */
+export function longestName({ items }: Pick<Part, "items">): number {
+  const sizeOf = ({ section, words }: Item) =>
+    section === "groups"
+      ? words[0]!.length
+      : section === "consumers" || section === "pending"
+      ? words[1]!.length
+      : 0;
+  return items.reduce((max, item) => Math.max(max, sizeOf(item)), 0);
+}
+
+/** Splits items into runs that fit into a part. A larger item is alone in its run. */
+export function* inRuns(items: readonly Item[]): Generator<Item[]> {
+  let [run, bytes] = [[] as Item[], 0];
+  for (const item of items) {
+    const more = bytesOfItems([item]);
+    if (run.length === PART_ITEMS_MAX || run.length > 0 && bytes + more > PART_BYTES_MAX) {
+      yield run;
+      [run, bytes] = [[], 0];
+    }
+    run.push(item);
+    bytes += more;
+  }
+  if (run.length > 0) yield run;
+}
+
+/** Yields nothing if there are no items. */
+export async function* inParts(
+  type: CollectionType,
+  pages: AsyncIterable<readonly Item[]>,
+): AsyncGenerator<Part> {
+  let [held, isFirst] = [[] as Item[], true];
+  for await (const page of pages) {
+    const runs = [...inRuns([...held, ...page])];
+    held = runs.pop() ?? [];
+    for (const items of runs) {
+      yield { type, items, isFirst, isLast: false };
+      isFirst = false;
+    }
+  }
+  if (held.length > 0) yield { type, items: held, isFirst, isLast: true };
+}

@@ -1,0 +1,169 @@
+/**
+ * Reads a collection in pages, by commands that change nothing. The same code serves Redis from version 5, a kv cluster,
+ * and stored rows. If the collection changes meanwhile, every member that is there throughout is read.
+ */
+
+import { bytesOfItems, type CollectionType, inParts, type Item, type Part, type Section } from "./parts.ts";
+import type { Call, Value } from "../../router/calls.ts";
+import { KvError } from "../../platform/errors.ts";
+
+const PAGE_ITEMS_MAX = 1000;
+/** A list has no cursor that survives a pop, so most lists should come in one page. */
+const LIST_PAGE_ITEMS_MAX = 20_000;
+/** Pages of large items get shorter, to about this size. */
+const PAGE_BYTES = 8 << 20;
+
+const SCANS = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN" } as const;
+const SEQUENCE_MAX = 2n ** 64n - 1n;
+
+/** What was read of a key does not fit together. */
+export class ChangedError extends KvError {
+  override name = "ChangedError";
+  constructor() {
+    super("unavailable", "it has changed while it was read in pages: stop its writers");
+  }
+}
+
+export interface Reading {
+  readonly call: Call;
+  readonly key: string;
+  readonly type: CollectionType;
+  /** Unix time, from which idle times count back. */
+  readonly nowMs: () => number;
+  /** The most items of the first page, if they may be very large. */
+  readonly firstPageItems?: number | undefined;
+}
+
+/** Yields nothing if the key does not exist. */
+export function readCollection(reading: Reading): AsyncGenerator<Part> {
+  const { type } = reading;
+  const pages = type === "list"
+    ? readList(reading)
+    : type === "stream"
+    ? readStream(reading)
+    : scan(reading, type);
+  return inParts(type, pages);
+}
+
+/** Chooses the length of pages by the size of their items. */
+class Pager {
+  count: number;
+
+  constructor(private countMax: number, first = countMax) {
+    this.count = Math.min(first, countMax);
+  }
+
+  /** `fetch` is repeated with a lower count while the server finds the page too large. */
+  async next(fetch: (count: number) => Promise<Item[]>): Promise<{ items: Item[]; isFull: boolean }> {
+    for (;;) {
+      const { count } = this;
+      try {
+        const items = await fetch(count);
+        const fitting = Math.floor(PAGE_BYTES * items.length / bytesOfItems(items)) || count;
+        this.count = Math.max(1, Math.min(this.countMax, fitting));
+        return { items, isFull: items.length >= count };
+      } catch (error) {
+        if (!(error instanceof KvError) || error.code !== "too-large" || count === 1) throw error;
+        this.count = this.countMax = Math.ceil(count / 4);
+      }
+    }
+  }
+}
+
+async function* scan(
+  { call, key, firstPageItems }: Reading,
+  type: keyof typeof SCANS,
+): AsyncGenerator<Item[]> {
+  const [pager, width] = [new Pager(PAGE_ITEMS_MAX, firstPageItems), type === "set" ? 1 : 2];
+  let cursor = "0";
+  const fetch = async (count: number) => {
+    const [next, words] = await call(SCANS[type], key, cursor, "COUNT", `${count}`) as [string, string[]];
+    cursor = next;
+    return Array.from(
+      { length: words.length / width },
+      (_, i) => itemOf("members", words.slice(i * width, (i + 1) * width)),
+    );
+  };
+  do yield (await pager.next(fetch)).items; while (cursor !== "0");
+}
+
+/** Each page begins with the last element of the one before, which shows that no element has moved. */
+async function* readList({ call, key, firstPageItems }: Reading): AsyncGenerator<Item[]> {
+  const pager = new Pager(LIST_PAGE_ITEMS_MAX, firstPageItems);
+  let [rank, last]: [number, string | undefined] = [0, undefined];
+  const fetch = async (count: number) => {
+    const elements = await call("LRANGE", key, `${Math.max(0, rank - 1)}`, `${rank + count - 1}`) as string[];
+    if (rank > 0 && elements.shift() !== last) throw new ChangedError();
+    rank += elements.length;
+    last = elements.at(-1);
+    return elements.map((element) => itemOf("members", [element]));
+  };
+  for (let isFull = true, items: Item[]; isFull; yield items) ({ items, isFull } = await pager.next(fetch));
+}
+
+async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
+  const { call, key, nowMs } = reading;
+  const groups = (await call("XINFO", "GROUPS", key) as Value[]).map(fieldsOf);
+  yield groups.map((group) => itemOf("groups", ["name", "last-delivered-id", "entries-read"].map(group)));
+  const names = groups.map((group) => group("name"));
+  for (const name of names) {
+    const consumers = (await call("XINFO", "CONSUMERS", key, name) as Value[]).map(fieldsOf);
+    yield consumers.map((consumer) => itemOf("consumers", [name, consumer("name")]));
+  }
+  for (const name of names) {
+    yield* byIds(new Pager(PAGE_ITEMS_MAX), 2, async (from, count) => {
+      const pending = await call("XPENDING", key, name, from, "+", `${count}`) as [
+        string,
+        string,
+        number,
+        number,
+      ][];
+      return pending.map(([id, consumer, idleMs, deliveries]) =>
+        itemOf("pending", [name, consumer, id, wordOf(Math.floor(nowMs() - idleMs)), wordOf(deliveries)])
+      );
+    });
+  }
+  yield* byIds(new Pager(PAGE_ITEMS_MAX, reading.firstPageItems), 0, async (from, count) => {
+    const entries = await call("XRANGE", key, from, "+", "COUNT", `${count}`) as [string, string[]][];
+    return entries.map(([id, fields]) => itemOf("entries", [id, ...fields]));
+  });
+  // At the end, so that it covers all entries that were read.
+  const state = fieldsOf(await call("XINFO", "STREAM", key));
+  yield [itemOf("state", ["last-generated-id", "entries-added", "max-deleted-entry-id"].map(state))];
+}
+
+/** Pages of items whose word number `idAt` is an ascending stream ID. */
+async function* byIds(
+  pager: Pager,
+  idAt: number,
+  fetch: (from: string, count: number) => Promise<Item[]>,
+): AsyncGenerator<Item[]> {
+  for (let from: string | undefined = "-"; from !== undefined;) {
+    const { items, isFull } = await pager.next((count) => fetch(from!, count));
+    yield items;
+    from = isFull ? idAfter(items.at(-1)!.words[idAt]!) : undefined;
+  }
+}
+
+/** Redis before 6.2 has no exclusive ranges. */
+function idAfter(id: string): string | undefined {
+  const [ms, sequence] = id.split("-").map(BigInt) as [bigint, bigint];
+  return sequence < SEQUENCE_MAX ? `${ms}-${sequence + 1n}` : ms < SEQUENCE_MAX ? `${ms + 1n}-0` : undefined;
+}
+
+function itemOf(section: Section, words: readonly string[]): Item {
+  return { section, words };
+}
+
+/** Looks up the fields of a reply that alternates names and values. */
+function fieldsOf(reply: Value): (name: string) => string {
+  const words = reply as Value[];
+  return (name) => wordOf(words.find((_, i) => i % 2 === 1 && words[i - 1] === name));
+}
+
+/** Only a command such as XSETID can take a counter beyond the safe integers. */
+function wordOf(value: Value | undefined): string {
+  return String(
+    typeof value === "number" ? Math.max(0, Math.min(value, Number.MAX_SAFE_INTEGER)) : value ?? "",
+  );
+}

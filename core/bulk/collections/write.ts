@@ -1,0 +1,153 @@
+/** Writes keys by Redis commands. A collection appears whole or not at all: it is built under a temporary key, and renamed. */
+
+import { type CollectionType, inRuns, type Item, type Section } from "./parts.ts";
+import type { Entry } from "../entry.ts";
+import type { Limits } from "../limits.ts";
+import { RedisCalls } from "../../router/calls.ts";
+import type { Client } from "../../client/api.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { systemRandom } from "../../platform/system.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+
+/** Each step renews it. After `kill -9` the temporary key stays this long. */
+const TEMPORARY_TTL_MS = 600_000;
+const MARKER = "~partial~";
+const RANDOM_CHARS = 12;
+
+const ADDS = { hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
+
+/** Without a field, the key is overwritten. */
+export interface Condition {
+  readonly ifAbsent?: boolean;
+  /** The key has not been written since this version. */
+  readonly unchangedSince?: number;
+}
+
+/** The cluster that is written to. */
+export interface Destination {
+  readonly redis: RedisCalls;
+  readonly slots: number;
+  readonly keyBytesMax: number;
+}
+
+export async function destinationOf(client: Client, { keyBytesMax }: Limits): Promise<Destination> {
+  return { redis: new RedisCalls(client), slots: (await client.ring()).slots.length, keyBytesMax };
+}
+
+/** Writes a string into any database. Resolves with whether the condition held. */
+export async function putString(redis: RedisCalls, entry: Entry, condition: Condition): Promise<boolean> {
+  const { space = 0, value, ttlMs } = entry;
+  const key = readBinary(entry.key);
+  const options = [
+    ...condition.ifAbsent ? ["NX"] : [],
+    ...ttlMs === undefined ? [] : ["PX", `${Math.ceil(ttlMs)}`],
+  ];
+  const replies = await runIf(redis, space, key, condition, [["SET", key, readBinary(value), ...options]]);
+  return replies?.[0] === "OK";
+}
+
+/** Undefined: the condition's `unchangedSince` does not hold, and nothing was done. */
+export function runIf(redis: RedisCalls, db: number, key: string, condition: Condition, calls: Args[]) {
+  const since = condition.unchangedSince;
+  return redis.multi(db, calls, since === undefined ? undefined : { key, since });
+}
+
+/** Takes the items in order, one call at a time: the last ones by {@link write}, and any before them by {@link add}. */
+export class CollectionWriter {
+  readonly #key: string;
+  readonly #temporary: string;
+  #hasBegun = false;
+
+  constructor(
+    private readonly to: Destination,
+    private readonly db: number,
+    key: Uint8Array,
+    private readonly type: CollectionType,
+  ) {
+    this.#key = readBinary(key);
+    this.#temporary = temporaryKey(this.#key, to);
+  }
+
+  async add(items: readonly Item[]): Promise<void> {
+    const [key, { type }] = [this.#temporary, this];
+    for (const run of inRuns(items)) {
+      const isFirst = !this.#hasBegun;
+      this.#hasBegun = true;
+      const adds = type === "stream" ? streamCalls(key, run, isFirst) : [memberCall(key, type, run)];
+      const calls = [["EXISTS", key], ...adds, ["PEXPIRE", key, `${TEMPORARY_TTL_MS}`]];
+      const replies = await this.to.redis.multi(this.db, calls);
+      if (replies![0] !== (isFirst ? 0 : 1)) {
+        throw new KvError("unavailable", "its temporary key has expired, or another client has changed it");
+      }
+    }
+  }
+
+  /** Gives the collection its key. Resolves with whether the condition held. */
+  async write(items: readonly Item[], ttlMs: number | undefined, condition: Condition): Promise<boolean> {
+    const [key, temporary] = [this.#key, this.#temporary];
+    let isWritten = false;
+    try {
+      await this.add(items);
+      const replies = await runIf(this.to.redis, this.db, key, condition, [
+        ttlMs === undefined ? ["PERSIST", temporary] : ["PEXPIRE", temporary, `${Math.ceil(ttlMs)}`],
+        [condition.ifAbsent ? "RENAMENX" : "RENAME", temporary, key],
+        // If the key exists, the temporary one must not stay without its TTL.
+        ["DEL", temporary],
+      ]);
+      return isWritten = replies !== undefined && replies[1] !== 0;
+    } finally {
+      if (!isWritten) await this.discard();
+    }
+  }
+
+  /** Never rejects: the temporary key expires anyway. */
+  async discard(): Promise<void> {
+    if (this.#hasBegun) await this.to.redis.multi(this.db, [["DEL", this.#temporary]]).catch(() => {});
+  }
+}
+
+/** It lies in the key's slot, so that RENAME copies no page. It begins like the key, so that the same rights cover it. */
+function temporaryKey(key: string, { slots, keyBytesMax }: Destination): string {
+  const slot = slotOf(fnv1a32Binary(key), slots);
+  const stem = `${key}${MARKER}`.slice(0, Math.max(0, keyBytesMax - RANDOM_CHARS));
+  for (let number = Math.floor(systemRandom.number() * 2 ** 48);; number++) {
+    const name = stem + (number % 2 ** 48).toString(16).padStart(RANDOM_CHARS, "0");
+    if (slotOf(fnv1a32Binary(name), slots) === slot) return name;
+  }
+}
+
+function memberCall(key: string, type: keyof typeof ADDS, items: readonly Item[]): Args {
+  return [ADDS[type], key, ...items.flatMap(({ words }) => type === "zset" ? words.toReversed() : words)];
+}
+
+function streamCalls(key: string, items: readonly Item[], isFirst: boolean): Args[] {
+  const calls: Args[] = isFirst ? withStandIn(key, "0-1", []) : [];
+  for (const { section, words } of items) calls.push(...STREAM_CALLS[section](key, words));
+  return calls;
+}
+
+/** Runs commands while the stream, which is empty and is made if need be, has an entry with this ID. */
+function withStandIn(key: string, id: string, calls: readonly Args[]): Args[] {
+  return [["XADD", key, id, "", ""], ...calls, ["XTRIM", key, "MAXLEN", "0"], ["XSETID", key, "0-0"]];
+}
+
+function option(name: string, word: string | undefined): string[] {
+  return word ? [name, word] : [];
+}
+
+const STREAM_CALLS: Record<Section, (key: string, words: readonly string[]) => Args[]> = {
+  members: () => [],
+  groups: (key, [name, id, read]) => [["XGROUP", "CREATE", key, name!, id!, ...option("ENTRIESREAD", read)]],
+  consumers: (key, words) => [["XGROUP", "CREATECONSUMER", key, ...words]],
+  // XCLAIM needs the entry, which may have been deleted. That is why pending entries come before the real ones.
+  pending: (key, [group, consumer, id, atMs, count]) =>
+    withStandIn(key, id!, [
+      ["XCLAIM", key, group!, consumer!, "0", id!, "TIME", atMs!, "RETRYCOUNT", count!, "FORCE", "JUSTID"],
+    ]),
+  entries: (key, words) => [["XADD", key, ...words]],
+  state: (key, [id, added, deleted]) => [
+    ["XSETID", key, id!, ...option("ENTRIESADDED", added), ...option("MAXDELETEDID", deleted)],
+  ],
+};

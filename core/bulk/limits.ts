@@ -1,0 +1,114 @@
+/** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
+
+import { type Io, oneLine } from "../../commands/framework/io.ts";
+import type { Client } from "../client/api.ts";
+import { ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
+import { KvError } from "../platform/errors.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+
+export interface Limits {
+  readonly keyBytesMax: number;
+  readonly valueBytesMax: number;
+}
+
+export interface Sizes {
+  readonly keyBytes: number;
+  /** Of a collection: its largest element. */
+  readonly valueBytes: number;
+  readonly isCollection?: boolean;
+  /** The longest name of a stream's group or consumer. */
+  readonly nameBytes?: number;
+  readonly ttlMs?: number | undefined;
+}
+
+/** No cluster can be configured to accept more. */
+export const HIGHEST_LIMITS: Limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
+
+/** The lowest limits of the nodes that reply. `prefix` is one under which the caller may write. */
+export async function clusterLimits(client: Client, prefix: Uint8Array = new Uint8Array()): Promise<Limits> {
+  await client.ring();
+  const { servers } = await client.status();
+  const nodes = servers.flatMap(({ reply }) => reply === undefined || reply.role === "master" ? [] : [reply]);
+  const areAllReported = nodes.every(({ valueBytesMax }) => valueBytesMax !== undefined);
+  const others = areAllReported ? HIGHEST_LIMITS : await probeLimits(client, prefix);
+  const lowest = (name: keyof Limits) => Math.min(others[name], ...nodes.flatMap((node) => node[name] ?? []));
+  return { keyBytesMax: lowest("keyBytesMax"), valueBytesMax: lowest("valueBytesMax") };
+}
+
+/**
+ * Older servers do not report their limits, but name them when they refuse a put. The puts here change nothing: no key
+ * has the version in their condition.
+ */
+async function probeLimits(client: Client, prefix: Uint8Array): Promise<Limits> {
+  const probe = async (keyBytes: number, valueBytes: number): Promise<number | undefined> => {
+    const key = new Uint8Array(keyBytes);
+    key.set(prefix.subarray(0, keyBytes));
+    try {
+      await client.put(key, new Uint8Array(valueBytes), { ifVersion: Number.MAX_SAFE_INTEGER });
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      // A user with rights on other prefixes only. The real puts will be checked by the server.
+      if (error.code === "forbidden") return undefined;
+      const limit = error.code === "too-large" ? /limit of (\d+)/.exec(error.message)?.[1] : undefined;
+      if (limit !== undefined) return Number(limit);
+      throw error.code === "outcome-unknown" ? new KvError("unavailable", error.message) : error;
+    }
+  };
+  const keyBytesMax = await probe(KEY_BYTES_MAX, 0) ?? KEY_BYTES_MAX;
+  return { keyBytesMax, valueBytesMax: await probe(keyBytesMax, VALUE_BYTES_MAX) ?? VALUE_BYTES_MAX };
+}
+
+/** Why a cluster with these limits refuses the put; undefined if it accepts it. */
+export function limitViolation(
+  limits: Limits,
+  { keyBytes, valueBytes, isCollection, nameBytes = 0, ttlMs = 0 }: Sizes,
+): string | undefined {
+  if (keyBytes === 0) return "the key is empty";
+  if (keyBytes > limits.keyBytesMax) {
+    return `the key has ${keyBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
+  }
+  if (nameBytes > limits.keyBytesMax) {
+    return `a group or consumer has a name of ${nameBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
+  }
+  if (isCollection && valueBytes > ELEMENT_BYTES_MAX) {
+    return `an element has ${valueBytes} bytes, over the limit of ${ELEMENT_BYTES_MAX}`;
+  }
+  if (valueBytes > limits.valueBytesMax) {
+    return `${
+      isCollection ? "an element" : "the value"
+    } has ${valueBytes} bytes, over the limit of ${limits.valueBytesMax} (valueBytesMax)`;
+  }
+  return ttlMs > TTL_MS_MAX ? "the TTL is over the limit of 100 years" : undefined;
+}
+
+/** Older servers stored TTLs beyond the limit. Such a key is written again with the longest TTL. */
+export function cappedTtlMs(ttlMs: number): number {
+  return Math.min(ttlMs, TTL_MS_MAX);
+}
+
+const KEYS_LISTED_MAX = 20;
+const KEY_BYTES_SHOWN_MAX = 200;
+
+/** A key for a message: on one line, and shortened. */
+export function keyName(key: Uint8Array, db = 0): string {
+  const name = oneLine(key.subarray(0, KEY_BYTES_SHOWN_MAX)) +
+    (key.length > KEY_BYTES_SHOWN_MAX ? "..." : "");
+  return db === 0 ? name : `${name} (database ${db})`;
+}
+
+/** Counts the keys that a command cannot store, and keeps the first few for its report. */
+export class Rejections {
+  count = 0;
+  readonly #listed: string[] = [];
+
+  /** `where` is the name of the key, or its place in a file. */
+  add(where: string, reason: string): void {
+    if (++this.count <= KEYS_LISTED_MAX) this.#listed.push(`${where}: ${reason}`);
+  }
+
+  print(io: Io): void {
+    for (const line of this.#listed) io.err(line);
+    if (this.count > KEYS_LISTED_MAX) io.err(`... and ${this.count - KEYS_LISTED_MAX} more`);
+  }
+}

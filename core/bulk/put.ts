@@ -1,0 +1,183 @@
+/** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
+
+import { bytesOfItems } from "./collections/parts.ts";
+import { CollectionWriter, type Destination, putString } from "./collections/write.ts";
+import type { Entry } from "./entry.ts";
+import { keyName } from "./limits.ts";
+import type { Bar } from "../../commands/framework/bar.ts";
+import type { Client } from "../client/api.ts";
+import { rowName } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+
+const BATCH_KEYS_MAX = 128;
+/** Keeps the bytes in flight far below the limit at which the client refuses calls. */
+const BATCH_BYTES_MAX = 4 * 2 ** 20;
+/** About two batches are in flight: a node works on one while the other waits for the disks. More would delay other clients. */
+const BATCHES_AHEAD = 1.5;
+
+/** Splits items into batches that are bounded in number and in bytes. A larger item gets a batch of its own. */
+export function* inBatches<T>(
+  items: Iterable<T>,
+  bytesOf: (item: T) => number,
+  bytesMax: number = BATCH_BYTES_MAX,
+): Generator<T[]> {
+  let [batch, bytes] = [[] as T[], 0];
+  for (const item of items) {
+    const more = bytesOf(item);
+    if (batch.length === BATCH_KEYS_MAX || batch.length > 0 && bytes + more > bytesMax) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(item);
+    bytes += more;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+interface Batch {
+  /** By row name: its last entry in the batch. */
+  readonly entries: ReadonlyMap<string, Entry>;
+  /** Its size as a share of a full batch. */
+  readonly load: number;
+  /** Never rejects. */
+  readonly settled: Promise<unknown>;
+}
+
+/** One run of puts. If a key occurs several times, its last entry wins. A collection without its last part is not written. */
+export class BulkPut {
+  /** Entries that were written, or replaced by a later entry of the same batch. */
+  written = 0;
+  /** Entries whose condition did not hold. */
+  unchanged = 0;
+  /** Puts that may or may not have taken effect. */
+  #inDoubt = 0;
+  #failure: KvError | undefined;
+  /** The collection whose last part has yet to come. Undefined also if its key exists, and must stay. */
+  #unfinished: CollectionWriter | undefined;
+
+  constructor(
+    private readonly client: Client,
+    private readonly to: Destination,
+    private readonly bar: Bar,
+    private readonly condition: { readonly ifAbsent?: boolean } = {},
+  ) {}
+
+  /** Stops at the first failure of a put or of `groups`, and rejects once no put is in flight. */
+  async run(groups: AsyncIterable<readonly Entry[]>): Promise<void> {
+    const inFlight: Batch[] = [];
+    try {
+      await this.#feed(groups, inFlight);
+    } catch (error) {
+      await Promise.all(inFlight.map(({ settled }) => settled));
+      throw this.#failure ?? error;
+    } finally {
+      await Promise.all(inFlight.map(({ settled }) => settled));
+      await this.#unfinished?.discard();
+      this.bar.end();
+    }
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /**
+   * The error to report for `cause`. Once a key may have been written it is `outcome-unknown`, with the counts: any other
+   * code tells a script that nothing was done. `advice` says how to finish.
+   */
+  interruptedBy(cause: unknown, advice: string): unknown {
+    if (this.written + this.#inDoubt === 0) return cause;
+    const more = this.#inDoubt === 0 ? "" : `, and perhaps ${this.#inDoubt} more`;
+    const message = `stopped partway: ${this.written} keys were written${more}. ${
+      messageOf(cause)
+    }. ${advice}`;
+    return new KvError("outcome-unknown", message, {}, { cause });
+  }
+
+  async #feed(groups: AsyncIterable<readonly Entry[]>, inFlight: Batch[]): Promise<void> {
+    for await (const group of groups) {
+      let whole: Entry[] = [];
+      for (const entry of group) {
+        const { isFirst = true, isLast = true } = entry.part ?? {};
+        if (isFirst && isLast) whole.push(entry);
+        else {
+          await this.#start(whole, inFlight);
+          whole = [];
+          for (const { settled } of inFlight.splice(0)) await settled;
+          if (this.#failure === undefined) await this.#count(entry, this.#putPart(entry));
+        }
+      }
+      await this.#start(whole, inFlight);
+      if (this.#failure !== undefined) return;
+    }
+  }
+
+  /** Resolves when the last of these puts is in flight. */
+  async #start(whole: readonly Entry[], inFlight: Batch[]): Promise<void> {
+    for (const batch of inBatches(whole, sizeOf)) {
+      const entries = new Map(
+        batch.map((entry) => [rowName(entry.space ?? 0, readBinary(entry.key)), entry]),
+      );
+      // Two puts of one key must not be in flight together: a retry could reorder them.
+      const overlaps = (other: Batch) => entries.keys().some((name) => other.entries.has(name));
+      const isFull = () => inFlight.reduce((sum, { load }) => sum + load, 0) > BATCHES_AHEAD;
+      while (isFull() || inFlight.some(overlaps)) {
+        await inFlight.shift()!.settled;
+      }
+      if (this.#failure !== undefined) return;
+      const puts = Promise.all(entries.values().map((entry) => this.#count(entry, this.#put(entry))));
+      const settled = puts.then(() => {
+        if (this.#failure === undefined) this.written += batch.length - entries.size;
+        this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
+      });
+      const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
+      const load = Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX);
+      inFlight.push({ entries, settled, load });
+    }
+  }
+
+  /** Resolves with whether the condition held. */
+  async #put(entry: Entry): Promise<boolean> {
+    const { space = 0, key, value, ttlMs, part } = entry;
+    const { condition } = this;
+    if (part !== undefined) {
+      return await new CollectionWriter(this.to, space, key, part.type).write(part.items, ttlMs, condition);
+    }
+    if (space !== 0) return await putString(this.to.redis, entry, condition);
+    const { outcome } = await this.client.put(
+      key,
+      value,
+      ttlMs === undefined ? condition : { ...condition, ttlMs },
+    );
+    return outcome !== "condition-failed";
+  }
+
+  /** As {@link #put}; undefined before the last part. */
+  async #putPart({ space = 0, key, ttlMs, part }: Entry): Promise<boolean | undefined> {
+    const { type, items, isFirst, isLast } = part!;
+    if (isFirst) {
+      await this.#unfinished?.discard();
+      const stays = this.condition.ifAbsent &&
+        await this.to.redis.callIn(space)("EXISTS", readBinary(key)) === 1;
+      this.#unfinished = stays ? undefined : new CollectionWriter(this.to, space, key, type);
+    }
+    const writer = this.#unfinished;
+    if (!isLast) return void await writer?.add(items);
+    this.#unfinished = undefined;
+    return writer !== undefined && await writer.write(items, ttlMs, this.condition);
+  }
+
+  async #count({ key, space }: Entry, put: Promise<boolean | undefined>): Promise<void> {
+    try {
+      const isWritten = await put;
+      if (isWritten) this.written++;
+      else if (isWritten === false) this.unchanged++;
+    } catch (cause) {
+      const code = cause instanceof KvError ? cause.code : "outcome-unknown";
+      if (code === "outcome-unknown") this.#inDoubt++;
+      this.#failure ??= new KvError(code, `${keyName(key, space)}: ${messageOf(cause)}`, {}, { cause });
+    }
+  }
+}
+
+function sizeOf({ key, value, part }: Entry): number {
+  return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
+}

@@ -1,0 +1,121 @@
+/** Reads the files in a node's `aside/` directory, in which `core/storage/rescue.ts` quarantines a replica. */
+
+import { basename } from "node:path";
+import { isCollectionType } from "./collections/parts.ts";
+import { isWhole, type Stored } from "./collections/stored.ts";
+import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "./json.ts";
+import { DATABASES, type RowName, rowName, Space } from "../keyspace/rows.ts";
+import { readBinary } from "../platform/bytes.ts";
+import { KvError, messageOf } from "../platform/errors.ts";
+import { fileLines } from "../platform/text_input.ts";
+import { Outbox } from "../../proto/gen/kv/v1/txn.ts";
+
+export interface OldKey {
+  readonly db: number;
+  readonly key: Uint8Array;
+}
+
+/** The last write of a key in a quarantined replica. Without `value` and `collection`, the key was deleted. */
+export interface OldWrite extends OldKey {
+  readonly value: Uint8Array | undefined;
+  readonly collection: Stored | undefined;
+  /** In milliseconds since 1970. Undefined: no TTL. */
+  readonly expiresMs: number | undefined;
+  readonly version: number;
+  /** The epoch in which the replica's log ended. */
+  readonly lastEpoch: number;
+}
+
+export interface Quarantine {
+  readonly writes: readonly OldWrite[];
+  /** The keys of which no file has a readable write. */
+  readonly unreadable: readonly OldKey[];
+  /** The collections whose last write lacks pages. */
+  readonly damaged: readonly OldKey[];
+  /** Keys of other slots that transactions have written. Those slots may not have got the writes. */
+  readonly inTransit: readonly OldKey[];
+  readonly hasFunctions: boolean;
+}
+
+const ADVICE = "Name the directory aside/ in a node's data directory, or a file in it";
+
+/**
+ * Reads the newest write of each key, from one file or from all files in a directory.
+ *
+ * @throws KvError `invalid` for any other file
+ */
+export function readQuarantine(path: string): Quarantine {
+  const reader = new Reader();
+  try {
+    for (const file of filesAt(path)) reader.read(file);
+  } catch (cause) {
+    throw new KvError("invalid", `${messageOf(cause)}. ${ADVICE}`, {}, { cause });
+  }
+  const { writes, unreadable, inTransit, hasFunctions } = reader;
+  const { whole = [], damaged = [] } = Object.groupBy(
+    writes.values(),
+    ({ collection }) => collection === undefined || isWhole(collection) ? "whole" : "damaged",
+  );
+  return {
+    writes: whole,
+    damaged,
+    unreadable: [...unreadable].flatMap(([name, key]) => writes.has(name) ? [] : [key]),
+    inTransit: [...inTransit.values()],
+    hasFunctions,
+  };
+}
+
+class Reader {
+  readonly writes = new Map<RowName, OldWrite>();
+  readonly unreadable = new Map<RowName, OldKey>();
+  readonly inTransit = new Map<RowName, OldKey>();
+  hasFunctions = false;
+
+  /** A collection gets the pages of its own file: those of another one are of another moment. */
+  read(file: string): void {
+    // If the file was renamed, more keys count as changed since.
+    const lastEpoch = Number(/-epoch-(\d+)-/.exec(basename(file))?.[1] ?? 0);
+    const inner = new Map<RowName, Uint8Array | undefined>();
+    const page = (name: string) => inner.get(rowName(Space.Pages, name));
+    const take = (fields: Fields) => {
+      const space = "space" in fields ? integerField(fields, "space", 1, 0xff) : 0;
+      const key = bytesField(fields, space === 0 ? "key" : "row");
+      const version = integerField(fields, "version", 0, Number.MAX_SAFE_INTEGER);
+      const name = rowName(space, readBinary(key));
+      this.hasFunctions ||= space === Space.System;
+      const isThere = fields["deleted"] !== true && fields["unreadable"] !== true;
+      const value = isThere && !("type" in fields && space < DATABASES)
+        ? bytesField(fields, "value")
+        : undefined;
+      // The lines of a row are in the order of its writes.
+      if (space >= DATABASES) return void inner.set(name, value);
+      if (fields["unreadable"] === true) return void this.unreadable.set(name, { db: space, key });
+      const collection = isThere && value === undefined ? collectionOf(fields, page) : undefined;
+      const write = { db: space, key, value, collection, expiresMs: expiryField(fields), version, lastEpoch };
+      if (version >= (this.writes.get(name)?.version ?? 0)) this.writes.set(name, write);
+    };
+    for (const line of fileLines(file)) if (/\S/.test(line.text())) fromLine(line, take);
+    for (const [name, value] of inner) {
+      if (name.charCodeAt(0) !== Space.Outbox || value === undefined) continue;
+      for (const { name } of Outbox.decode(value).rows) {
+        if (name[0]! < DATABASES) {
+          this.inTransit.set(readBinary(name), { db: name[0]!, key: name.subarray(1) });
+        }
+      }
+    }
+  }
+}
+
+function collectionOf(fields: Fields, page: Stored["page"]): Stored {
+  const { type } = fields;
+  if (!isCollectionType(type)) throw new FieldError('"type" is not that of a collection');
+  return { type, root: bytesField(fields, "root"), page };
+}
+
+function filesAt(path: string): string[] {
+  if (!Deno.statSync(path).isDirectory) return [path];
+  const names = Array.from(Deno.readDirSync(path), ({ name }) => name);
+  const files = names.filter((name) => name.endsWith(".jsonl")).sort().map((name) => `${path}/${name}`);
+  if (files.length === 0 && names.includes("identity.json")) throw new Error(`${path} is a data directory`);
+  return files;
+}

@@ -1,0 +1,116 @@
+/** The state of a cluster as the commands report it, and the names of nodes and slots in their input and output. */
+
+import type { Client, ServerStatus } from "../client/api.ts";
+import { known } from "../platform/assert.ts";
+import { KvError } from "../platform/errors.ts";
+import { type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+
+/** The ring, and the servers' status replies from about the same time. */
+export class ClusterView {
+  /** The replies of data nodes and standbys, by node id. */
+  readonly #replies = new Map<string, StatusReply>();
+  /** For each slot, the report of the node that serves it. */
+  readonly #served = new Map<number, SlotStatus>();
+
+  constructor(readonly ring: Ring, readonly servers: readonly ServerStatus[]) {
+    for (const { reply } of servers) {
+      if (reply?.node === undefined) continue;
+      this.#replies.set(reply.node.id, reply);
+      for (const slot of reply.slots) if (slot.serving) this.#served.set(slot.slot, slot);
+    }
+  }
+
+  /** If a server does not answer and the ring does not list it, it counts as a master: it was named as one. */
+  get masters(): readonly ServerStatus[] {
+    return this.servers.filter(({ node, standby, reply }) =>
+      node === undefined && standby !== true && (reply === undefined || reply.role === "master")
+    );
+  }
+
+  /** The reply of this exact incarnation; undefined if it gave none. */
+  replyOf(ref: NodeRef): StatusReply | undefined {
+    const reply = this.#replies.get(ref.id);
+    return sameRef(reply?.node, ref) ? reply : undefined;
+  }
+
+  isAlive(ref: NodeRef): boolean {
+    return this.replyOf(ref) !== undefined;
+  }
+
+  /** Also true for a later incarnation of the node, which the ring does not list yet. */
+  answers({ id }: NodeRef): boolean {
+    return this.#replies.has(id);
+  }
+
+  /** Whether some node serves the slot. The ring may be a little older or newer than the replies. */
+  isServed(slot: number): boolean {
+    return this.#served.has(slot);
+  }
+
+  /** The report on the slot, by the node that serves it or else by its owner. */
+  reportOn(slot: number): SlotStatus | undefined {
+    const owner = this.ring.slots[slot]!.owner;
+    const reply = owner && this.replyOf(owner);
+    return this.#served.get(slot) ?? reply?.slots.find((each) => each.slot === slot);
+  }
+}
+
+/** Asks all servers. Rejects if none returns the ring. */
+export async function viewOf(client: Client): Promise<ClusterView> {
+  await client.ring();
+  const { ring, servers } = await client.status();
+  return new ClusterView(known(ring, "the ring, which the client has"), servers);
+}
+
+/** `data node 127.0.0.1:9701` or `standby 127.0.0.1:9801`. */
+export function nameOf({ nodes, standbys }: Ring, ref: NodeRef): string {
+  const node = nodes.find((each) => sameRef(each.ref, ref));
+  if (node !== undefined) return `data node ${node.address}`;
+  const standby = standbys.find((each) => sameRef(each.ref, ref));
+  return standby === undefined ? "a node that has left the cluster" : `standby ${standby.address}`;
+}
+
+/** `slot 7`, `slots 0..34, 130`: ascending slots, runs merged. */
+export function slotsName(slots: readonly number[]): string {
+  return `${slots.length === 1 ? "slot" : "slots"} ${slotRuns(slots)}`;
+}
+
+/** `1 slot`, `2 slots`; an irregular plural can be given. */
+export function countOf(count: number, what: string, plural = `${what}s`): string {
+  return `${count} ${count === 1 ? what : plural}`;
+}
+
+/** A data node or standby of the ring. */
+export interface Member {
+  readonly ref: NodeRef;
+  readonly address: string;
+}
+
+/** The member with this address or id; `:9701` is 127.0.0.1:9701. Throws `invalid`, which lists the members. */
+export function memberNamed(ring: Ring, text: string): Member {
+  const members: readonly Member[] = [...ring.nodes, ...ring.standbys];
+  const address = text.startsWith(":") ? `127.0.0.1${text}` : text;
+  const found = members.find((each) => each.ref.id === text || each.address === address);
+  if (found !== undefined) return found;
+  const names = members.map(({ ref }) => nameOf(ring, ref)).join(", ") || "none";
+  throw new KvError("invalid", `the cluster has no node "${text}". Its nodes are: ${names}`);
+}
+
+const RANGE = /^(\d+)(?:\.\.(\d+))?$/;
+
+/** The slots of `7`, `0..34` or `0..34,130`, ascending. Throws `invalid` for other texts and numbers that are too high. */
+export function slotsNamed(text: string, msn: number): number[] {
+  const slots = new Set<number>();
+  for (const part of text.split(",")) {
+    const [, first, last = first] = RANGE.exec(part.trim()) ?? [];
+    if (first === undefined || Number(last) < Number(first)) {
+      throw new KvError("invalid", `"${text}" names no slots: write them as in 7, 0..34, or 0..34,130`);
+    }
+    if (Number(last) >= msn) {
+      throw new KvError("invalid", `there is no slot ${last}: slots have the numbers 0 to ${msn - 1}`);
+    }
+    for (let slot = Number(first); slot <= Number(last); slot++) slots.add(slot);
+  }
+  return [...slots].sort((a, b) => a - b);
+}

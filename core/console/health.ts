@@ -1,0 +1,360 @@
+/** Evaluates a cluster's health: its problems by severity, and what an operator can do about each. */
+
+import type { ServerStatus } from "../client/api.ts";
+import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
+import { duration, quoted } from "../../commands/framework/io.ts";
+import { UnreachableError } from "../platform/errors.ts";
+import type { Address } from "../platform/ports.ts";
+import { placementOf } from "../ring/placement.ts";
+import { membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+
+/** Unavailable: some keys cannot be read or written. Degraded: all can, but a further failure could change that. */
+export interface Health {
+  readonly state: "healthy" | "degraded" | "unavailable";
+  /** Problems that make keys unavailable come first. */
+  readonly problems: readonly Problem[];
+}
+
+interface Problem {
+  readonly state: "unavailable" | "degraded";
+  readonly what: string;
+  /** The next step for the operator. */
+  readonly todo: string;
+  /** The slots concerned, ascending; empty when it is not about slots. */
+  readonly slots: readonly number[];
+}
+
+/** `ring` is undefined if no server returned it. */
+export function healthOf(ring: Ring | undefined, servers: readonly ServerStatus[]): Health {
+  const problems = ring === undefined ? [withoutRing(servers)] : problemsOf(new ClusterView(ring, servers));
+  const isUnavailable = problems.some(({ state }) => state === "unavailable");
+  return { state: isUnavailable ? "unavailable" : problems.length > 0 ? "degraded" : "healthy", problems };
+}
+
+function withoutRing(servers: readonly ServerStatus[]): Problem {
+  // A server has a ring, but the client could not use it.
+  if (servers.some(({ reply }) => reply?.active && reply.ringVersion > 0)) {
+    const what = "the servers have a ring that this version of kv cannot read: they may be older";
+    const todo = "upgrade the servers first, or use the kv command of their version";
+    return { state: "unavailable", what, todo, slots: [] };
+  }
+  const answer = servers.some(({ reply }) => reply !== undefined);
+  return {
+    state: "unavailable",
+    what: answer ? "the cluster has no active master yet" : "no server answers",
+    todo: answer
+      ? "wait a few seconds; if this lasts, check ZooKeeper and the log of the masters"
+      : "start a cluster with kv up, or name one with --addr",
+    slots: [],
+  };
+}
+
+function problemsOf(view: ClusterView): Problem[] {
+  return [
+    // Comes first: if the ring is an old one, so is everything that follows from it.
+    ...oldRing(view),
+    ...bySlots(view, whyUnserved),
+    ...bySlots(view, whyReadOnly),
+    ...waitingKeys(view),
+    ...refusedWrites(view),
+    ...quarantinedReplicas(view),
+    ...silentNodes(view),
+    ...missingMasters(view),
+    ...withoutCoordinator(view),
+    ...missingReplicas(view),
+    ...divergedReplicas(view),
+    ...overloadedOwners(view),
+  ];
+}
+
+function degraded(what: string, todo: string, slots: readonly number[] = []): Problem {
+  return { state: "degraded", what, todo, slots };
+}
+
+/** The problem of one slot. In both texts SLOTS stands for the slots that have the same one. */
+type Cause = Pick<Problem, "what" | "todo">;
+
+/** Slots that are unavailable for the same reason are one problem. */
+function bySlots(
+  view: ClusterView,
+  causeOf: (view: ClusterView, slot: number) => Cause | undefined,
+): Problem[] {
+  const groups = new Map<string, Cause & { readonly slots: number[] }>();
+  for (const slot of view.ring.slots.keys()) {
+    const cause = causeOf(view, slot);
+    if (cause === undefined) continue;
+    const group = groups.get(cause.what) ?? { ...cause, slots: [] };
+    groups.set(cause.what, group);
+    group.slots.push(slot);
+  }
+  return [...groups.values()].map(({ what, todo, slots }) => ({
+    state: "unavailable",
+    what: `${slotsName(slots)}: ${what}`,
+    todo: todo.replace("SLOTS", slotRuns(slots).replaceAll(" ", "")),
+    slots,
+  }));
+}
+
+function whyUnserved(view: ClusterView, slot: number): Cause | undefined {
+  const { ring } = view;
+  const { owner, isr } = ring.slots[slot]!;
+  if (view.isServed(slot)) return undefined;
+  if (owner === undefined) {
+    return { what: "no data node has joined yet", todo: "start one with kv data --data DIR" };
+  }
+  const name = nameOf(ring, owner);
+  const others = isr.filter((ref) => !sameRef(ref, owner));
+  if (view.isAlive(owner)) return whyOwnerDoesNotServe(view, slot, name, others);
+  const successor = [owner, ...others].find((ref) => view.answers(ref));
+  if (successor !== undefined) {
+    return {
+      what: successor === owner
+        ? `${name} has restarted, and does not serve yet`
+        : `${name} does not answer; ${nameOf(ring, successor)} has an in-sync replica`,
+      todo:
+        "wait a few seconds: the active master lets it take over. Without a master, start one with kv master",
+    };
+  }
+  const names = [owner, ...others].map((ref) => nameOf(ring, ref)).join(" or ");
+  return {
+    what: `no server with an in-sync replica answers: ${names}`,
+    todo:
+      "start these servers again on their data directories: nothing is lost then. Only if none of them can ever come " +
+      "back: kv admin force-owner SLOTS NODE gives the slots to another node. That loses for good every acknowledged " +
+      "write that only they had",
+  };
+}
+
+function whyOwnerDoesNotServe(
+  view: ClusterView,
+  slot: number,
+  name: string,
+  others: readonly NodeRef[],
+): Cause {
+  const report = view.reportOn(slot);
+  const what = `not served by ${name}: ${report?.reason || "it has not taken over yet"}`;
+  if (!report?.damaged) {
+    return { what, todo: "wait a few seconds; if this lasts, check the log of that node" };
+  }
+  const names = others.map((ref) => nameOf(view.ring, ref)).join(" or ");
+  const better = names === "" ? "" : `start ${names} again on its data directory. If that cannot be done: `;
+  return { what, todo: `${better}kv admin salvage SLOTS saves everything that can still be read` };
+}
+
+function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
+  const { owner, isr } = view.ring.slots[slot]!;
+  const least = owner === undefined ? 0 : view.replyOf(owner)?.minInSync ?? 0;
+  if (isr.length >= least || !view.isServed(slot)) return undefined;
+  return {
+    what: `no writes, only reads: ${
+      countOf(isr.length, "replica is", "replicas are")
+    } in sync, minInSync is ${least}`,
+    todo: "wait until more replicas have caught up, or start one with kv standby --data DIR",
+  };
+}
+
+/** The most keys that one problem names. */
+const KEYS_NAMED_MAX = 10;
+
+/** Keys of available slots that a transaction at an unavailable one holds. */
+function waitingKeys({ servers }: ClusterView): Problem[] {
+  const all = servers.flatMap(({ reply }) => reply?.waiting ?? []);
+  if (all.length === 0) return [];
+  const count = all.reduce((sum, { count }) => sum + count, 0);
+  const ascending = (slots: number[]) => [...new Set(slots)].sort((a, b) => a - b);
+  const holders = slotsName(ascending(all.flatMap(({ holders }) => holders)));
+  const names = all.flatMap(({ named }) => named).sort((a, b) => b.waitedMs - a.waitedMs).slice(
+    0,
+    KEYS_NAMED_MAX,
+  )
+    .map(({ key, isPrefix, database, waitedMs }) =>
+      `${isPrefix ? "prefix " : ""}${quoted(key)}${database > 0 ? ` in database ${database}` : ""} ` +
+      `(${duration(waitedMs)})`
+    );
+  if (names.length > 0 && names.length < count) names.push(`and ${count - names.length} more`);
+  const what = `${countOf(count, "key waits", "keys wait")} for transactions at ${holders}`;
+  return [{
+    state: "unavailable",
+    what: names.length === 0 ? what : `${what}: ${names.join(", ")}`,
+    todo:
+      `make ${holders} available and writable, or repair the network between the nodes. The keys then return`,
+    slots: ascending(all.flatMap(({ slots }) => slots)),
+  }];
+}
+
+function refusedWrites({ ring, servers }: ClusterView): Problem[] {
+  return servers.flatMap(({ reply }) => {
+    if (reply?.node === undefined || reply.refusesWrites === "") return [];
+    const { node, refusesWrites, slots } = reply;
+    return [{
+      state: slots.length > 0 ? "unavailable" : "degraded",
+      what: `${nameOf(ring, node)} refuses writes: ${refusesWrites}`,
+      todo: "free space on that disk, or delete keys. Writes then resume",
+      slots: slots.map(({ slot }) => slot),
+    }];
+  });
+}
+
+/** A node came back with writes that the others lack, when they had gone on without it. */
+function quarantinedReplicas({ ring, servers }: ClusterView): Problem[] {
+  return servers.flatMap(({ reply }) => {
+    if (reply?.node === undefined || reply.aside.length === 0) return [];
+    const what = `${nameOf(ring, reply.node)} keeps quarantined replicas of ${slotsName(reply.aside)}, ` +
+      "which may have acknowledged writes that are lost elsewhere";
+    const todo = "kv admin bring-back ASIDE writes them again; ASIDE is aside/ in its data directory. " +
+      "Then delete ASIDE";
+    return [degraded(what, todo, reply.aside)];
+  });
+}
+
+function silentNodes(view: ClusterView): Problem[] {
+  const { ring } = view;
+  return membersOf(ring).filter(({ ref }) => !view.isAlive(ref)).map(({ ref }) => {
+    const name = nameOf(ring, ref);
+    if (!view.answers(ref)) {
+      const todo = "start it again on its data directory, or a new standby in its place";
+      const isStandby = ring.standbys.some((each) => sameRef(each.ref, ref));
+      const note = isStandby ? ". A data node that has failed and been replaced counts as a standby" : "";
+      return degraded(`${name} does not answer`, todo + note);
+    }
+    return degraded(`${name} has restarted, and is not in the ring yet`, "wait a few seconds");
+  });
+}
+
+function oldRing({ masters }: ClusterView): Problem[] {
+  const halted = masters.find(({ reply }) => (reply?.halted ?? "") !== "");
+  if (halted === undefined) return [];
+  return [degraded(
+    `master ${halted.address} has stopped its work, because ZooKeeper seems to have old data: ${halted.reply?.halted}`,
+    "start all nodes that can be started. Then kv admin accept-ring restores the newest state that the nodes know",
+  )];
+}
+
+/** The server did not refuse the connection, but does not answer. */
+function hangs({ error }: ServerStatus): boolean {
+  return error instanceof UnreachableError && error.absence === undefined;
+}
+
+function missingMasters({ masters }: ClusterView): Problem[] {
+  const silent = masters.filter(({ reply }) => reply === undefined)
+    .map((master) => `${master.address}${hangs(master) ? ", which hangs" : ""}`).join(", ");
+  const answering = masters.filter(({ reply }) => reply !== undefined);
+  if (!answering.some(({ reply }) => reply?.active)) {
+    return [degraded(
+      `no active master answers${
+        silent === "" ? "" : ` (${silent})`
+      }. Until one does, failed servers are not ` +
+        "replaced, and no server can join or leave",
+      "start a master with kv master, or name the others with --addr",
+    )];
+  }
+  const hanging = masters.some(hangs);
+  if (answering.length * 2 > masters.length && !hanging) return [];
+  const count = `${answering.length} of ${masters.length} masters`;
+  return [
+    degraded(
+      `only ${count} ${answering.length === 1 ? "answers" : "answer"}, not ${silent}`,
+      hanging ? "kill the process that hangs, and start it again" : "start them again",
+    ),
+  ];
+}
+
+function withoutCoordinator({ servers }: ClusterView): Problem[] {
+  const without = servers.filter(({ reply }) => reply !== undefined && reply.coordinator !== "connected");
+  if (without.length === 0) return [];
+  const names = without.map(({ address }) => address).join(", ");
+  return [degraded(
+    `ZooKeeper does not answer to ${names}. Until it does, failed servers are not replaced`,
+    "check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
+  )];
+}
+
+function missingReplicas(view: ClusterView): Problem[] {
+  const { ring } = view;
+  const { copies } = placementOf(ring);
+  const members = [...ring.nodes, ...ring.standbys];
+  const problems = members.filter(({ ref }) => view.isAlive(ref)).flatMap(({ ref }) => {
+    const slots = [...ring.slots.keys()].filter((slot) => {
+      const { owner, isr } = ring.slots[slot]!;
+      const has = (refs: readonly NodeRef[]) => refs.some((each) => sameRef(each, ref));
+      return owner !== undefined && has(copies[slot]!) && !has(isr);
+    });
+    if (slots.length === 0) return [];
+    return [degraded(`${nameOf(ring, ref)} has not caught up yet with ${slotsName(slots)}`, "wait", slots)];
+  });
+  if (members.length >= ring.copies) return problems;
+  const what = `there should be ${ring.copies} replicas of each key, but there ${
+    members.length === 1 ? "is only 1 node" : `are only ${members.length} nodes`
+  }`;
+  return [...problems, degraded(what, "start another one with kv standby --data DIR")];
+}
+
+function divergedReplicas({ ring, servers }: ClusterView): Problem[] {
+  return servers.flatMap(({ reply }) => reply?.mismatches ?? []).map(({ slot, wrong, agoMs }) => {
+    const names = wrong.map((ref) => nameOf(ring, ref)).join(", ");
+    const ago = countOf(Math.round(agoMs / 60_000), "minute");
+    return degraded(
+      `${ago} ago, the replica of ${
+        slotsName([slot])
+      } on ${names} was found to differ from the others. kv replaces it`,
+      "check the memory and the disk of that machine, and keep its log",
+      [slot],
+    );
+  });
+}
+
+/** Counts the slots that each node is meant to own, because moves in progress will finish. */
+function overloadedOwners({ ring }: ClusterView): Problem[] {
+  const { wanted } = placementOf(ring);
+  const mean = wanted.length / ring.nodes.length;
+  return ring.nodes.flatMap(({ ref }) => {
+    const slots = wanted.filter((node) => sameRef(node?.ref, ref)).length;
+    if (slots <= 2 * mean) return [];
+    return [degraded(
+      `${nameOf(ring, ref)} has ${slots} slots, more than twice the mean of ${Math.round(mean)}`,
+      "kv admin rebalance gives all data nodes the same share",
+    )];
+  });
+}
+
+/**
+ * The reasons not to stop a data node or standby now: some slots would become unavailable or read-only, or already lack a
+ * replica. Empty if it may stop.
+ */
+export function reasonsAgainstStop(view: ClusterView, ref: NodeRef): string[] {
+  const { ring } = view;
+  const only: number[] = [];
+  const tooFew = new Map<string, number[]>();
+  // One replica of a slot may be down at a time. A server that is down now is expected back.
+  const spare = Math.min(ring.copies, membersOf(ring).filter(({ leaving }) => !leaving).length) - 1;
+  let owns = false;
+  for (const [slot, { owner, isr }] of ring.slots.entries()) {
+    if (owner === undefined || !isr.some((member) => sameRef(member, ref))) continue;
+    owns ||= sameRef(owner, ref);
+    const others = isr.filter((member) => !sameRef(member, ref) && view.isAlive(member)).length;
+    const least = (view.replyOf(owner) ?? view.replyOf(ref))?.minInSync ?? 1;
+    if (others === 0) only.push(slot);
+    else if (others < Math.max(least, spare)) {
+      const left = countOf(others, "replica", "replicas");
+      const what = others < least
+        ? `writes would stop: ${left} would be in sync, minInSync is ${least}`
+        : `${left} would be left. Wait until another server has caught up`;
+      tooFew.set(what, [...tooFew.get(what) ?? [], slot]);
+    }
+  }
+  const reasons = [...tooFew].map(([what, slots]) => `${slotsName(slots)}: ${what}`);
+  if (only.length > 0) reasons.unshift(`${slotsName(only)}: no other server with an in-sync replica answers`);
+  if (owns && !view.masters.some(({ reply }) => reply?.active)) {
+    reasons.push("no active master answers, so no other node would take over its keys");
+  }
+  return reasons;
+}
+
+/** The same for a master. */
+export function reasonsAgainstMasterStop(view: ClusterView, address: Address): string[] {
+  const others = view.masters.filter((each) => each.address !== address && each.reply !== undefined);
+  if (others.length > 0) return [];
+  return [
+    "no other master answers at the addresses in --addr. Without a master, failed servers are not replaced",
+  ];
+}

@@ -1,0 +1,117 @@
+/** The console's reads of keys. They go through the user's own account, so the nodes enforce the rights. */
+
+import { Buffer } from "node:buffer";
+import type { Clip, KeyDetail, KeyList, KeyRow, Members } from "./api.ts";
+import type { Query } from "./query.ts";
+import { RedisCalls } from "../router/calls.ts";
+import { type MemberPage, readMembers } from "../bulk/collections/members.ts";
+import type { BrowsePage, KeyInfo } from "../client/api.ts";
+import { DATABASES } from "../keyspace/rows.ts";
+import { KvError } from "../platform/errors.ts";
+import { DEFAULT_USER } from "../frontend/accounts.ts";
+import type { Account } from "../frontend/command.ts";
+import { fnv1a32, slotOf } from "../ring/keys.ts";
+import { addressOf } from "../ring/ring.ts";
+import { databases } from "../rpc/messages.ts";
+
+const PAGE_ENTRIES = 100;
+/** Unless the page asks for them whole, values are cut here. */
+const VALUE_BYTES = 64 * 1024;
+const MEMBER_BYTES = 300;
+const SIZES_TIMEOUT_MS = 500;
+
+const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
+
+export async function keyList(account: Account, query: Query): Promise<KeyList> {
+  const [db, prefix] = [query.number("db", DATABASES - 1), query.bytes("prefix")];
+  const sizes = sizesOf(account).catch(() => undefined);
+  const entries: BrowsePage["entries"][number][] = [];
+  let page: BrowsePage = { entries: [], next: query.bytes("from"), failure: undefined };
+  // A busy node ends its pages early.
+  while (page.next !== undefined && page.failure === undefined && entries.length < PAGE_ENTRIES) {
+    const options = {
+      from: page.next,
+      separators: ":/",
+      limit: PAGE_ENTRIES - entries.length,
+      partial: true,
+    };
+    page = await account.client.databases.browse(db, prefix, options);
+    entries.push(...page.entries);
+  }
+  return {
+    user: account.name === DEFAULT_USER ? "" : account.name,
+    sizes: await sizes,
+    entries: entries.map((entry) =>
+      "directory" in entry ? { ...entry, directory: base64(entry.directory) } : rowOf(entry)
+    ),
+    next: page.next && base64(page.next),
+    incomplete: page.failure?.message,
+  };
+}
+
+/** Rejects if a slot is unavailable, or the user may not read all keys. */
+async function sizesOf({ client, transport }: Account): Promise<number[]> {
+  const ring = await client.ring();
+  const owners = Map.groupBy(ring.slots.keys(), (slot) => ring.slots[slot]!.owner?.id);
+  const replies = await Promise.all([...owners.values()].map(async (slots) => {
+    const { owner } = ring.slots[slots[0]!]!;
+    const address = owner && addressOf(ring, owner);
+    const request = { slots, estimate: true, flush: false };
+    const reply = address === undefined
+      ? undefined
+      : await transport.call(address, databases.sizes, request, SIZES_TIMEOUT_MS);
+    if (reply?.slotsDone !== slots.length) throw new KvError("unavailable", "some slots cannot be counted");
+    return reply;
+  }));
+  return Array.from({ length: DATABASES }, (_, db) => replies.reduce((sum, { keys }) => sum + keys[db]!, 0));
+}
+
+export async function keyDetail(account: Account, query: Query): Promise<KeyDetail> {
+  const { client } = account;
+  const [db, key] = [query.number("db", DATABASES - 1), query.bytes("key")];
+  if (key.length === 0) throw new KvError("invalid", "the parameter key is missing");
+  const [known, isWhole] = [query.number("known", Number.MAX_SAFE_INTEGER), query.number("whole", 1) === 1];
+  const slot = slotOf(fnv1a32(key), (await client.ring()).settings.msn);
+  const found = await client.databases.describe(db, key, { value: true, knownVersion: known });
+  if (found === undefined) return { slot };
+  if (found.version === known) return { slot, found: rowOf(found) };
+  const { type, value } = found;
+  if (type === "string") {
+    return { slot, found: rowOf(found), content: { value: clip(value, isWhole ? Infinity : VALUE_BYTES) } };
+  }
+  // The members may be newer than the version. The next poll then reads them once more.
+  const page = await readMembers(new RedisCalls(client, account.backend), {
+    db,
+    key,
+    type,
+    cursor: query.text("cursor") || undefined,
+    count: PAGE_ENTRIES,
+  });
+  if (page === undefined) throw new KvError("unavailable", "the key is changing its type");
+  return { slot, found: rowOf(found), content: membersOf(page, isWhole ? Infinity : MEMBER_BYTES) };
+}
+
+function rowOf({ key, type, bytes, version, ttlMs }: KeyInfo): KeyRow {
+  return { key: base64(key), type, bytes, version, ttlMs };
+}
+
+function clip(bytes: Uint8Array, bytesMax: number): Clip {
+  let end = Math.min(bytes.length, bytesMax);
+  // A cut inside a character would make text look like binary data.
+  while (end > bytesMax - 3 && (bytes[end] ?? 0) >> 6 === 2) end--;
+  return { data: base64(bytes.subarray(0, end)), bytes: bytes.length };
+}
+
+function membersOf({ total, members, next }: MemberPage, bytesMax: number): Members {
+  const cut = (bytes: Uint8Array) => clip(bytes, bytesMax);
+  return {
+    total,
+    next,
+    members: members.map(({ field, value, fields, ...rest }) => ({
+      ...rest,
+      field: field && cut(field),
+      value: value && cut(value),
+      fields: fields?.map(([name, text]) => [cut(name), cut(text)] as const),
+    })),
+  };
+}

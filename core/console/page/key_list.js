@@ -1,0 +1,144 @@
+/** The keys of one database below a prefix, one page at a time. */
+
+/** @import { KeyList } from "../api.ts" */
+import { fromTyped, inline, toTyped } from "./bytes.js";
+import { find, html, update } from "./dom.js";
+import { compact, count, duration, size } from "./format.js";
+import { here, linkTo, queryOf, Trail } from "./location.js";
+import { PERIODS_MS } from "./periods.js";
+import { get, Poll, Refusal } from "./poll.js";
+import { pager } from "./value.js";
+
+const DATABASES = 16;
+const TYPING_MS = 250;
+
+const database = /** @type {HTMLSelectElement} */ (find("#db"));
+const search = /** @type {HTMLInputElement} */ (find("#prefix"));
+const trail = new Trail();
+/** The query of the page that is shown. */
+let shown = "";
+
+function query() {
+  const { db, prefix, from } = here();
+  return queryOf({ db, prefix, from });
+}
+
+export const listPoll = new Poll(PERIODS_MS.list, async (signal) => {
+  showList(await get(`keys.json?${query()}`, signal));
+}, (error) => {
+  if (!(error instanceof Refusal)) return;
+  const title = error.status === 503
+    ? "The keys cannot be listed now"
+    : error.status === 400
+    ? "Invalid request"
+    : "Access denied";
+  show(html("div.empty", { role: "alert" }, html("h3", {}, title), html("p.soft", {}, error.message)));
+});
+
+/** The URL has changed. */
+export function listMoved() {
+  const { db, prefix } = here();
+  if (database.length === 0) showDatabases(undefined);
+  database.value = db;
+  if (fromTyped(search.value) !== prefix) search.value = toTyped(prefix);
+  find("#list").ariaBusy = String(query() !== shown);
+}
+
+/** @param {KeyList["sizes"]} sizes */
+function showDatabases(sizes) {
+  update(
+    database,
+    ...Array.from(
+      { length: DATABASES },
+      (_, db) => html("option", { value: db }, `db ${db}`, sizes?.[db] ? ` · ${compact(sizes[db])}` : ""),
+    ),
+  );
+}
+
+/** @param {...import("./dom.js").Child} content */
+function show(...content) {
+  update(find("#list"), crumbs(), ...content);
+  if (shown !== query()) find("#list .entries, #list .empty").scrollTop = 0;
+  shown = query();
+  find("#list").ariaBusy = "false";
+}
+
+/** @param {KeyList} list */
+function showList({ user, sizes, entries, next, incomplete }) {
+  const { db, prefix, from } = here();
+  showDatabases(sizes);
+  const following = next === undefined ? undefined : atob(next);
+  const before = trail.visit(`${db} ${prefix}`, from, following);
+  const link = (/** @type {string | undefined} */ from) => from === undefined ? undefined : linkTo({ from });
+  const nothing = prefix === ""
+    ? `Database ${db} has no keys${user && " that you may read"}.`
+    : "No key begins with this prefix.";
+  show(
+    incomplete !== undefined && html("p.notice.warn", {}, `Some keys are missing: ${incomplete}`),
+    entries.length === 0
+      ? html("div.empty.soft", {}, incomplete === undefined && (from === "" ? nothing : "No more keys."))
+      : html("ul.entries", {}, ...entries.map(rowOf)),
+    pager(user && `Signed in as ${user}`, link(before), link(following)),
+  );
+}
+
+/** The prefix through its last separator. */
+function directory() {
+  return /^[^]*[:/]/.exec(here().prefix)?.[0] ?? "";
+}
+
+function crumbs() {
+  let prefix = "";
+  const links = (directory().match(/[^:/]*[:/]/g) ?? []).map((part) =>
+    html("a", { href: linkTo({ prefix: prefix += part, from: "" }) }, inline(part))
+  );
+  return html(
+    "nav.crumbs",
+    { "aria-label": "Prefix" },
+    html("a", { href: linkTo({ prefix: "", from: "" }) }, "All keys"),
+    ...links,
+  );
+}
+
+/** @param {KeyList["entries"][number]} entry */
+function rowOf(entry) {
+  const name = (/** @type {string} */ bytes) => inline(bytes.slice(directory().length) || bytes);
+  if ("directory" in entry) {
+    const prefix = atob(entry.directory);
+    const parts = [
+      html("span.folder", { role: "img", "aria-label": "prefix" }),
+      name(prefix),
+      html("span.soft", {}, count(entry.keys, "key")),
+    ];
+    return html("li", {}, html("a", { href: linkTo({ prefix, from: "" }) }, ...parts));
+  }
+  const { type, bytes, ttlMs } = entry, key = atob(entry.key);
+  const facts = [ttlMs !== undefined && `TTL ${duration(ttlMs)}`, type === "string" && size(bytes)].filter(
+    Boolean,
+  ).join(" · ");
+  const attributes = { href: linkTo({ key, cursor: "" }), "aria-current": key === here().key && "true" };
+  return html(
+    "li",
+    {},
+    html("a", attributes, html(`span.type.${type}`, {}, type), name(key), html("span.soft", {}, facts)),
+  );
+}
+
+database.addEventListener(
+  "change",
+  () => location.hash = linkTo({ db: database.value, from: "", key: "", cursor: "" }),
+);
+
+let typing = 0;
+function searchNow() {
+  clearTimeout(typing);
+  location.replace(linkTo({ prefix: fromTyped(search.value), from: "" }));
+}
+search.addEventListener("input", () => {
+  clearTimeout(typing);
+  typing = setTimeout(searchNow, TYPING_MS);
+});
+find("#search").addEventListener("submit", (event) => {
+  event.preventDefault();
+  searchNow();
+});

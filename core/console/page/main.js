@@ -1,0 +1,53 @@
+/** The console's page: switches between its two views, and runs the polls that the visible one needs. */
+
+/** @import { Overview } from "../api.ts" */
+import { chartsPoll, markEvents } from "./charts.js";
+import { find } from "./dom.js";
+import { duration } from "./format.js";
+import { keyMoved, keyPoll, showPlacement } from "./key.js";
+import { listMoved, listPoll } from "./key_list.js";
+import { here, isAtKeys } from "./location.js";
+import { showOverview } from "./overview.js";
+import { PERIODS_MS } from "./periods.js";
+import { get, Poll, Refusal } from "./poll.js";
+
+let answeredMs = Date.now();
+
+const overviewPoll = new Poll(PERIODS_MS.overview, async (signal) => {
+  /** @type {Overview} */
+  const overview = await get("overview.json", signal);
+  answeredMs = Date.now();
+  find("#gone").hidden = true;
+  document.body.classList.remove("stale");
+  showOverview(overview);
+  markEvents(overview.events);
+  showPlacement(overview);
+}, (error) => {
+  const why = error instanceof Refusal ? `says: ${error.message}.` : "does not answer.";
+  find("#gone").textContent = `The server of this page ${why} The data shown is ${
+    duration(Date.now() - answeredMs)
+  } old.`;
+  find("#gone").hidden = false;
+  document.body.classList.add("stale");
+});
+
+function route() {
+  const [isVisible, atKeys] = [!document.hidden, isAtKeys()];
+  find("#overview").hidden = atKeys;
+  find("#keys").hidden = !atKeys;
+  find("#to-overview").ariaCurrent = atKeys ? null : "page";
+  find("#to-keys").ariaCurrent = atKeys ? "page" : null;
+  if (atKeys) {
+    listMoved();
+    keyMoved();
+  }
+  overviewPoll.periodMs = atKeys ? PERIODS_MS.overviewBesideKeys : PERIODS_MS.overview;
+  overviewPoll.restart(isVisible);
+  chartsPoll.restart(isVisible && !atKeys);
+  listPoll.restart(isVisible && atKeys);
+  keyPoll.restart(isVisible && atKeys && here().key !== "");
+}
+
+addEventListener("hashchange", route);
+document.addEventListener("visibilitychange", route);
+route();

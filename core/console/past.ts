@@ -1,0 +1,159 @@
+/** The cluster's last hour, put together from its statuses and from what its servers remember. */
+
+import type { ClusterEvent, History } from "./api.ts";
+import { eventsOf } from "./events.ts";
+import { Series, STEP_MS, stepAt, STEPS } from "./series.ts";
+import type { ClusterStatus, ServerStatus } from "../client/api.ts";
+import { HISTORY_MS, layoutOf, Layouts } from "../cluster/history.ts";
+import { membersOf, type Ring } from "../ring/ring.ts";
+import type { HistoryReply } from "../../proto/gen/kv/v1/history.ts";
+import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+
+const EVENTS_MAX = 200;
+/** After a longer break between two statuses, the charts have a gap. */
+const GAP_MS = 65_000;
+
+/** A node that is in the ring, or has been within the hour. */
+interface KnownNode {
+  address: string;
+  /** Undefined until it has answered. */
+  name: string | undefined;
+  /** Set once, by {@link Past.assignColors}. No two nodes have the same. */
+  color: number | undefined;
+  readonly series: Series;
+}
+
+export class Past {
+  #layouts = new Layouts();
+  #ring: Ring | undefined;
+  /** By ID. */
+  readonly #nodes = new Map<string, KnownNode>();
+  /** By address: whether the server answered last time. */
+  #answered = new Map<string, boolean>();
+  /** What the ring does not show. Oldest first. */
+  #sightings: { readonly atMs: number; readonly address: string; readonly answers: boolean }[] = [];
+  #lastMs = -Infinity;
+
+  /** `atMs` is when the servers were asked. */
+  addStatus({ ring, servers }: ClusterStatus, atMs: number): void {
+    if (ring === undefined) return;
+    if (ring.clusterId !== this.#ring?.clusterId) [this.#layouts, this.#ring] = [new Layouts(), undefined];
+    // Servers of an older release remember nothing, and for the others this sighting is the later one.
+    if (ring.version !== this.#ring?.version) this.#layouts.add(layoutOf(ring, this.#ring, atMs), atMs);
+    this.#ring = ring;
+    this.#meet(ring, servers, atMs);
+    const sinceMs = atMs - this.#lastMs > GAP_MS ? atMs : this.#lastMs;
+    const followers = servers.flatMap(({ reply }) => reply?.followers ?? []).filter(({ transfer }) =>
+      !transfer
+    );
+    const lags = Map.groupBy(followers, ({ node }) => node?.id);
+    for (const { reply } of servers) {
+      const series = this.#seriesOf(reply);
+      if (reply === undefined || series === undefined) continue;
+      this.#addTraffic(reply, reply, atMs);
+      const lag = Math.max(0, ...(lags.get(reply.node?.id) ?? []).map(({ lag }) => lag));
+      series.addGauges({ lag, storedBytes: reply.storedBytes, freeBytes: reply.freeBytes }, sinceMs, atMs);
+    }
+    this.#noteAnswers(servers, atMs);
+    this.#lastMs = atMs;
+  }
+
+  /** Adds what the server with this status remembers. */
+  addMemory(status: StatusReply, memory: HistoryReply, atMs: number): void {
+    for (const { agoMs, ...layout } of memory.layouts) {
+      this.#layouts.add({ ...layout, atMs: atMs - agoMs }, atMs);
+    }
+    this.#addTraffic(status, memory, atMs);
+  }
+
+  /**
+   * Call it when the servers' memories have been added. New nodes get the lowest free colours, in the order in which they
+   * joined. So a server that starts later mostly chooses the same ones.
+   */
+  assignColors(): void {
+    const layouts = this.#layouts.all;
+    const newcomers = [...this.#nodes].filter(([, { color }]) => color === undefined).map(([id, node]) => ({
+      node,
+      joined: layouts.findIndex(({ members }) => members.some(({ ref }) => ref?.id === id)),
+      label: `${node.name} ${node.address}`,
+    }));
+    const taken = new Set(this.#nodes.values().map(({ color }) => color));
+    let color = 0;
+    for (const { node } of newcomers.sort((a, b) => a.joined - b.joined || (a.label < b.label ? -1 : 1))) {
+      while (taken.has(color)) color++;
+      node.color = color++;
+    }
+  }
+
+  /** The name of the node's data directory, unless another node has the same one; then its address. */
+  nameOf(id: string | undefined, address: string): string {
+    const name = this.#nodes.get(id ?? "")?.name;
+    const isUnique = this.#nodes.values().filter((node) => node.name === name).take(2).toArray().length === 1;
+    return name !== undefined && isUnique ? name : address;
+  }
+
+  colorOf(id: string): number {
+    return this.#nodes.get(id)?.color ?? 0;
+  }
+
+  /** Newest first. */
+  events(nowMs: number): ClusterEvent[] {
+    const seen = this.#sightings.map(({ atMs, address, answers }): ClusterEvent => {
+      const id = this.#nodes.entries().find(([, node]) => node.address === address)?.[0];
+      const name = this.nameOf(id, address);
+      return {
+        atMs,
+        kind: answers ? "up" : "down",
+        text: `${name} ${answers ? "answers again" : "stopped answering"}`,
+      };
+    });
+    const told = eventsOf(this.#layouts.all, ({ ref, address }) => this.nameOf(ref?.id, address));
+    return [...told, ...seen].filter(({ atMs }) => atMs >= nowMs - HISTORY_MS)
+      .sort((a, b) => a.atMs - b.atMs).slice(-EVENTS_MAX).reverse();
+  }
+
+  /** The steps from `from` on. */
+  history(from: number, nowMs: number): History {
+    const last = stepAt(nowMs), oldest = last - STEPS, first = Math.min(last, Math.max(from, oldest));
+    const nodes = [...this.#nodes].flatMap(([id, { address, color, series }]) =>
+      color === undefined
+        ? []
+        : [{ id, name: this.nameOf(id, address), color, columns: series.columns(first, last) }]
+    );
+    return { stepMs: STEP_MS, first, last, oldest, nodes };
+  }
+
+  #seriesOf(reply: StatusReply | undefined): Series | undefined {
+    return this.#nodes.get(reply?.node?.id ?? "")?.series;
+  }
+
+  #addTraffic(status: StatusReply, { traffic }: Pick<HistoryReply, "traffic">, atMs: number): void {
+    const process = { incarnation: status.node?.incarnation ?? 0, uptimeMs: status.uptimeMs };
+    if (traffic !== undefined) this.#seriesOf(status)?.addTraffic(traffic, process, atMs);
+  }
+
+  #meet(ring: Ring, servers: readonly ServerStatus[], atMs: number): void {
+    const names = new Map(servers.map(({ reply }) => [reply?.node?.id, reply?.name]));
+    const members = membersOf(ring);
+    if (stepAt(atMs) !== stepAt(this.#lastMs)) {
+      for (const [id, { series }] of this.#nodes) {
+        series.forgetBefore(stepAt(atMs) - STEPS);
+        if (series.isEmpty && members.every(({ ref }) => ref.id !== id)) this.#nodes.delete(id);
+      }
+    }
+    for (const { ref: { id }, address } of members) {
+      const node = this.#nodes.get(id) ??
+        { address, name: undefined, color: undefined, series: new Series() };
+      this.#nodes.set(id, Object.assign(node, { address, name: names.get(id) ?? node.name }));
+    }
+  }
+
+  #noteAnswers(servers: readonly ServerStatus[], atMs: number): void {
+    const before = this.#answered;
+    this.#answered = new Map(servers.map(({ address, reply }) => [address, reply !== undefined]));
+    for (const [address, answers] of this.#answered) {
+      if (before.get(address) === !answers) this.#sightings.push({ atMs, address, answers });
+    }
+    this.#sightings = this.#sightings.slice(-EVENTS_MAX);
+  }
+}

@@ -1,0 +1,123 @@
+/** Asks the cluster for its status every few seconds, whether or not a page is open, and keeps the last hour. */
+
+import { Past } from "./past.ts";
+import { STEP_MS } from "./series.ts";
+import type { Client, ClusterStatus } from "../client/api.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Address, Cancel, Transport } from "../platform/ports.ts";
+import { systemClock } from "../platform/system.ts";
+import { history } from "../rpc/server_messages.ts";
+import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+
+/** Requests within this time share one status of the cluster. */
+const SHARED_MS = 1000;
+/** Every server may have a recorder. So beyond this many servers the period grows with their number, up to a minute. */
+const SERVERS_PER_STEP = 10;
+const PERIOD_MS_MAX = 60_000;
+const HISTORY_TIMEOUT_MS = 2000;
+/** A status has the traffic of five minutes. After a longer silence, the server is asked for its whole hour. */
+const SILENCE_MS = 240_000;
+
+/** A client with the server's own identity, and the transport below it. */
+export interface Connection {
+  readonly client: Client;
+  readonly transport: Transport;
+}
+
+/** How much of a server's memory has been fetched. */
+interface Fetched {
+  readonly incarnation: number | undefined;
+  readonly ringVersion: number;
+  readonly layoutVersion: number;
+  readonly uptimeMs: number;
+}
+
+export class Recorder {
+  readonly past = new Past();
+  #connection: Connection | undefined;
+  #status: Promise<ClusterStatus> | undefined;
+  #statusUntilMs = 0;
+  #periodMs = STEP_MS;
+  /** By address. */
+  #fetched = new Map<Address, Fetched>();
+  #cancel: Cancel = () => {};
+  #isClosed = false;
+
+  /** `connect` throws while the server does not listen yet. */
+  constructor(private readonly connect: () => Connection) {
+    this.#askAfter(SHARED_MS);
+  }
+
+  /** When it resolves, {@link past} has it. */
+  status(): Promise<ClusterStatus> {
+    if (this.#status === undefined || systemClock.monotonicMs() >= this.#statusUntilMs) {
+      this.#statusUntilMs = Infinity;
+      this.#status = this.#ask().finally(() => {
+        this.#statusUntilMs = systemClock.monotonicMs() + SHARED_MS;
+        this.#askAfter(this.#periodMs);
+      });
+    }
+    return this.#status;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel();
+    this.#connection?.client.close();
+  }
+
+  /** Every status postpones the next one, so a page that polls replaces these. Errors are for the page to show. */
+  #askAfter(delayMs: number): void {
+    this.#cancel();
+    if (!this.#isClosed) this.#cancel = systemClock.after(delayMs, () => void this.status().catch(() => {}));
+  }
+
+  async #ask(): Promise<ClusterStatus> {
+    if (this.#isClosed) throw new KvError("unavailable", "the server is stopping");
+    const { client, transport } = this.#connection ??= this.connect();
+    const atMs = Date.now();
+    const status = await client.status();
+    this.past.addStatus(status, atMs);
+    this.#periodMs = Math.min(
+      PERIOD_MS_MAX,
+      STEP_MS * Math.max(1, Math.ceil(status.servers.length / SERVERS_PER_STEP)),
+    );
+    const fetched = new Map<Address, Fetched>();
+    await Promise.all(status.servers.map(async ({ address, reply }) => {
+      const before = this.#fetched.get(address);
+      const after = reply === undefined ? before : await this.#recall(transport, address, reply, before);
+      if (after !== undefined) fetched.set(address, after);
+    }));
+    this.#fetched = fetched;
+    this.past.assignColors();
+    return status;
+  }
+
+  /** Fetches what the server has learned since it was last asked. */
+  async #recall(
+    transport: Transport,
+    address: Address,
+    status: StatusReply,
+    last: Fetched | undefined,
+  ): Promise<Fetched | undefined> {
+    const { ringVersion, uptimeMs } = status, incarnation = status.node?.incarnation;
+    const before = last !== undefined && last.incarnation === incarnation && last.uptimeMs <= uptimeMs
+      ? last
+      : undefined;
+    let layoutVersion = before?.layoutVersion ?? 0;
+    let withTraffic = before === undefined || uptimeMs - before.uptimeMs > SILENCE_MS;
+    try {
+      for (let hasMore = withTraffic || ringVersion !== before?.ringVersion; hasMore; withTraffic = false) {
+        const request = { aboveVersion: layoutVersion, withTraffic };
+        const memory = await transport.call(address, history.read, request, HISTORY_TIMEOUT_MS);
+        this.past.addMemory(status, memory, Date.now());
+        layoutVersion = memory.layouts.at(-1)?.ringVersion ?? layoutVersion;
+        hasMore = memory.hasMore;
+      }
+    } catch (error) {
+      // A server of an older release refuses the call, and need not be asked again.
+      if (!(error instanceof KvError && error.code === "refused")) return before;
+    }
+    return { incarnation, ringVersion, layoutVersion, uptimeMs };
+  }
+}

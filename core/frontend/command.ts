@@ -1,0 +1,63 @@
+/** A command that the front end runs or prepares itself, and what such a command may use. */
+
+import type { Backend, Unit } from "../router/backend.ts";
+import type { Client } from "../client/api.ts";
+import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
+import type { Protocol, Reply } from "../keyspace/redis/reply.ts";
+import type { Transport, World } from "../platform/ports.ts";
+import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
+
+/** The ways to the cluster, with the rights of one user. All connections of that user share them. */
+export interface Account {
+  readonly name: string;
+  readonly isAdmin: boolean;
+  readonly backend: Backend;
+  readonly client: Client;
+  readonly transport: Transport;
+  /** The setting `timeoutMs`, if there is one. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The connection that sent a command. */
+export interface CommandContext {
+  readonly db: number;
+  readonly protocol: Protocol;
+  readonly account: Account;
+  readonly world: Pick<World, "clock" | "random" | "log">;
+  /** State of the whole front end, such as a cache: the one instance of this class, which is made at first use. */
+  shared<T>(kind: new () => T): T;
+  /** Runs a unit at an owner. Rejects with a `CommandError` if it is refused. */
+  execute(unit: Unit): Promise<Completion>;
+}
+
+/** What an owner runs in place of the client's command. Its reply is the command's. */
+export interface Prepared {
+  /** A call of a row of `REDIS_COMMANDS`. */
+  readonly args: Args;
+  /** See `Unit.scripts`. */
+  readonly scripts?: readonly string[];
+}
+
+/**
+ * A row of the front end's table. It hides a row of the same name in `REDIS_COMMANDS`. The arity has been checked.
+ * Both functions throw a `CommandError` or a `KvError` for an error reply.
+ */
+export type LocalCommand<C = CommandContext> = RunsHere<C> | RunsAtOwner<C>;
+
+/** A command that the front end answers. */
+export interface RunsHere<C = CommandContext> extends CommandSpec {
+  /**
+   * Runs alone: after the connection's earlier commands have completed, and before its later ones start. In a MULTI it
+   * runs after the commit, unless it has the flag `no_multi`: then it is refused when it is queued.
+   */
+  readonly run: (context: C, args: Args) => Reply | Promise<Reply>;
+}
+
+/** A command that the front end rewrites for an owner. */
+export interface RunsAtOwner<C = CommandContext> extends CommandSpec {
+  /**
+   * Runs in the connection's order, while earlier units may be in flight; later commands wait for a promise. In a MULTI
+   * it runs at EXEC, and an error becomes this call's reply.
+   */
+  readonly prepare: (context: C, args: Args) => Prepared | Promise<Prepared>;
+}

@@ -1,0 +1,96 @@
+/** SUBSCRIBE, UNSUBSCRIBE and their forms for patterns and shard channels. */
+
+import type { Topic } from "../../router/backend.ts";
+import { sizeText } from "../limits.ts";
+import { joined } from "../output.ts";
+import { type ClientSession, completed, Encoded, type SessionCommand } from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";
+
+const PREFIXES: Readonly<Record<Topic, string>> = { channel: "", pattern: "p", shard: "s" };
+const TOPICS = Object.keys(PREFIXES) as Topic[];
+/** What a subscription is charged beyond its name. */
+const OVERHEAD_BYTES = 64;
+
+function bytesOf(names: readonly string[]): number {
+  return names.reduce((sum, name) => sum + name.length + OVERHEAD_BYTES, 0);
+}
+
+/** Shard channels are counted apart from the others. */
+function countOf({ subscriptions: { channel, pattern, shard } }: ClientSession, topic: Topic): number {
+  return topic === "shard" ? shard.size : channel.size + pattern.size;
+}
+
+function confirmation(session: ClientSession, kind: string, name: string | null, count: number): Uint8Array {
+  return encodeReply({ type: "push", items: [kind, name, count] }, session.protocol);
+}
+
+/** Subscribes to all of the names, which must be new, or to none. */
+async function add(session: ClientSession, topic: Topic, names: readonly string[]): Promise<void> {
+  if (names.length === 0) return;
+  const { subscriptionBytes } = session.server.limits;
+  if (session.subscriptionBytes + bytesOf(names) > subscriptionBytes) {
+    throw new CommandError(`ERR too many subscriptions (limit: ${sizeText(subscriptionBytes)} of names)`);
+  }
+  // A message may follow the lane's confirmation at once, so the session must know the names before.
+  for (const name of names) session.subscriptions[topic].add(name);
+  session.subscriptionBytes += bytesOf(names);
+  try {
+    await completed((done) => session.lane.subscribe(topic, names, done));
+  } catch (error) {
+    for (const name of names) forget(session, topic, name);
+    throw error;
+  }
+}
+
+function forget(session: ClientSession, topic: Topic, name: string): boolean {
+  if (!session.subscriptions[topic].delete(name)) return false;
+  session.subscriptionBytes -= bytesOf([name]);
+  return true;
+}
+
+async function subscribe(session: ClientSession, topic: Topic, names: Args): Promise<Encoded> {
+  const added = new Set<string>(), before = countOf(session, topic);
+  const replies = names.map((name) => {
+    if (!session.subscriptions[topic].has(name)) added.add(name);
+    return confirmation(session, `${PREFIXES[topic]}subscribe`, name, before + added.size);
+  });
+  await add(session, topic, [...added]);
+  return new Encoded(joined(replies));
+}
+
+function unsubscribe(session: ClientSession, topic: Topic, given: Args): Encoded {
+  const names = given.length > 0 ? given : [...session.subscriptions[topic]];
+  const removed: string[] = [];
+  const replies = (names.length > 0 ? names : [null]).map((name) => {
+    if (name !== null && forget(session, topic, name)) removed.push(name);
+    return confirmation(session, `${PREFIXES[topic]}unsubscribe`, name, countOf(session, topic));
+  });
+  if (removed.length > 0) session.lane.unsubscribe(topic, removed);
+  return new Encoded(joined(replies));
+}
+
+/** Calls `change`, which ends the subscriptions, and makes them again. If that fails, the connection reports a gap. */
+export async function resubscribing(session: ClientSession, change: () => void): Promise<void> {
+  const before = TOPICS.map((topic) => ({ topic, names: [...session.subscriptions[topic]] }));
+  change();
+  try {
+    for (const { topic, names } of before) await add(session, topic, names);
+  } catch {
+    session.link.gap("the subscriptions could not be renewed for another user");
+  }
+}
+
+/** The rows of this family. */
+export const SUBSCRIPTION_COMMANDS: readonly SessionCommand[] = TOPICS.flatMap((topic): SessionCommand[] => {
+  const spec = { flags: ["pubsub", "noscript"], group: "pubsub" } as const, prefix = PREFIXES[topic];
+  return [
+    { ...spec, name: `${prefix}subscribe`, arity: -2, run: (s, args) => subscribe(s, topic, args.slice(1)) },
+    {
+      ...spec,
+      name: `${prefix}unsubscribe`,
+      arity: -1,
+      run: (s, args) => unsubscribe(s, topic, args.slice(1)),
+    },
+  ];
+});

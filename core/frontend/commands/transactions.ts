@@ -1,0 +1,161 @@
+/** MULTI, EXEC, DISCARD, WATCH and UNWATCH. The front end collects a transaction, and an owner runs it as one unit. */
+
+import { always } from "./subcommands.ts";
+import type { Unit } from "../../router/backend.ts";
+import type { Prepared } from "../command.ts";
+import { encodeError, errorText } from "../errors.ts";
+import { sizeText } from "../limits.ts";
+import { joined } from "../output.ts";
+import {
+  type ClientSession,
+  completed,
+  Encoded,
+  type SessionCommand,
+  Transaction,
+  Watches,
+} from "../session.ts";
+import type { Args } from "../../keyspace/redis/command.ts";
+import { CommandError, encodeReply, NULL_ARRAY, OK, type Reply } from "../../keyspace/redis/reply.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** What a watched key is charged beyond its name. */
+const WATCH_OVERHEAD_BYTES = 32;
+
+type Queued = Transaction["queued"][number];
+
+/** A queued command at EXEC: what the owner runs for it, or the error of its preparation, or neither. */
+interface Step extends Queued {
+  readonly call?: Prepared;
+  readonly failure?: Uint8Array;
+}
+
+function multi(session: ClientSession): Reply {
+  if (session.transaction !== undefined) throw new CommandError("ERR MULTI calls can not be nested");
+  session.transaction = new Transaction();
+  return OK;
+}
+
+function discard(session: ClientSession): Reply {
+  if (session.transaction === undefined) throw new CommandError("ERR DISCARD without MULTI");
+  session.transaction = session.watches = undefined;
+  return OK;
+}
+
+async function watch(session: ClientSession, args: Args): Promise<Reply> {
+  if (session.transaction !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
+  const watches = session.watches ??= new Watches(), { db } = session;
+  // A key that is watched again keeps its earlier position.
+  const keys = [...new Set(args.slice(1))].filter((key) => !watches.positions.has(`${db} ${key}`));
+  if (keys.length === 0) return OK;
+  const bytes = keys.reduce((sum, key) => sum + key.length + WATCH_OVERHEAD_BYTES, watches.bytes);
+  const { requestBytes } = session.server.limits;
+  try {
+    if (bytes > requestBytes) {
+      throw new CommandError(`ERR too many watched keys (limit: ${sizeText(requestBytes)})`);
+    }
+    const positions = await completed<readonly KeyPosition[]>((done) => session.lane.watch(db, keys, done));
+    for (const { key, position } of positions) {
+      // The bytes of a reply are a view into its message.
+      watches.positions.set(`${db} ${readBinary(key)}`, { db, key: new Uint8Array(key), position });
+    }
+    watches.bytes = bytes;
+    return OK;
+  } catch (error) {
+    watches.hasFailed = true;
+    throw error;
+  }
+}
+
+function unwatch(session: ClientSession): Reply {
+  session.watches = undefined;
+  return OK;
+}
+
+async function exec(session: ClientSession): Promise<Reply | Encoded> {
+  const { transaction, watches, db, protocol } = session;
+  if (transaction === undefined) throw new CommandError("ERR EXEC without MULTI");
+  session.transaction = session.watches = undefined;
+  if (transaction.isDoomed) {
+    throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
+  }
+  if (watches?.hasFailed) return NULL_ARRAY;
+  const watched = [...watches?.positions.values() ?? []];
+  const submitted = prepareAll(session, transaction.queued).then((steps) => {
+    const prepared = steps.flatMap(({ call }) => call ?? []);
+    const scripts = [...new Set(prepared.flatMap(({ scripts = [] }) => scripts))];
+    const unit: Unit = {
+      calls: prepared.map(({ args }) => args),
+      multi: true,
+      db,
+      protocol,
+      watched,
+      scripts,
+    };
+    return { steps, completion: prepared.length + watched.length > 0 ? session.execute(unit) : undefined };
+  });
+  session.link.hold(submitted);
+  const { steps, completion } = await submitted;
+  const { aborted = false, replies = [] } = await completion ?? {};
+  if (aborted) return NULL_ARRAY;
+  const parts = [bytesFromBinary(`*${steps.length}\r\n`)];
+  let next = 0;
+  for (const { row, args, call, failure } of steps) {
+    const fromOwner = call === undefined ? undefined : replies[next++];
+    const reply = row.where === "here" ? await runHere(session, row.command, args) : failure ?? fromOwner!;
+    const { stats } = session.server, counts = stats.of(row.command.name);
+    counts.calls++;
+    if (stats.countError(reply)) counts.failed++;
+    parts.push(reply);
+  }
+  return new Encoded(joined(parts));
+}
+
+async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
+  const steps: Step[] = [];
+  for (const { row, args } of queued) {
+    if (row.where !== "prepared") {
+      // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
+      const isForOwner = row.where === "owner" || row.command.name === "select";
+      steps.push(isForOwner ? { row, args, call: { args } } : { row, args });
+      continue;
+    }
+    try {
+      steps.push({ row, args, call: await row.command.prepare(session, args) });
+    } catch (error) {
+      const text = errorText(error, session.world.log);
+      // An outage must not commit the transaction without one of its commands.
+      if (/^(TRYAGAIN|UNKNOWN) /.test(text)) throw new CommandError(text.replace(/^UNKNOWN/, "TRYAGAIN"));
+      steps.push({ row, args, failure: encodeError(text) });
+    }
+  }
+  return steps;
+}
+
+async function runHere(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {
+  // Within a transaction nothing waits.
+  const call = command.name === "wait" && /^\d+$/.test(args[2]!) ? [args[0]!, args[1]!, "1"] : args;
+  try {
+    const reply = await command.run(session, call);
+    return reply instanceof Encoded ? reply.bytes : encodeReply(reply, session.protocol);
+  } catch (error) {
+    return encodeError(errorText(error, session.world.log));
+  }
+}
+
+/** Commands of the front end run after the commit, and may change what later commands mean. */
+function hasOnlyKeyCommands({ transaction }: ClientSession): boolean {
+  return transaction?.queued.every(({ row }) => row.where !== "here") ?? true;
+}
+
+const group = "transactions";
+const flags = ["noscript", "fast"] as const;
+
+/** The rows of this family. */
+export const TRANSACTION_COMMANDS: readonly SessionCommand[] = [
+  { name: "multi", arity: 1, flags, group, run: multi, isPipelined: always },
+  { name: "discard", arity: 1, flags, group, run: discard, isPipelined: always },
+  { name: "exec", arity: 1, flags: ["noscript"], group, run: exec, isPipelined: hasOnlyKeyCommands },
+  { name: "watch", arity: -2, flags, keys: [1, -1, 1], group, run: watch },
+  { name: "unwatch", arity: 1, flags, group, run: unwatch, isPipelined: always },
+];

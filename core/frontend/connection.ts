@@ -1,0 +1,388 @@
+/** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
+
+import { isHttp, isQueued, refusalOf } from "./admission.ts";
+import type { Topic, Unit } from "../router/backend.ts";
+import type { Prepared } from "./command.ts";
+import { encodeError, errorText } from "./errors.ts";
+import { sizeText, SMALL_BYTES } from "./limits.ts";
+import { NO_BYTES, Output } from "./output.ts";
+import { ProtocolError, type Request, RequestParser } from "./parser.ts";
+import { ClientSession, Encoded, type Link, type Row, type Server, type SessionCommand } from "./session.ts";
+import { type Args, mayWrite } from "../keyspace/redis/command.ts";
+import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import type { Address, Cancel } from "../platform/ports.ts";
+import type { ByteReceiver, ByteStream } from "../platform/sockets.ts";
+
+/** A connection starts no command while it has this many in flight, or this many bytes of them. */
+const IN_FLIGHT_MAX = 256;
+const IN_FLIGHT_BYTES_MAX = 1 << 20;
+/** Nor while the replies to those are expected to exceed this, judging by its latest replies. */
+const EXPECTED_REPLY_BYTES_MAX = 16 << 20;
+/** While its next command waits, it reads this far ahead. That is how it notices that a blocked client has gone. */
+const READ_AHEAD_BYTES = 1 << 20;
+
+const QUEUED = bytesFromBinary("+QUEUED\r\n");
+const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessage" } as const;
+
+/** Takes the reply of a command. Called once. */
+type Finish = (reply: Uint8Array) => void;
+
+/** Serves one client. */
+export class Connection implements ByteReceiver, Link {
+  readonly session: ClientSession;
+  readonly local: Address;
+  readonly remote: Address;
+  isEnded = false;
+  /** Its part of `server.totals.requestBytes`. */
+  requestBytes = 0;
+  readonly #parser: RequestParser;
+  readonly #output: Output;
+  /** A request that has been parsed, and must wait. */
+  #next: Request | undefined = undefined;
+  #inFlight = 0;
+  #inFlightBytes = 0;
+  /** The size of the largest recent reply. It starts high, so that a first pipeline of large values comes in steps. */
+  #replyBytes = 256 << 10;
+  /** No command starts while this is above 0. */
+  #holds = 0;
+  /** Those of the holds that are subscriptions in progress. */
+  #subscribing = 0;
+  /** A blocking command is in flight. */
+  #mayBlock = false;
+  #state: "open" | "quitting" | "closed" = "open";
+  #isAdvancing = false;
+  /** The commands of a pipeline start together, so they share one reading of the clock. */
+  #advancedMs: number | undefined = undefined;
+  #isPaused = false;
+  #cancelUnreadTimer: Cancel | undefined = undefined;
+  readonly #cancelLoginTimer: Cancel | undefined;
+
+  constructor(id: number, private readonly server: Server, private readonly stream: ByteStream) {
+    this.local = stream.local;
+    this.remote = stream.remote;
+    this.session = new ClientSession(id, server, this);
+    this.#parser = new RequestParser(server.limits.requestBytes);
+    this.#output = new Output(stream, server.totals, () => this.resume());
+    const { authenticationMs } = server.limits;
+    this.#cancelLoginTimer = this.session.isAuthenticated ? undefined : server.world.clock.after(
+      authenticationMs,
+      () => this.session.isAuthenticated || this.#evict(`no AUTH within ${authenticationMs / 1000} s`),
+    );
+  }
+
+  get unreadBytes(): number {
+    return this.#output.heldBytes;
+  }
+
+  data(bytes: Uint8Array): void {
+    if (this.#state !== "open") return;
+    this.server.stats.inputBytes += bytes.length;
+    this.#parser.feed(bytes);
+    this.resume();
+  }
+
+  drained(): void {
+    this.#cancelUnreadTimer?.();
+    this.#cancelUnreadTimer = undefined;
+    this.#output.drained();
+  }
+
+  ended(): void {
+    this.isEnded = true;
+    this.resume();
+  }
+
+  /** The commands that have arrived still run, as in Redis: a client need not wait for its replies. */
+  closed(): void {
+    this.#output.discard();
+    this.ended();
+  }
+
+  message(topic: Topic, name: string, channel: string, payload: string): void {
+    const { session, server: { limits } } = this;
+    if (this.#state !== "open" || !session.subscriptions[topic].has(name)) return;
+    const items = [MESSAGE_KINDS[topic], ...topic === "pattern" ? [name] : [], channel, payload];
+    const bytes = encodeReply({ type: "push", items }, session.protocol);
+    // A message must not overtake the reply to its SUBSCRIBE. It need not wait for a blocked command.
+    if (this.#mayBlock) this.#output.push(bytes);
+    else this.#output.fill(this.#output.reserve(), bytes);
+    const isBehind = this.unreadBytes > limits.unreadBytes || this.#output.isCongested && this.#isOverUnread;
+    if (isBehind) this.#evictUnread();
+  }
+
+  gap(reason: string): void {
+    this.server.world.log("debug", "closing a Redis subscriber", { client: this.remote, reason });
+    this.quit();
+  }
+
+  hold(until: Promise<unknown>): void {
+    this.#holds++;
+    const release = () => {
+      this.#holds--;
+      this.resume();
+    };
+    until.then(release, release);
+  }
+
+  quit(): void {
+    if (this.#state === "open") this.#state = "quitting";
+    this.resume();
+  }
+
+  kill(): void {
+    this.#close();
+    this.stream.destroy();
+  }
+
+  resume(): void {
+    if (this.#isAdvancing || this.#state === "closed") return;
+    this.#isAdvancing = true;
+    let needsInput = false;
+    try {
+      needsInput = this.#advance();
+    } catch (error) {
+      const text = error instanceof ProtocolError ? error.message : errorText(error, this.server.world.log);
+      this.#output.fill(this.#output.reserve(), encodeError(text));
+      this.quit();
+    } finally {
+      this.#isAdvancing = false;
+    }
+    this.#review(needsInput);
+  }
+
+  /** Starts all commands that may start. True if the input has run out. */
+  #advance(): boolean {
+    this.#advancedMs = undefined;
+    while (this.#state === "open" && this.#holds === this.#subscribing && !this.#mayBlock && this.#hasRoom) {
+      const request = this.#next ?? this.#parser.next(this.session.isAuthenticated);
+      if (request === undefined) return true;
+      this.#next = this.#start(request) ? undefined : request;
+      if (this.#next !== undefined) break;
+    }
+    return false;
+  }
+
+  get #hasRoom(): boolean {
+    return this.#inFlight < IN_FLIGHT_MAX && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX &&
+      this.#inFlight * this.#replyBytes < EXPECTED_REPLY_BYTES_MAX && !this.#isOverUnread;
+  }
+
+  get #isOverUnread(): boolean {
+    const { limits, totals } = this.server, own = this.unreadBytes;
+    return own > limits.unreadBytes || own > SMALL_BYTES && totals.unreadBytes > limits.allUnreadBytes;
+  }
+
+  /** False if the request must wait. */
+  #start(request: Request): boolean {
+    const { session, server } = this, { args = [], bytes } = request;
+    if (args.length > 0 && isHttp(args)) {
+      server.world.log("debug", "closing a Redis connection that sent HTTP", { client: this.remote });
+      this.#close();
+      return true;
+    }
+    const row = server.commands.get(args[0]?.toLowerCase() ?? "");
+    const joins = this.#subscribing > 0 && joinsSubscribing(session, row, args);
+    if (this.#subscribing > 0 && !joins) return false;
+    const refusal = refusalOf(session, request, row);
+    if (refusal !== undefined || row === undefined) {
+      this.#refuse(row, refusal!);
+    } else if (isQueued(session, row)) {
+      session.transaction!.queued.push({ row, args });
+      session.transaction!.bytes += bytes;
+      this.#reply(QUEUED);
+    } else {
+      const isAlone = row.where === "here" && row.command.isPipelined?.(session) !== true;
+      if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
+      this.#run(row, args, this.#begin(row, bytes), isAlone);
+    }
+    return true;
+  }
+
+  #isPausedFor({ command }: Row, args: Args): boolean {
+    const { paused } = this.server;
+    if (paused === "none" || command.name === "client" && /^unpause$/i.test(args[1]!)) return false;
+    if (paused === "all" || mayWrite(command)) return true;
+    return command.name === "exec" &&
+      this.session.transaction?.queued.some(({ row }) => mayWrite(row.command)) === true;
+  }
+
+  #refuse(row: Row | undefined, text: string): void {
+    const { session, server: { stats } } = this;
+    if (row !== undefined) stats.of(row.command.name).rejected++;
+    if (row?.command.name === "exec") {
+      session.transaction = session.watches = undefined;
+      text = `EXECABORT Transaction discarded because of: ${text.replace(/^ERR /, "")}`;
+    }
+    if (session.transaction !== undefined) session.transaction.isDoomed = true;
+    const reply = encodeError(text);
+    stats.countError(reply);
+    this.#reply(reply);
+  }
+
+  #reply(bytes: Uint8Array): void {
+    if (!this.#isSilent()) this.#output.fill(this.#output.reserve(), bytes);
+  }
+
+  /** Whether CLIENT REPLY suppresses the reply to the command that starts now. */
+  #isSilent(): boolean {
+    const { replies } = this.session;
+    if (replies === "skip-next") this.session.replies = "on";
+    return replies !== "on";
+  }
+
+  /** Counts the command as in flight, until the returned function is called. */
+  #begin({ command }: Row, bytes: number): Finish {
+    const { session, server } = this, { clock } = server.world;
+    const wasOff = session.replies === "off", isSilent = this.#isSilent();
+    const mayBlock = command.flags.includes("blocking");
+    const slot = this.#output.reserve(),
+      startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
+    session.lastCommand = command.name;
+    this.#inFlight++;
+    this.#inFlightBytes += bytes;
+    this.#mayBlock = mayBlock;
+    return (reply) => {
+      this.#inFlight--;
+      this.#inFlightBytes -= bytes;
+      if (mayBlock) this.#mayBlock = false;
+      this.#replyBytes = Math.max(reply.length, this.#replyBytes * 0.9);
+      const { stats } = server, counts = stats.of(command.name);
+      const tookMs = mayBlock ? 0 : clock.monotonicMs() - startMs;
+      counts.calls++;
+      counts.totalMs += tookMs;
+      if (stats.countError(reply)) counts.failed++;
+      if (!mayBlock) stats.latency.observe(tookMs);
+      // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
+      const isHeard = !isSilent || command.name.endsWith("subscribe") ||
+        wasOff && command.name !== "exec" && session.replies === "on";
+      this.#output.fill(slot, isHeard ? reply : NO_BYTES);
+      if (this.isEnded) this.resume();
+    };
+  }
+
+  #run(row: Row, args: Args, finish: Finish, isAlone: boolean): void {
+    const fail = (error: unknown) => finish(encodeError(errorText(error, this.server.world.log)));
+    try {
+      if (row.where === "owner") return this.#submit({ args }, finish);
+      if (row.where === "here") return this.#runHere(row.command, args, finish, fail, isAlone);
+      const prepared = row.command.prepare(this.session, args);
+      if (prepared instanceof Promise) {
+        this.hold(prepared.then((call) => this.#submit(call, finish)).catch(fail));
+      } else this.#submit(prepared, finish);
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  #runHere(
+    command: SessionCommand,
+    args: Args,
+    finish: Finish,
+    fail: (error: unknown) => void,
+    isAlone: boolean,
+  ): void {
+    const { session } = this;
+    const reply = (result: Reply | Encoded) =>
+      finish(result instanceof Encoded ? result.bytes : encodeReply(result, session.protocol));
+    const outcome = command.run(session, args);
+    if (!(outcome instanceof Promise)) return reply(outcome);
+    const finished = outcome.then(reply, fail);
+    if (!isAlone) return;
+    if (command.name.endsWith("subscribe")) {
+      this.#subscribing++;
+      const release = () => void this.#subscribing--;
+      finished.then(release, release);
+    }
+    this.hold(finished);
+  }
+
+  #submit({ args, scripts }: Prepared, finish: Finish): void {
+    const { db, protocol, lane } = this.session;
+    const unit: Unit = { calls: [args], multi: false, db, protocol, scripts };
+    lane.run(unit, (result) => {
+      finish(result instanceof CommandError ? encodeError(result.message) : result.replies[0]!);
+    });
+  }
+
+  /** After every change: closes the connection if it is done or beyond a limit, and reads only what it has room for. */
+  #review(needsInput: boolean): void {
+    if (this.#state === "closed") return;
+    const isLeaving = this.isEnded || this.#state === "quitting";
+    // Nothing may be popped for a client that has gone.
+    if (isLeaving && this.#mayBlock && this.#inFlight === 1) {
+      this.session.close();
+      [this.#state, this.#inFlight] = ["quitting", 0];
+    }
+    const isDone = this.#state === "quitting" || this.isEnded && needsInput;
+    if (isDone && this.#inFlight === 0 && this.unreadBytes === 0) return this.#close();
+    this.#boundUnread(isDone);
+    this.#boundRequests(needsInput);
+  }
+
+  #boundUnread(isDone: boolean): void {
+    if (!this.#output.isCongested || !isDone && !this.#isOverUnread) return;
+    const { world, limits } = this.server;
+    this.#cancelUnreadTimer ??= world.clock.after(limits.unreadMs, () => this.#evictUnread());
+  }
+
+  #boundRequests(needsInput: boolean): void {
+    const { limits, totals } = this.server, { transaction, watches, subscriptionBytes } = this.session;
+    const unparsed = this.#parser.heldBytes;
+    const held = unparsed + (this.#next?.bytes ?? 0) + this.#inFlightBytes + (transaction?.bytes ?? 0) +
+      (watches?.bytes ?? 0) + subscriptionBytes;
+    const hasGrown = held > this.requestBytes;
+    totals.requestBytes += held - this.requestBytes;
+    this.requestBytes = held;
+    const isOver = held > SMALL_BYTES && totals.requestBytes > limits.allRequestBytes;
+    if (isOver && hasGrown && needsInput && this.#inFlight === 0) {
+      return this.#evict(
+        `too many large requests at once (limit: ${sizeText(limits.allRequestBytes)} in all)`,
+      );
+    }
+    const readAhead = this.session.isAuthenticated ? READ_AHEAD_BYTES : SMALL_BYTES;
+    const mustPause = needsInput ? isOver && this.#inFlight > 0 : unparsed > (isOver ? 0 : readAhead);
+    if (mustPause === this.#isPaused) return;
+    this.#isPaused = mustPause;
+    if (mustPause) this.stream.pause();
+    else this.stream.resume();
+  }
+
+  #evictUnread(): void {
+    const { unreadBytes, allUnreadBytes } = this.server.limits;
+    const limit = `${sizeText(unreadBytes)} per connection, ${sizeText(allUnreadBytes)} in all`;
+    this.#evict(`too many unread replies (limit: ${limit})`);
+  }
+
+  /** The error may stand in the place of a command that has run, so it must not say that nothing was done. */
+  #evict(problem: string): void {
+    this.server.stats.evicted++;
+    this.server.world.log("info", "closing a Redis connection", { client: this.remote, reason: problem });
+    this.#output.finishWith(encodeError(`ERR ${problem}; closing the connection`));
+    this.#close();
+  }
+
+  #close(): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    this.isEnded = true;
+    this.#cancelUnreadTimer?.();
+    this.#cancelLoginTimer?.();
+    this.session.close();
+    this.#output.discard();
+    this.server.sessions.delete(this.session.id);
+    this.server.totals.requestBytes -= this.requestBytes;
+    this.stream.end();
+  }
+}
+
+/**
+ * Whether the command may start while earlier subscriptions wait for a node. Celery subscribes to the result of each task
+ * without awaiting the reply, and would miss a result that came before its turn.
+ */
+function joinsSubscribing({ subscriptions }: ClientSession, row: Row | undefined, args: Args): boolean {
+  const name = row?.command.name ?? "";
+  const isKnown = (word: string) => Object.values(subscriptions).some((names) => names.has(word));
+  if (name.endsWith("unsubscribe")) return args.length > 1;
+  return name.endsWith("subscribe") && !args.slice(1).some(isKnown);
+}

@@ -1,0 +1,229 @@
+/** The state of one client connection, and of its front end, as the connection and server commands see it. */
+
+import type { Accounts } from "./accounts.ts";
+import type { Lane, LaneListener, Topic, Unit } from "../router/backend.ts";
+import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
+import type { Limits } from "./limits.ts";
+import type { Stats } from "./stats.ts";
+import type { Args, CommandSpec, RedisCommand } from "../keyspace/redis/command.ts";
+import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
+import { known } from "../platform/assert.ts";
+import type { Address } from "../platform/ports.ts";
+import type { Completion, KeyPosition } from "../../proto/gen/kv/v1/redis.ts";
+
+/** Any number of replies, already in the protocol's bytes. */
+export class Encoded {
+  constructor(readonly bytes: Uint8Array) {}
+}
+
+/** What a command of the front end returns. */
+export type Outcome = Reply | Encoded | Promise<Reply | Encoded>;
+
+/** A command that sees the whole session. Every `RunsHere` is one. */
+export interface SessionCommand extends CommandSpec {
+  readonly run: (session: ClientSession, args: Args) => Outcome;
+  /** If it says so, the command neither waits for earlier ones nor holds later ones back. */
+  readonly isPipelined?: (session: ClientSession) => boolean;
+}
+
+/** A row of either command table. */
+export type Row =
+  | { readonly where: "owner"; readonly command: RedisCommand }
+  | { readonly where: "prepared"; readonly command: RunsAtOwner }
+  | { readonly where: "here"; readonly command: SessionCommand };
+
+/** What all connections of a front end share. */
+export interface Server {
+  readonly world: CommandContext["world"];
+  readonly limits: Limits;
+  readonly accounts: Accounts;
+  /** By name, in lower case. */
+  readonly commands: ReadonlyMap<string, Row>;
+  /** By id. */
+  readonly sessions: Map<number, ClientSession>;
+  /** The memory that all connections hold. */
+  readonly totals: { requestBytes: number; unreadBytes: number };
+  readonly address: Address;
+  readonly process: ProcessFacts;
+  readonly keyspaceEvents: EventSetting;
+  readonly startedMs: number;
+  stats: Stats;
+  /** CLIENT PAUSE: the commands that wait. */
+  readonly paused: "none" | "write" | "all";
+  pause(which: "write" | "all", durationMs: number): void;
+  unpause(): void;
+  shared<T>(kind: new () => T): T;
+}
+
+/** The parameter `notify-keyspace-events`. */
+export interface EventSetting {
+  readonly text: string;
+  /** Rejects with a `CommandError` if the text is invalid. */
+  set(text: string): Promise<void>;
+}
+
+/** What INFO reports of the process. */
+export interface ProcessFacts {
+  readonly id: number;
+  readonly version: string;
+  memoryBytes(): number;
+  cpuMicroseconds(): { readonly user: number; readonly system: number };
+}
+
+/** The connection of a session. */
+export interface Link extends LaneListener {
+  readonly local: Address;
+  readonly remote: Address;
+  readonly requestBytes: number;
+  readonly unreadBytes: number;
+  /** The client sends no more. */
+  readonly isEnded: boolean;
+  /** The next command waits until the promise has settled. */
+  hold(until: Promise<unknown>): void;
+  /** Runs no further command, and closes after the replies so far. */
+  quit(): void;
+  /** Closes at once. */
+  kill(): void;
+  /** What held it back may be over. */
+  resume(): void;
+}
+
+/** The commands between MULTI and EXEC. */
+export class Transaction {
+  readonly queued: { readonly row: Row; readonly args: Args }[] = [];
+  bytes = 0;
+  /** A command was refused, so EXEC runs none. */
+  isDoomed = false;
+}
+
+/** The keys that a connection watches. */
+export class Watches {
+  /** By database and key. */
+  readonly positions = new Map<string, KeyPosition>();
+  bytes = 0;
+  /** A WATCH has failed. EXEC must not run as if its keys were unchanged. */
+  hasFailed = false;
+}
+
+class FrontEndId {
+  text: string | undefined = undefined;
+}
+
+/** One client, from its connection's start to its end. */
+export class ClientSession implements CommandContext {
+  db = 0;
+  protocol: Protocol = 2;
+  /** Changed by {@link rename}. */
+  name = "";
+  replies: "on" | "off" | "skip-next" = "on";
+  transaction: Transaction | undefined = undefined;
+  watches: Watches | undefined = undefined;
+  readonly subscriptions: Readonly<Record<Topic, Set<string>>> = {
+    channel: new Set(),
+    pattern: new Set(),
+    shard: new Set(),
+  };
+  subscriptionBytes = 0;
+  lastCommand = "NULL";
+  readonly openedMs: number;
+  activeMs: number;
+  /** Defined while it waits in WAIT. */
+  endWait: ((error: CommandError | undefined) => void) | undefined = undefined;
+  /** Undefined until it has authenticated. */
+  #account: Account | undefined;
+  /** Opened at first use, with the rights of #account. */
+  #lane: Lane | undefined = undefined;
+  #isClosed = false;
+
+  constructor(readonly id: number, readonly server: Server, readonly link: Link) {
+    this.#account = server.accounts.anonymous;
+    this.openedMs = this.activeMs = server.world.clock.monotonicMs();
+  }
+
+  get world(): CommandContext["world"] {
+    return this.server.world;
+  }
+
+  get isAuthenticated(): boolean {
+    return this.#account !== undefined;
+  }
+
+  get account(): Account {
+    return known(this.#account, "only commands with no_auth run before AUTH");
+  }
+
+  /** @throws CommandError once the connection has closed */
+  get lane(): Lane {
+    if (this.#isClosed) throw new CommandError("ERR the connection has closed");
+    return this.#lane ??= this.account.backend.open(this.link);
+  }
+
+  get isBlocked(): boolean {
+    return this.endWait !== undefined || this.#lane?.isBlocked === true;
+  }
+
+  /** Ends its blocked command with this error, or else as timed out. False if there is none. */
+  unblock(error: CommandError | undefined): boolean {
+    this.endWait?.(error);
+    return this.endWait !== undefined || this.#lane?.unblock(error) === true;
+  }
+
+  get isSubscribed(): boolean {
+    return this.subscriptionBytes > 0;
+  }
+
+  /** Whether the account is this session's. */
+  uses(account: Account): boolean {
+    return this.#account === account;
+  }
+
+  /** Nothing may be in flight. If the account changes, the subscriptions end: they had the former user's rights. */
+  switchTo(account: Account | undefined): void {
+    if (account === this.#account) return;
+    this.closeLane();
+    this.#account = account;
+    if (this.name !== "") this.rename(this.name);
+  }
+
+  /** Other front ends list the connections that have a name. */
+  rename(name: string): void {
+    const { id, link: { remote: addr, local: laddr } } = this;
+    const wasNamed = this.name !== "";
+    this.name = name;
+    if (this.#isClosed || !this.isAuthenticated || !wasNamed && name === "") return;
+    this.lane.announce({ frontEnd: this.frontEndId, id, name, addr, laddr, user: "" });
+  }
+
+  /** Tells this front end from all others. */
+  get frontEndId(): string {
+    return this.shared(FrontEndId).text ??= this.world.random.uuid();
+  }
+
+  /** Ends all subscriptions and waits. */
+  closeLane(): void {
+    this.#lane?.close();
+    this.#lane = undefined;
+    for (const names of Object.values(this.subscriptions)) names.clear();
+    this.subscriptionBytes = 0;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.closeLane();
+  }
+
+  shared<T>(kind: new () => T): T {
+    return this.server.shared(kind);
+  }
+
+  execute(unit: Unit): Promise<Completion> {
+    return completed((done) => this.lane.run(unit, done));
+  }
+}
+
+/** A call of a lane as a promise. */
+export function completed<T>(start: (done: (result: T | CommandError) => void) => void): Promise<T> {
+  return new Promise((resolve, reject) =>
+    start((result) => result instanceof CommandError ? reject(result) : resolve(result))
+  );
+}

@@ -1,0 +1,28 @@
+/** Assembles a front end for a cluster: its accounts, each with a router, and its listener. */
+
+import { type AccountOptions, singleAccount, UserAccounts } from "./accounts.ts";
+import { FrontEnd, type FrontEndOptions } from "./front_end.ts";
+import { KeyspaceEvents } from "../router/keyspace_events.ts";
+import { createRouter } from "../router/router.ts";
+
+/** The ports and settings of a front end. */
+export interface StartOptions
+  extends Omit<FrontEndOptions, "accounts" | "keyspaceEvents">, Omit<AccountOptions, "backendOf"> {
+  /** The cluster has TLS, so clients authenticate with the tokens of its users. */
+  readonly hasUsers?: boolean;
+  /** For a cluster without users: the password that clients must send. */
+  readonly password?: string | undefined;
+  /** The setting `redisOrder`. */
+  readonly order?: "keys" | "strict";
+}
+
+/** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
+export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
+  const keyspaceEvents = new KeyspaceEvents(), { order = "keys" } = options;
+  const access: AccountOptions = {
+    ...options,
+    backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),
+  };
+  const accounts = options.hasUsers ? new UserAccounts(access) : singleAccount(access, options.password);
+  return FrontEnd.start({ ...options, accounts, keyspaceEvents });
+}

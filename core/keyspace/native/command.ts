@@ -1,0 +1,106 @@
+/**
+ * What a command is: a pure function of its arguments and a view of its key. It knows nothing of locks, leases, logs or
+ * retries, and replication knows nothing of what it means.
+ */
+
+import type { RowType } from "../rows.ts";
+import type { Outcome } from "../../../proto/gen/kv/v1/kv.ts";
+
+/** The state of a key: committed for a read, last appended for a write. An expired value is already gone. */
+export interface KeyView {
+  /** The LSN of the write that made the value; 0: there is no value. */
+  readonly version: number;
+  /** `String` if there is no value. */
+  readonly type: RowType;
+  /** By the slot's clock; 0: never. */
+  readonly expiresAtMs: number;
+  /** May cost a disk read. The bytes must not be changed. */
+  value(): Uint8Array | undefined;
+}
+
+/** The view of a write, which may set a TTL. */
+export interface WriteView extends KeyView {
+  /** The expiry time of a value that is to live for `ttlMs` from now; 0 for a TTL of 0, which means none. */
+  expiryAfter(ttlMs: number): number;
+}
+
+/** The state that a conditional write requires: no value, or a value of this version. */
+export type Condition = { readonly absent: true } | { readonly version: number } | undefined;
+
+/** The arguments of a write, as in the message `Operation`. They are within the cluster's limits. */
+export interface WriteArguments {
+  readonly value: Uint8Array;
+  readonly condition: Condition;
+  /** 0: none. */
+  readonly ttlMs: number;
+}
+
+/** What a write does, and what its client is told. */
+export interface Decision {
+  readonly outcome: Outcome;
+  readonly effect: "store" | "delete" | "none";
+  /** The value to store, and its expiry time. Empty and 0 for the other effects. */
+  readonly value: Uint8Array;
+  readonly expiresAtMs: number;
+  /**
+   * A value for the reply. The stored result of a write has space for one number, so a retry gets this again only with the
+   * outcome `ADDED`.
+   */
+  readonly reply: Uint8Array | undefined;
+}
+
+interface Row {
+  /** The `operation` label in metrics. */
+  readonly name: string;
+  /** `Operation.kind` on the wire. Never reused. */
+  readonly code: number;
+}
+
+export interface ReadCommand extends Row {
+  /** The right that the caller needs on the key. */
+  readonly access: "read";
+  /** The value for the reply; undefined: not found. */
+  readonly run: (view: KeyView) => Uint8Array | undefined;
+}
+
+export interface WriteCommand extends Row {
+  readonly access: "write";
+  /** It stores nothing, so it also takes keys from before `keyBytesMax` was lowered. */
+  readonly removesOnly?: true;
+  /** What stands for the command in stored request hashes of released formats. Later commands go by their `code`. */
+  readonly hashTag?: 0 | 1 | 2;
+  /** @throws KvError `invalid`: nothing is done */
+  readonly run: (view: WriteView, args: WriteArguments) => Decision;
+}
+
+/** A command over several keys. `transaction.ts` has its function, and core/txn runs it. */
+export interface TransactionCommand extends Row {
+  /** Whether it has writes. Each of its keys needs its own right. */
+  readonly access: "read" | "write";
+  readonly run?: undefined;
+}
+
+/** A row of the command table. */
+export type Command = ReadCommand | WriteCommand | TransactionCommand;
+
+const EMPTY = new Uint8Array(0);
+
+/** The decision to store a value. */
+export function store(
+  outcome: Outcome,
+  value: Uint8Array,
+  expiresAtMs: number,
+  reply?: Uint8Array,
+): Decision {
+  return { outcome, effect: "store", value, expiresAtMs, reply };
+}
+
+/** The decision to delete the key. */
+export function remove(outcome: Outcome, reply?: Uint8Array): Decision {
+  return { outcome, effect: "delete", value: EMPTY, expiresAtMs: 0, reply };
+}
+
+/** The decision to leave the key as it is. */
+export function keep(outcome: Outcome, reply?: Uint8Array): Decision {
+  return { outcome, effect: "none", value: EMPTY, expiresAtMs: 0, reply };
+}

@@ -1,0 +1,61 @@
+/** A native transaction as a pure function: conditions on versions, and then writes or reads of strings in database 0. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import type { Condition } from "./command.ts";
+import { holds, notAString } from "./table.ts";
+import type { Context, Rows } from "../context.ts";
+import { type Database, deleteKey, replaceKey } from "../redis/access.ts";
+import { RowType } from "../rows.ts";
+import type { FailedCondition, GetReply, TxnWrite } from "../../../proto/gen/kv/v1/kv.ts";
+
+/** A validated `TxnRequest`. It has writes or reads, never both. */
+export interface Transaction {
+  readonly conditions: readonly { readonly key: Uint8Array; readonly condition: Condition }[];
+  readonly writes: readonly TxnWrite[];
+  readonly reads: readonly Uint8Array[];
+}
+
+/** If `failed` is not empty, nothing was written. */
+export interface TransactionResult {
+  readonly failed: FailedCondition[];
+  readonly values: GetReply[];
+}
+
+const NOT_FOUND: GetReply = { found: false, value: new Uint8Array(0), version: 0, ttlMs: 0 };
+
+/**
+ * Touches every key before it decides, so that one trial run asks for all keys of other slots together.
+ *
+ * @throws KvError `refused` if a key to read holds a collection
+ */
+export function runTransaction(context: Context, transaction: Transaction): TransactionResult {
+  const { rows } = context;
+  const failed = transaction.conditions.flatMap(({ key, condition }, index) => {
+    const version = rows.version(0, readBinary(key));
+    return holds(condition, { version }) ? [] : [{ index, version }];
+  });
+  const values = transaction.reads.map((key) => read(rows, readBinary(key)));
+  // Of several writes to a key, the last one counts.
+  const writes = new Map(transaction.writes.map((write) => [readBinary(write.key), write]));
+  const database: Database = { rows, db: 0, notify: (...args) => context.notify(...args) };
+  for (const [key, write] of writes) {
+    if (failed.length === 0) apply(database, key, write);
+    else rows.head(0, key);
+  }
+  return { failed, values };
+}
+
+function read(rows: Rows, key: string): GetReply {
+  const row = rows.read(0, key);
+  if (row === undefined) return NOT_FOUND;
+  if (row.type !== RowType.String) throw notAString(row.type);
+  const ttlMs = row.expiresAtMs === 0 ? 0 : Math.max(1, row.expiresAtMs - rows.clock(0, key).latestMs);
+  return { found: true, value: row.value, version: rows.version(0, key), ttlMs };
+}
+
+function apply(database: Database, key: string, { value, ttlMs, delete: isDelete }: TxnWrite): void {
+  if (isDelete) return void deleteKey(database, key);
+  const expiresAtMs = ttlMs === 0 ? 0 : database.rows.clock(0, key).latestMs + ttlMs;
+  replaceKey(database, key, { type: RowType.String, value, expiresAtMs });
+  database.notify("$", "set", 0, key);
+}

@@ -1,0 +1,130 @@
+/** The commands on hashes. */
+
+import { RowType } from "../rows.ts";
+import { collected, type Steps } from "../steps.ts";
+import type { Member } from "../tree/member_map.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { wrongArity } from "./errors.ts";
+import { addFloats, addInt64, parseInt64, parseLongDouble } from "./numbers.ts";
+import { CommandError, OK, type Reply } from "./reply.ts";
+import { MemberMap } from "./members/collection.ts";
+import { randomMembers } from "./members/random.ts";
+import { spendOnRepeat } from "./members/repeats.ts";
+import { scanMembers } from "./members/scan.ts";
+
+const open = (session: Session, args: Args) => MemberMap.open(session, args[1]!, RowType.Hash);
+
+/** Returns the number of new fields. */
+function* setFields(session: Session, args: Args): Steps<number> {
+  if (args.length % 2 === 1) throw wrongArity(args[0]!.toLowerCase());
+  const hash = open(session, args);
+  const fields: Member[] = [];
+  for (let i = 2; i < args.length; i += 2) fields.push({ name: args[i]!, value: args[i + 1]! });
+  const added = yield* hash.setAll(fields);
+  hash.save("hset");
+  return added;
+}
+
+function* hmset(session: Session, args: Args): Steps<Reply> {
+  yield* setFields(session, args);
+  return OK;
+}
+
+function hsetnx(session: Session, args: Args): Reply {
+  const hash = open(session, args);
+  if (hash.has(args[2]!)) return 0;
+  hash.set(args[2]!, args[3]!);
+  hash.save("hset");
+  return 1;
+}
+
+function* hdel(session: Session, args: Args): Steps<Reply> {
+  const hash = open(session, args);
+  const deleted = yield* hash.deleteAll(args.slice(2));
+  if (deleted > 0) hash.save("hdel");
+  return deleted;
+}
+
+function* hmget(session: Session, args: Args): Steps<Reply> {
+  const hash = open(session, args);
+  const values: Reply[] = [];
+  for (let i = 2; i < args.length; i++) {
+    values.push(spendOnRepeat(session, hash.get(args[i]!) ?? null));
+    yield;
+  }
+  return values;
+}
+
+function hincrby(session: Session, args: Args): Reply {
+  const [field, increment] = [args[2]!, parseInt64(args[3]!)];
+  const hash = open(session, args);
+  const sum = addInt64(parseInt64(hash.get(field) ?? "0", "ERR hash value is not an integer"), increment);
+  hash.set(field, String(sum));
+  hash.save("hincrby");
+  return sum;
+}
+
+function hincrbyfloat(session: Session, args: Args): Reply {
+  const [field, increment] = [args[2]!, parseLongDouble(args[3]!)];
+  if (increment === "infinite") throw new CommandError("ERR value is NaN or Infinity");
+  const hash = open(session, args);
+  const old = parseLongDouble(hash.get(field) ?? "0", "ERR hash value is not a float");
+  const sum = addFloats(session, old, increment);
+  hash.set(field, sum);
+  hash.save("hincrbyfloat");
+  return sum;
+}
+
+const withValue = ({ name, value }: Member) => [name, value];
+
+function* hgetall(session: Session, args: Args): Steps<Reply> {
+  const items: Reply[] = [];
+  for (const { name, value } of open(session, args)) {
+    items.push(name, value);
+    yield;
+  }
+  return { type: "map", items };
+}
+
+function hrandfield(session: Session, args: Args): Steps<Reply> {
+  const values = { option: "withvalues", of: ({ value }: Member) => value };
+  return randomMembers(session, args, () => open(session, args).unlessEmpty(), values);
+}
+
+function hscan(session: Session, args: Args): Reply {
+  return scanMembers(session, args, () => open(session, args).unlessEmpty(), withValue);
+}
+
+const HASH = { keys: [1, 1, 1], group: "hash" } as const;
+const WRITE = { ...HASH, flags: ["write", "denyoom", "fast"] } as const;
+const READ = { ...HASH, flags: ["readonly", "fast"] } as const;
+const READ_MANY = { ...HASH, flags: ["readonly"] } as const;
+
+export const HASH_COMMANDS: readonly RedisCommand[] = [
+  { name: "hset", arity: -4, ...WRITE, run: setFields },
+  { name: "hmset", arity: -4, ...WRITE, run: hmset },
+  { name: "hsetnx", arity: 4, ...WRITE, run: hsetnx },
+  { name: "hincrby", arity: 4, ...WRITE, run: hincrby },
+  { name: "hincrbyfloat", arity: 4, ...WRITE, run: hincrbyfloat },
+  { name: "hdel", arity: -3, ...HASH, flags: ["write", "fast"], run: hdel },
+  { name: "hget", arity: 3, ...READ, run: (session, args) => open(session, args).get(args[2]!) ?? null },
+  { name: "hmget", arity: -3, ...READ, run: hmget },
+  { name: "hexists", arity: 3, ...READ, run: (session, args) => Number(open(session, args).has(args[2]!)) },
+  { name: "hlen", arity: 2, ...READ, run: (session, args) => open(session, args).size },
+  {
+    name: "hstrlen",
+    arity: 3,
+    ...READ,
+    run: (session, args) => open(session, args).get(args[2]!)?.length ?? 0,
+  },
+  { name: "hgetall", arity: 2, ...READ_MANY, run: hgetall },
+  { name: "hkeys", arity: 2, ...READ_MANY, run: (session, args) => open(session, args).names() },
+  {
+    name: "hvals",
+    arity: 2,
+    ...READ_MANY,
+    run: (session, args) => collected(Iterator.from(open(session, args)).map(({ value }) => value)),
+  },
+  { name: "hrandfield", arity: -2, ...READ_MANY, run: hrandfield },
+  { name: "hscan", arity: -3, ...READ_MANY, run: hscan },
+];

@@ -1,0 +1,213 @@
+/** The commands on sets. */
+
+import { RowType } from "../rows.ts";
+import { collected, type Steps } from "../steps.ts";
+import { readAll, readAllTyped } from "./access.ts";
+import type { Args, RedisCommand, Session } from "./command.ts";
+import { syntaxError } from "./errors.ts";
+import { countedKeys } from "./multi_pop.ts";
+import { INT64_MAX, int64Of, parseCount, parseIntegerIn } from "./numbers.ts";
+import { CommandError, type Reply } from "./reply.ts";
+import { MemberMap } from "./members/collection.ts";
+import { distinctRanks, randomMembers } from "./members/random.ts";
+import { scanMembers } from "./members/scan.ts";
+
+/** Redis keeps a set of up to this many integers in ascending order, and programs have come to rely on that. */
+const ORDERED_INTEGERS_MAX = 512;
+
+const asMembers = (names: readonly string[]) => names.map((name) => ({ name, value: "" }));
+const open = (session: Session, key: string) => MemberMap.open(session, key, RowType.Set);
+
+function openAll(session: Session, keys: readonly string[]): MemberMap[] {
+  readAllTyped(session, keys, RowType.Set);
+  return keys.map((key) => open(session, key));
+}
+
+/** Whether Redis would keep these members as a sorted array of integers. */
+export function isIntegerSet(size: number, names: Iterable<string>): boolean {
+  return size <= ORDERED_INTEGERS_MAX && Iterator.from(names).every((name) => int64Of(name) !== undefined);
+}
+
+/** The members in the order of a reply. */
+export function inReplyOrder(names: string[]): string[] {
+  if (!isIntegerSet(names.length, names)) return names;
+  return names.sort((a, b) => Number(a) - Number(b) || Number(BigInt(a) - BigInt(b)));
+}
+
+function setReply(names: string[]): Reply {
+  return { type: "set", items: inReplyOrder(names) };
+}
+
+function* sadd(session: Session, args: Args): Steps<Reply> {
+  const set = open(session, args[1]!);
+  const added = yield* set.setAll(asMembers(args.slice(2)));
+  if (added > 0) set.save("sadd");
+  return added;
+}
+
+function* srem(session: Session, args: Args): Steps<Reply> {
+  const set = open(session, args[1]!);
+  const removed = yield* set.deleteAll(args.slice(2));
+  if (removed > 0) set.save("srem");
+  return removed;
+}
+
+function smove(session: Session, args: Args): Reply {
+  const [keys, name] = [args.slice(1, 3), args[3]!];
+  if (readAll(session, keys)[0] === undefined) return 0;
+  const [from, to] = openAll(session, keys) as [MemberMap, MemberMap];
+  if (keys[0] === keys[1]) return Number(from.has(name));
+  if (!from.delete(name)) return 0;
+  from.save("srem");
+  if (to.set(name, "")) to.save("sadd");
+  return 1;
+}
+
+function smismember(session: Session, args: Args): Steps<Reply> {
+  const set = open(session, args[1]!);
+  return collected(args.values().drop(2).map((name) => Number(set.has(name))));
+}
+
+function* smembers(session: Session, args: Args): Steps<Reply> {
+  return setReply(yield* open(session, args[1]!).names());
+}
+
+function* spop(session: Session, args: Args): Steps<Reply> {
+  if (args.length > 3) throw syntaxError();
+  const count = args.length === 3 ? parseCount(args[2]!) : 1;
+  const set = open(session, args[1]!);
+  const takesAll = count >= set.size;
+  const names = takesAll
+    ? yield* set.names()
+    : yield* collected(distinctRanks(session, set.size, count).values().map((rank) => set.at(rank).name));
+  if (takesAll) set.clear();
+  else yield* set.deleteAll(names);
+  if (names.length > 0) set.save("spop");
+  return args.length === 3 ? setReply(names) : names[0] ?? null;
+}
+
+/** Walks the smallest set, so the sizes of the others hardly count. */
+function* intersection(sets: readonly MemberMap[], limit = Infinity): Steps<string[]> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.size - b.size);
+  const names: string[] = [];
+  for (const { name } of smallest!) {
+    if (others.every((set) => set.has(name)) && names.push(name) >= limit) break;
+    yield;
+  }
+  return names;
+}
+
+function* union(sets: readonly MemberMap[]): Steps<string[]> {
+  const names = new Set<string>();
+  for (const set of sets) {
+    for (const { name } of set) {
+      names.add(name);
+      yield;
+    }
+  }
+  return [...names];
+}
+
+/** For each further set, walks it or what remains of the first, whichever is smaller. */
+function* difference([first, ...others]: readonly MemberMap[]): Steps<string[]> {
+  const names = new Set<string>();
+  for (const { name } of first!) {
+    names.add(name);
+    yield;
+  }
+  for (const set of others) {
+    const walksSet = set.size <= names.size;
+    for (const name of walksSet ? Iterator.from(set).map((member) => member.name) : names) {
+      if (walksSet || set.has(name)) names.delete(name);
+      yield;
+    }
+  }
+  return [...names];
+}
+
+function* sintercard(session: Session, args: Args): Steps<Reply> {
+  const count = parseIntegerIn(args[1]!, 1, INT64_MAX, "ERR numkeys should be greater than 0");
+  if (count > args.length - 2) {
+    throw new CommandError("ERR Number of keys can't be greater than number of args");
+  }
+  let limit = 0;
+  for (let i = 2 + count; i < args.length; i += 2) {
+    if (args[i]!.toLowerCase() !== "limit" || i + 1 === args.length) throw syntaxError();
+    limit = parseCount(args[i + 1]!, "ERR LIMIT can't be negative");
+  }
+  return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
+}
+
+const SET = { keys: [1, 1, 1], group: "set" } as const;
+const READ = { ...SET, flags: ["readonly", "fast"] } as const;
+const READ_MANY = { ...SET, flags: ["readonly"] } as const;
+const REMOVE = { ...SET, flags: ["write", "fast"] } as const;
+
+/** A command that combines sets, and its variant that stores the result. */
+function combining(name: string, combine: (sets: readonly MemberMap[]) => Steps<string[]>): RedisCommand[] {
+  function* store(session: Session, args: Args): Steps<Reply> {
+    readAll(session, args.slice(1));
+    const names = yield* combine(openAll(session, args.slice(2)));
+    const result = MemberMap.replacing(session, args[1]!, RowType.Set);
+    yield* result.setAll(asMembers(names));
+    result.save(`${name}store`);
+    return names.length;
+  }
+  function* reply(session: Session, args: Args): Steps<Reply> {
+    return setReply(yield* combine(openAll(session, args.slice(1))));
+  }
+  const all = { keys: [1, -1, 1], group: "set" } as const;
+  return [
+    { name, arity: -2, flags: ["readonly"], ...all, run: reply },
+    { name: `${name}store`, arity: -3, flags: ["write", "denyoom"], ...all, run: store },
+  ];
+}
+
+function srandmember(session: Session, args: Args): Steps<Reply> {
+  return randomMembers(session, args, () => open(session, args[1]!).unlessEmpty());
+}
+
+function sscan(session: Session, args: Args): Reply {
+  const scannable = (set: MemberMap | undefined) =>
+    set && {
+      scan(from: number, count: number) {
+        const { cursor, members } = set.scan(from, count);
+        return { cursor, members: asMembers(inReplyOrder(members.map(({ name }) => name))) };
+      },
+    };
+  return scanMembers(
+    session,
+    args,
+    () => scannable(open(session, args[1]!).unlessEmpty()),
+    ({ name }) => [name],
+  );
+}
+
+export const SET_COMMANDS: readonly RedisCommand[] = [
+  { name: "sadd", arity: -3, ...SET, flags: ["write", "denyoom", "fast"], run: sadd },
+  { name: "srem", arity: -3, ...REMOVE, run: srem },
+  { name: "spop", arity: -2, ...REMOVE, run: spop },
+  { name: "smove", arity: 4, ...REMOVE, keys: [1, 2, 1], run: smove },
+  { name: "scard", arity: 2, ...READ, run: (session, args) => open(session, args[1]!).size },
+  {
+    name: "sismember",
+    arity: 3,
+    ...READ,
+    run: (session, args) => Number(open(session, args[1]!).has(args[2]!)),
+  },
+  { name: "smismember", arity: -3, ...READ, run: smismember },
+  { name: "smembers", arity: 2, ...READ_MANY, run: smembers },
+  { name: "srandmember", arity: -2, ...READ_MANY, run: srandmember },
+  { name: "sscan", arity: -3, ...READ_MANY, run: sscan },
+  ...combining("sinter", intersection),
+  ...combining("sunion", union),
+  ...combining("sdiff", difference),
+  {
+    name: "sintercard",
+    arity: -3,
+    flags: ["readonly"],
+    group: "set",
+    findKeys: (args) => countedKeys(args, 1),
+    run: sintercard,
+  },
+];

@@ -1,0 +1,274 @@
+/**
+ * Runs commands on this node's slots, for any front end: validates them, takes the lock of the key's file, and hands them
+ * to the slot's owner. Front ends check the caller's rights.
+ */
+
+import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
+import { rowName, RowType } from "../../keyspace/rows.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import type { Config } from "../../platform/config.ts";
+import { KvError } from "../../platform/errors.ts";
+import { KEY_BYTES_MAX, TTL_MS_MAX } from "../../platform/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { CommitWaiter } from "../../replication/appender.ts";
+import type { Ownership } from "../../replication/ownership.ts";
+import type { Uncommitted } from "../../replication/pending.ts";
+import type { SlotOwner } from "../../replication/slot_owner.ts";
+import { valueFault, type Waiter, type WriteRequest } from "../../replication/write.ts";
+import { fnv1a32, fnv1a32Binary } from "../../ring/keys.ts";
+import { asKvError } from "../../rpc/errors.ts";
+import type { Engine } from "../../storage/engine.ts";
+import type { FileLock } from "../../storage/entries/data_files.ts";
+import type { Entry } from "../../storage/entries/entries.ts";
+import type { SlotTransactions } from "../../txn/slot_transactions.ts";
+import type { Transactions } from "../../txn/transactions.ts";
+import { type IncomingTransaction, NativeTransactions } from "./transactions.ts";
+import { WriteIdValidator } from "../write_ids.ts";
+import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
+
+/** A write as a front end hands it in, not yet validated. */
+export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
+
+interface Deadline {
+  /** By the monotonic clock. An operation that has not started by then is refused. */
+  readonly untilMs: number;
+}
+
+/** The caller of a write. */
+export type Writer = Waiter & Deadline;
+
+/** The caller of a read. Exactly one of `found`, `notFound` and `failed` is called, once. */
+export interface Reader extends Deadline {
+  /** Continues a read that had to wait, once the client accepts replies: until then its value would only take memory. */
+  resume(read: () => void): void;
+  /** @param ttlMs the remaining TTL; 0: none */
+  found(value: Uint8Array, version: number, ttlMs: number): void;
+  notFound(): void;
+  failed(error: KvError): void;
+}
+
+/** One instance for all: an overloaded node has no time to build errors. */
+const TOO_LATE = new KvError(
+  "unavailable",
+  "the node was too busy to start before the deadline; nothing was done",
+);
+
+/** Every operation of a client passes through here, so this is where the limits are enforced. */
+export class Executor {
+  readonly #writeIds: WriteIdValidator;
+  readonly #native: NativeTransactions;
+  readonly #view = new CommittedView();
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly ownership: Pick<Ownership, "ownerOf" | "ownerAt">,
+    private readonly transactions: Pick<Transactions, "of" | "run">,
+    private readonly uncommitted: Uncommitted,
+    private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn">,
+    private readonly clock: Clock,
+  ) {
+    this.#writeIds = new WriteIdValidator(clock);
+    this.#native = new NativeTransactions(transactions, this, limits.msn, clock);
+  }
+
+  /** @param mayWait whether the read may wait briefly for a slot that is not being served */
+  read(command: ReadCommand, bytes: Uint8Array, reader: Reader, mayWait = true): void {
+    const fault = this.readFault(bytes);
+    if (fault !== undefined) return reader.failed(fault);
+    const read = { command, key: readBinary(bytes), hash: fnv1a32(bytes), reader };
+    const fetched = this.engine.prefetch(read.key, read.hash);
+    if (fetched === undefined) this.#lockAndRead(read, mayWait);
+    else void fetched.then(() => reader.resume(() => this.#lockAndRead(read, mayWait)));
+  }
+
+  write(write: IncomingWrite, writer: Writer): void {
+    const { command, value, condition, clientId, sequence, lowestUnfinished, retry, ttlMs } = write;
+    const fault = this.writeFault(write);
+    if (fault !== undefined) return writer.failed(fault);
+    const [key, hash] = [readBinary(write.key), fnv1a32(write.key)];
+    // Spelled out: a spread would cost more than the rest of this method.
+    const request = {
+      command,
+      key,
+      hash,
+      value,
+      condition,
+      clientId,
+      sequence,
+      lowestUnfinished,
+      retry,
+      ttlMs,
+      valueBytesMax: this.limits.valueBytesMax,
+    };
+    this.#lockAndWrite(request, writer, true);
+  }
+
+  /** Rejects with KvError. It checks the caller's rights itself, since only it knows the keys. */
+  transact(incoming: IncomingTransaction): Promise<TxnReply> {
+    return this.#native.run(incoming);
+  }
+
+  /** Why the key cannot be read; undefined if it can. */
+  readFault(key: Uint8Array): KvError | undefined {
+    return keyFault(key, KEY_BYTES_MAX);
+  }
+
+  /** Why the write is invalid or over a limit; undefined if it is neither. */
+  writeFault(write: IncomingWrite): KvError | undefined {
+    const keyBytesMax = write.command.removesOnly ? KEY_BYTES_MAX : this.limits.keyBytesMax;
+    return keyFault(write.key, keyBytesMax) ?? valueFault(write.value, this.limits.valueBytesMax) ??
+      ttlFault(write.ttlMs) ??
+      this.#writeIds.fault(write);
+  }
+
+  /** Deletes the row if it has expired and is not delegated. The waiter is notified when that has committed. */
+  expire(slot: number, space: number, key: string, waiter: CommitWaiter): void {
+    const hash = fnv1a32Binary(key);
+    const lock = this.engine.lockOf(hash);
+    lock.write(() => {
+      try {
+        const owner = this.ownership.ownerAt(slot);
+        if (this.transactions.of(owner)?.mayExpire(rowName(space, key)) === false) waiter.done();
+        else owner.expire(space, key, hash, waiter);
+      } catch (error) {
+        waiter.failed(asKvError(error));
+      } finally {
+        lock.releaseWrite();
+      }
+    });
+  }
+
+  /** @param isConfirmed see {@link SlotOwner.confirm} */
+  #lockAndRead(read: Read, mayWait: boolean, isConfirmed = false): void {
+    const lock = this.engine.lockOf(read.hash);
+    if (lock.tryRead()) this.#read(read, lock, mayWait, isConfirmed);
+    else lock.read(() => this.#read(read, lock, mayWait, isConfirmed));
+  }
+
+  /** Runs under the lock, and releases it. */
+  #read(read: Read, lock: FileLock, mayWait: boolean, isConfirmed: boolean): void {
+    const { command, key, hash, reader } = read;
+    let owner: SlotOwner | undefined;
+    try {
+      this.#checkDeadline(reader);
+      owner = this.ownership.ownerOf(hash);
+      const slot = this.transactions.of(owner);
+      if (slot?.isOpen === false && !slot.admits(rowName(0, key), false, Infinity)) {
+        const resume = this.#readAgain(read);
+        return slot.wait(rowName(0, key), false, {
+          untilMs: reader.untilMs,
+          resume,
+          failed: (error) => reader.failed(error),
+        });
+      }
+      if (owner.mustConfirm && !isConfirmed) {
+        owner.checkLease();
+        return owner.confirm(reader, this.#readAgain(read, true));
+      }
+      const view = this.#view.of(owner.read(key, hash));
+      if (owner.ttlMs(view.expiresAtMs) === 0) {
+        return this.expire(owner.slot, 0, key, {
+          done: this.#readAgain(read),
+          failed: (error) => reader.failed(error),
+        });
+      }
+      const value = command.run(view);
+      if (value === undefined) reader.notFound();
+      else reader.found(value, view.version, owner.wireTtlMs(view.expiresAtMs));
+    } catch (cause) {
+      const error = asKvError(cause);
+      const waits = mayWait && error.code === "unavailable" && owner?.defer(this.#readAgain(read));
+      if (!waits) reader.failed(error);
+    } finally {
+      lock.releaseRead();
+    }
+  }
+
+  #readAgain(read: Read, isConfirmed = false): () => void {
+    return () => read.reader.resume(() => this.#lockAndRead(read, false, isConfirmed));
+  }
+
+  /** @param priority its place in the order, if it has waited for its key */
+  #lockAndWrite(request: WriteRequest, writer: Writer, mayWait: boolean, priority = Infinity): void {
+    const lock = this.engine.lockOf(request.hash);
+    if (lock.tryWrite()) this.#write(request, writer, lock, mayWait, priority);
+    else lock.write(() => this.#write(request, writer, lock, mayWait, priority));
+  }
+
+  /** Runs under the lock, and releases it. */
+  #write(request: WriteRequest, writer: Writer, lock: FileLock, mayWait: boolean, priority: number): void {
+    try {
+      const nowMs = this.#checkDeadline(writer);
+      const owner = this.ownership.ownerOf(request.hash);
+      const slot = this.transactions.of(owner);
+      if (slot?.isOpen === false && !slot.admits(rowName(0, request.key), true, priority)) {
+        return this.#waitForKey(slot, request, writer);
+      }
+      owner.write(request, writer, mayWait ? this.#writeAgain : undefined, nowMs);
+    } catch (error) {
+      writer.failed(asKvError(error));
+    } finally {
+      lock.releaseWrite();
+    }
+  }
+
+  /** The key is delegated or pinned. The write waits without its file's lock. */
+  #waitForKey(slot: SlotTransactions, request: WriteRequest, writer: Writer): void {
+    const release = this.uncommitted.park(request);
+    if (release === undefined) throw new KvError("unavailable", `${this.uncommitted.why}; nothing was done`);
+    slot.wait(rowName(0, request.key), true, {
+      untilMs: writer.untilMs,
+      resume: (priority) => this.#lockAndWrite(release(), writer, true, priority),
+      failed: (error) => (release(), writer.failed(error)),
+    });
+  }
+
+  readonly #writeAgain = (request: WriteRequest, writer: Writer): void =>
+    this.#lockAndWrite(request, writer, false);
+
+  /** Returns the current time. */
+  #checkDeadline({ untilMs }: Deadline): number {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs >= untilMs) throw TOO_LATE;
+    return nowMs;
+  }
+}
+
+interface Read {
+  readonly command: ReadCommand;
+  /** A binary string. */
+  readonly key: string;
+  readonly hash: number;
+  readonly reader: Reader;
+}
+
+/** A committed entry as a view. One instance serves all reads. */
+class CommittedView implements KeyView {
+  version = 0;
+  type: RowType = RowType.String;
+  expiresAtMs = 0;
+  #value: Uint8Array | undefined;
+
+  of(entry: Entry | undefined): this {
+    this.version = entry?.version ?? 0;
+    this.type = entry?.type ?? RowType.String;
+    this.expiresAtMs = entry?.expiresAtMs ?? 0;
+    this.#value = entry?.value;
+    return this;
+  }
+
+  value(): Uint8Array | undefined {
+    return this.#value;
+  }
+}
+
+function keyFault(key: Uint8Array, bytesMax: number): KvError | undefined {
+  if (key.length === 0) return new KvError("invalid", "the key is empty; it must have at least 1 byte");
+  if (key.length <= bytesMax) return undefined;
+  return new KvError("too-large", `the key has ${key.length} bytes, over the limit of ${bytesMax}`);
+}
+
+function ttlFault(ttlMs: number): KvError | undefined {
+  if (ttlMs <= TTL_MS_MAX) return undefined;
+  return new KvError("invalid", `the TTL is ${ttlMs} ms, over the limit of ${TTL_MS_MAX} ms (100 years)`);
+}

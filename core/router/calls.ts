@@ -1,0 +1,99 @@
+/** Redis commands on a kv cluster, for what native calls do not reach: collections, and databases 1 to 15. */
+
+import type { Client } from "../client/api.ts";
+import type { Args } from "../keyspace/redis/command.ts";
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { type ErrorCode, KvError } from "../platform/errors.ts";
+import type { Backend } from "./backend.ts";
+import { createRouter } from "./router.ts";
+
+/** A reply of RESP2. Strings are binary. */
+export type Value = string | number | null | readonly Value[];
+
+/** Runs one command, and rejects if its reply is an error. */
+export type Call = (...words: string[]) => Promise<Value>;
+
+/** A key, and a position in the log of its slot. */
+export interface Unchanged {
+  readonly key: string;
+  readonly since: number;
+}
+
+/** The cluster has replied with an error. */
+export class ReplyError extends KvError {
+  override name = "ReplyError";
+  /** The first word of the reply, such as WRONGTYPE. */
+  readonly kind: string;
+
+  constructor(reply: string) {
+    const [kind = "", ...words] = new TextDecoder().decode(bytesFromBinary(reply)).split(" ");
+    const message = words.join(" ");
+    super(CODES[kind] ?? (/(exceeds|over the limit)/.test(message) ? "too-large" : "refused"), message);
+    this.kind = kind;
+  }
+}
+
+const CODES: Readonly<Record<string, ErrorCode>> = {
+  NOPERM: "forbidden",
+  TRYAGAIN: "unavailable",
+  UNKNOWN: "outcome-unknown",
+};
+
+/** It connects at its first use, and ends with the client. */
+export class RedisCalls {
+  #router: Backend | undefined;
+
+  /** @param router one that the caller has already, with the rights of the client */
+  constructor(private readonly client: Client, router?: Backend) {
+    this.#router = router;
+  }
+
+  /** Commands that do not wait for each other. */
+  callIn(db: number): Call {
+    return async (...words) => (await this.multi(db, [words]))![0]!;
+  }
+
+  /**
+   * Runs the commands as one MULTI. Rejects if one of them has failed; the others have run then. Undefined: the key of
+   * `unchanged` has been written since, and nothing was done.
+   */
+  async multi(db: number, calls: readonly Args[], unchanged?: Unchanged): Promise<Value[] | undefined> {
+    const watched = unchanged && [{ db, key: bytesFromBinary(unchanged.key), position: unchanged.since }];
+    const unit = {
+      calls,
+      multi: calls.length !== 1 || watched !== undefined,
+      db,
+      protocol: 2,
+      watched,
+    } as const;
+    this.#router ??= this.client.attach(createRouter);
+    const lane = this.#router.open({ message: () => {}, gap: () => {} });
+    const replies = await new Promise<string[] | undefined>((resolve, reject) =>
+      lane.run(unit, (result) => {
+        if (result instanceof CommandError) reject(new ReplyError(result.message));
+        else resolve(result.aborted ? undefined : result.replies.map((reply) => readBinary(reply)));
+      })
+    ).finally(() => lane.close());
+    return replies?.map(valueOf);
+  }
+}
+
+/** Decodes one reply of kv. Throws {@link ReplyError} for an error. */
+export function valueOf(reply: string): Value {
+  let at = 0;
+  const next = (): Value => {
+    const end = reply.indexOf("\r\n", at);
+    const [mark, head] = [reply[at], reply.slice(at + 1, end)];
+    at = end + 2;
+    if (mark === "-") throw new ReplyError(head);
+    if (mark === "+") return head;
+    const number = Number(head);
+    if (mark === ":") return number;
+    if (number < 0) return null;
+    if (mark === "*") return Array.from({ length: number }, next);
+    at += number + 2;
+    return reply.slice(end + 2, at - 2);
+  };
+  return next();
+}

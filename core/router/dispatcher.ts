@@ -1,0 +1,362 @@
+/** Gathers the jobs of all connections into batches by slot, and sends each job again until it has run or is out of time. */
+
+import { KvError } from "../platform/errors.ts";
+import type { Cancel, World } from "../platform/ports.ts";
+import { backoffMs } from "../platform/system.ts";
+import { REQUEST_BYTES_MAX, UNITS_MAX } from "../keyspace/redis/unit.ts";
+import { errorFromDetail } from "../rpc/errors.ts";
+import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
+import type { Job } from "./job.ts";
+import type { Link } from "./link.ts";
+import type { Links } from "./links.ts";
+import { HELD, type Order, type Place, Precedence } from "./order.ts";
+import type { Routes } from "./routes.ts";
+import type { Settled, SlotWriter } from "./writer.ts";
+import { type Length, Writers } from "./writers.ts";
+import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
+import type { NotDone } from "../../proto/gen/kv/v1/txn.ts";
+
+/** A batch grows up to this size. A larger job goes alone. */
+const BATCH_BYTES = 1 << 20;
+/** A pass over a connection looks at this many jobs, so that a long pipeline costs linear time. */
+const WINDOW = 512;
+/** So many new jobs are sent without waiting for the end of the turn, while they are still in the CPU's cache. */
+const EARLY_FLUSH_JOBS = 128;
+/** A job that was not done waits at most this long. Its pins at the owner last longer. */
+const NOT_DONE_BACKOFF_MS_MAX = 20;
+/** A long job, and those behind it in its connection or on its keys, get so many timeouts. */
+const LONG_TIMEOUTS = 6;
+const SWEEP_PERIOD_MS = 100;
+const NO_CLIENT_ID = new Uint8Array(0);
+
+/** The unfinished jobs of one connection, in order. */
+export class Line {
+  /** Finished ones stay until the next pass. */
+  jobs: Job[] = [];
+  /** When its oldest job last completed. The jobs behind it have been making progress until then. */
+  progressMs = 0;
+  /** The next flush will look at it. */
+  isAwake = false;
+  timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
+
+  /** @param wake has the dispatcher look at this line again */
+  constructor(readonly id: number, readonly wake: () => void) {}
+}
+
+/** Jobs for one slot. */
+class Batch {
+  readonly entries: { readonly job: Job; readonly line: Line }[] = [];
+  bytes = 0;
+
+  /** @param writer undefined for a read batch */
+  constructor(
+    readonly link: Link,
+    readonly slot: number,
+    readonly length: Length,
+    readonly writer: SlotWriter | undefined,
+  ) {}
+
+  get writes(): boolean {
+    return this.writer !== undefined;
+  }
+
+  hasSpaceFor(job: Job): boolean {
+    const first = this.entries[0]?.job;
+    return first === undefined ||
+      this.entries.length < UNITS_MAX && this.bytes + job.bytes <= BATCH_BYTES && !job.goesAlone &&
+        !first.goesAlone;
+  }
+}
+
+/** The batches of one turn. */
+class Round {
+  readonly batches: Batch[] = [];
+  /** Those that take further jobs, by slot. */
+  readonly reads = new Map<number, Batch>();
+  readonly writes = new Map<number, Batch>();
+
+  constructor(readonly nowMs: number) {}
+}
+
+/** While a slot has all its write batches in flight, what comes forms the next one. Read batches are not limited. */
+export class Dispatcher {
+  readonly #writers: Writers;
+  /** By slot: the lines that wait for a writer, in the order of their arrival. */
+  readonly #stalled: (Set<Line> | undefined)[] = [];
+  /** The lines that have jobs, or have had some since the last sweep. */
+  readonly #active = new Set<Line>();
+  #awake: Line[] = [];
+  /** Jobs that were added since the last flush. */
+  #added = 0;
+  #lines = 0;
+  #cancelSweep: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(
+    private readonly links: Links,
+    private readonly routes: Routes,
+    private readonly order: Order,
+    private readonly ports: Pick<World, "clock" | "random">,
+  ) {
+    this.#writers = new Writers(links, ports);
+    links.onRing(() => this.#ringChanged());
+  }
+
+  newLine(): Line {
+    const line: Line = new Line(this.#lines = this.#lines % 0xffff_ffff + 1, () => this.#wake(line));
+    return line;
+  }
+
+  add(line: Line, job: Job): void {
+    if (this.#isClosed) return job.finish(tryAgain("the front end is stopping"));
+    job.queuedMs = this.ports.clock.monotonicMs();
+    line.jobs.push(job);
+    this.#active.add(line);
+    this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
+    this.#wake(line);
+    if (++this.#added === EARLY_FLUSH_JOBS) queueMicrotask(this.#flush);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelSweep?.();
+    for (const writer of this.#writers.all) writer.close();
+    for (const line of this.#active) {
+      line.timer?.cancel();
+      for (const job of line.jobs) {
+        job.finish((job.isWriteInFlight ? unknown : tryAgain)("the front end is stopping"));
+      }
+    }
+    this.#active.clear();
+  }
+
+  #wake(line: Line): void {
+    if (line.isAwake) return;
+    line.isAwake = true;
+    if (this.#awake.push(line) === 1) this.ports.clock.afterTurn(this.#flush);
+  }
+
+  /** The commands of all connections that were read in this turn share messages and commits. */
+  readonly #flush = (): void => {
+    const lines = this.#awake;
+    this.#awake = [];
+    this.#added = 0;
+    for (const line of lines) line.isAwake = false;
+    const round = new Round(this.ports.clock.monotonicMs());
+    for (const line of lines) if (!this.#isClosed) this.#pass(line, round);
+    for (const batch of round.batches) if (!this.#isClosed) this.#send(batch);
+  };
+
+  /** Puts the line's jobs that may go now into batches. */
+  #pass(line: Line, round: Round): void {
+    const jobs = line.jobs = line.jobs.filter(({ state }) => state !== "over");
+    let count = Math.min(jobs.length, WINDOW);
+    // Jobs in flight matter only to those behind them.
+    while (count > 0 && jobs[count - 1]!.state !== "queued") count--;
+    const earlier = count > 1 ? new Precedence<Batch>(this.order) : undefined;
+    for (let i = 0; i < count && !earlier?.holdsAll; i++) {
+      const job = jobs[i]!;
+      const isWide = earlier !== undefined && this.routes.isWide(job);
+      const batch = job.state === "queued"
+        ? this.#batchFor(line, job, earlier?.of(job, isWide), round)
+        : undefined;
+      if (batch !== undefined) {
+        batch.entries.push({ job, line });
+        batch.bytes += job.bytes;
+        job.state = "sent";
+      }
+      if (job.state === "over") this.#wake(line);
+      else earlier?.add(job, isWide, batch ?? HELD);
+    }
+  }
+
+  /** Undefined if the job must wait, and then the line is woken later; or if it has been refused. */
+  #batchFor(line: Line, job: Job, earlier: Place<Batch>, round: Round): Batch | undefined {
+    if (earlier === HELD) return undefined;
+    if (job.notBeforeMs > round.nowMs) return void this.#wakeAt(line, job.notBeforeMs);
+    const slot = this.routes.slotFor(job);
+    const error = this.links.refusal(slot) ?? sizeFault(job);
+    if (error !== undefined) return void job.finish(refusal(error));
+    // A read joins a write batch only here, because its reply is then logged.
+    if (earlier !== undefined) {
+      const mayJoin = earlier.slot === slot && (earlier.writes || !job.writes) && earlier.hasSpaceFor(job);
+      return mayJoin ? earlier : undefined;
+    }
+    const link = this.links.ready(slot, line.wake);
+    if (link === undefined || slot === undefined) return undefined;
+    const length = job.isLong ? "long" : "short";
+    const open = job.isLong ? undefined : job.writes ? round.writes : round.reads;
+    const known = open?.get(slot);
+    if (known?.hasSpaceFor(job)) return known;
+    const writer = job.writes ? this.#writers.take(slot, length) : undefined;
+    if (job.writes && writer === undefined) return void (this.#stalled[slot] ??= new Set()).add(line);
+    const batch = new Batch(link, slot, length, writer);
+    open?.set(slot, batch);
+    round.batches.push(batch);
+    return batch;
+  }
+
+  #wakeAt(line: Line, atMs: number): void {
+    if (line.timer !== undefined && line.timer.atMs <= atMs) return;
+    const { clock } = this.ports;
+    line.timer?.cancel();
+    const cancel = clock.after(atMs - clock.monotonicMs(), () => {
+      line.timer = undefined;
+      this.#wake(line);
+    });
+    line.timer = { atMs, cancel };
+  }
+
+  #send(batch: Batch): void {
+    const { link, slot, entries, bytes, writer } = batch;
+    const units = entries.map(({ job, line }) => job.attempt(line.id));
+    if (writer !== undefined) {
+      return writer.send(link, units, bytes, (settled) => this.#settled(batch, settled));
+    }
+    const read = {
+      slot,
+      kind: BatchKind.READ_BATCH,
+      units,
+      clientId: NO_CLIENT_ID,
+      sequence: 0,
+      requestHash: 0,
+    };
+    link.request({ $case: "batch", batch: read }, bytes, slot, (response) => {
+      if (response instanceof KvError) {
+        this.links.refused(link, response);
+        return this.#settled(batch, response);
+      }
+      const results = response.$case === "results" ? response.results.results : [];
+      const error = "this version does not know the node's reply";
+      this.#settled(batch, results.length === units.length ? results : new KvError("internal", error));
+    });
+  }
+
+  /** Jobs that were not done go first in the next batch, then those that have waited for this one. */
+  #settled(batch: Batch, settled: Settled): void {
+    const nowMs = this.ports.clock.monotonicMs();
+    if (settled instanceof KvError) this.#failed(batch, settled, nowMs);
+    else {
+      /** The owner holds back a connection's jobs behind one that is not done. */
+      let heldBack: Set<Line> | undefined;
+      for (let i = 0; i < settled.length; i++) {
+        const { result } = settled[i]!, { job, line } = batch.entries[i]!;
+        if (result?.$case !== "notDone") continue;
+        this.#notDone(job, result.notDone, heldBack?.has(line) === true, nowMs);
+        (heldBack ??= new Set()).add(line);
+        this.#wake(line);
+      }
+    }
+    if (batch.writer !== undefined) {
+      this.#writers.release(batch.writer, batch.length);
+      for (const line of this.#stalled[batch.slot] ?? []) this.#wake(line);
+      this.#stalled[batch.slot] = undefined;
+    }
+    for (let i = 0; i < batch.entries.length; i++) {
+      const { job, line } = batch.entries[i]!;
+      this.#wake(line);
+      if (settled instanceof KvError || job.state !== "sent") continue;
+      const { result } = settled[i]!;
+      if (line.jobs[0] === job) line.progressMs = nowMs;
+      if (result?.$case === "done") job.finish(result.done);
+      else if (result?.$case === "refused") job.finish(refusal(errorFromDetail(result.refused)));
+      else job.finish(unknown("this version does not know the node's reply"));
+    }
+  }
+
+  #notDone(
+    job: Job,
+    { age, slot, needsScript, isLong, isBehindLong }: NotDone,
+    isHeldBack: boolean,
+    nowMs: number,
+  ): void {
+    job.age = age;
+    job.isBehindLong ||= isBehindLong === true;
+    if (slot !== undefined) this.routes.redirect(job, slot);
+    else if (isLong) this.routes.lengthen(job);
+    else if (needsScript) {
+      if (job.sendsScripts) {
+        return job.finish(refusal(new KvError("invalid", "the script's text is not known")));
+      }
+      job.sendsScripts = true;
+    } else if (!isHeldBack && ++job.failures > 1) {
+      job.notBeforeMs = nowMs + Math.min(2 ** (job.failures - 2), NOT_DONE_BACKOFF_MS_MAX);
+    }
+    requeue(job, "a key is in use by older commands, or is at a slot that does not reply");
+  }
+
+  #failed({ entries, writes }: Batch, error: KvError, nowMs: number): void {
+    /** Drawn once, so that the jobs stay together. */
+    let delayMs: number | undefined;
+    for (const { job } of entries) {
+      if (writes && job.writes && error.code === "outcome-unknown") job.finish(unknown(error.message));
+      else if (isTransient(error)) {
+        job.failures++;
+        // The link has a backoff of its own.
+        delayMs ??= error.code === "unreachable" || job.failures === 1
+          ? 0
+          : backoffMs(job.failures - 1, this.ports.random);
+        job.notBeforeMs = nowMs + delayMs;
+        requeue(job, error.message);
+      } else if (entries.length === 1) job.finish(refusal(error));
+      else {
+        // A full disk still takes deletes, but not in one record with other writes.
+        job.goesAlone = true;
+        requeue(job, error.message);
+      }
+    }
+  }
+
+  /** The reason for a backoff may be gone with the old ring. */
+  #ringChanged(): void {
+    for (const writer of this.#writers.all) writer.hurry();
+    for (const line of this.#active) {
+      for (const job of line.jobs) if (job.failures > 0) [job.notBeforeMs, job.failures] = [0, 0];
+      this.#wake(line);
+    }
+  }
+
+  /** Fails the jobs that have made no progress for too long. */
+  #sweep(): void {
+    for (const line of this.#active) if (line.jobs.length === 0) this.#active.delete(line);
+    if (this.#active.size === 0) {
+      this.#cancelSweep?.();
+      this.#cancelSweep = undefined;
+    }
+    const overdueMs = this.ports.clock.monotonicMs() - this.links.timeoutMs;
+    for (const line of this.#active) {
+      const longOverdueMs = overdueMs - (LONG_TIMEOUTS - 1) * this.links.timeoutMs;
+      const isBusy = (job: Job) =>
+        (job.isLong || job.isBehindLong) && job.state !== "over" && job.queuedMs > longOverdueMs;
+      if (line.progressMs > overdueMs || line.jobs.some(isBusy)) continue;
+      for (const job of line.jobs) {
+        if (job.queuedMs > overdueMs) break;
+        if (job.state !== "over" && job.patience !== "unlimited") this.#giveUp(line, job);
+      }
+    }
+  }
+
+  #giveUp(line: Line, job: Job): void {
+    if (job.isWriteInFlight && job.patience === "unless-in-flight") return;
+    // One more sweep lets an owner that replies say that nothing was done.
+    if (job.isWriteInFlight && !job.isLastAttempt) return void (job.isLastAttempt = true);
+    const reason = this.links.trouble(this.routes.slotFor(job), job.lastReason);
+    if (job.isWriteInFlight) return job.report(unknown(reason));
+    job.finish(tryAgain(reason));
+    this.#wake(line);
+  }
+}
+
+/** The job's attempt has done nothing. */
+function requeue(job: Job, reason: string): void {
+  if (job.state !== "sent") return;
+  job.lastReason = reason;
+  if (job.isLastAttempt) job.finish(tryAgain(reason));
+  else job.state = "queued";
+}
+
+function sizeFault({ bytes }: Job): KvError | undefined {
+  if (bytes <= REQUEST_BYTES_MAX) return undefined;
+  const message = `the request has ${bytes} bytes, over the limit of ${REQUEST_BYTES_MAX}; nothing was done`;
+  return new KvError("too-large", message);
+}

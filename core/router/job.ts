@@ -1,0 +1,165 @@
+/** A unit on its way to an owner, through all its attempts. */
+
+import { mayWrite } from "../keyspace/redis/command.ts";
+import type { CommandError } from "../keyspace/redis/reply.ts";
+import { commandNamed } from "../keyspace/redis/table.ts";
+import { declaredKeys, keysOfCall } from "../keyspace/redis/unit.ts";
+import type { RowName } from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import type { Unit } from "./backend.ts";
+import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+
+/** What a field adds to a message beside its content, at most. */
+const FIELD_BYTES = 6;
+const UNIT_BYTES = 64;
+/** Writes of these groups hand work to other clients. */
+const SIGNALING_GROUPS: ReadonlySet<string> = new Set([
+  "list",
+  "set",
+  "sorted-set",
+  "stream",
+  "pubsub",
+  "scripting",
+]);
+const DELETES: ReadonlySet<string> = new Set(["del", "unlink", "getdel", "hdel"]);
+/** Shared by all messages, and never changed. */
+const NONE: never[] = [];
+
+/** Gets the bytes that the owner returned for the unit. */
+export type OnResult = (result: Uint8Array | CommandError) => void;
+
+/**
+ * When a job without progress fails.
+ *
+ * - `limited`: always.
+ * - `unless-in-flight`: a pop's reply has the only copy of its element, so a write in flight is waited for.
+ * - `unlimited`: never.
+ */
+export type AdaptiveTimeout = "limited" | "unless-in-flight" | "unlimited";
+
+/** `queued` and `sent` alternate until it is `over`. A write stays `sent` until its outcome is settled. */
+export class Job {
+  state: "queued" | "sent" | "over" = "queued";
+  patience: AdaptiveTimeout = "limited";
+  /** Its {@link keys} without their databases. One that a call repeats may be repeated. */
+  readonly bareKeys: readonly string[];
+  readonly writes: boolean;
+  /** Other clients act on it, so they must also see the connection's earlier writes. */
+  readonly signals: boolean;
+  /** The command's name, and for a script which one. */
+  readonly name: string;
+  /** It has a script, which may touch keys that it does not declare. */
+  readonly isScripted: boolean;
+  /** See `CommandSpec.readsByPattern`. */
+  readonly readsByPattern: boolean;
+  /** Decides the slot of a job without keys: the channel, or the script. */
+  readonly subject: string;
+  /** By the monotonic clock. */
+  queuedMs = 0;
+  notBeforeMs = 0;
+  /** The lowest slot of its keys, once the number of slots is known. */
+  home: number | undefined;
+  /** Where an owner has sent it. */
+  slot: number | undefined;
+  redirects = 0;
+  stay = false;
+  age = 0;
+  /** Attempts that did nothing. */
+  failures = 0;
+  lastReason: string | undefined;
+  sendsScripts = false;
+  /** Its batch was refused as a whole, perhaps because of another job. */
+  goesAlone = false;
+  /** It runs in slices, and in a batch that no other job waits for. */
+  isLong = false;
+  /** It has had to wait for a long job. */
+  isBehindLong = false;
+  /** If the attempt in flight does nothing, there is no further one. */
+  isLastAttempt = false;
+  /** See `RedisUnit.awaited`. */
+  awaited: BlockedOn | undefined;
+  #keys: readonly RowName[] | undefined;
+  #bytes = UNIT_BYTES;
+  /** Undefined once it has been called, or the caller has gone. */
+  #done: OnResult | undefined;
+
+  constructor(readonly unit: Unit, done: OnResult) {
+    const { calls, multi, watched = NONE } = unit;
+    const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
+    let writes = false, isScripted = false, readsByPattern = false;
+    for (const args of calls) {
+      for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;
+      const command = args === calls[0] ? first : commandNamed(args[0]);
+      if (command === undefined) continue;
+      writes ||= mayWrite(command);
+      isScripted ||= command.group === "scripting";
+      readsByPattern ||= command.readsByPattern?.(args) === true;
+    }
+    for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
+    this.#done = done;
+    const isSingle = calls.length === 1 && watched.length === 0;
+    this.bareKeys = isSingle ? keysOfCall(calls[0]!) : this.keys.map((key) => key.slice(1));
+    this.writes = writes;
+    this.isScripted = isScripted;
+    this.readsByPattern = readsByPattern;
+    this.signals = writes && (multi || SIGNALING_GROUPS.has(first?.group ?? "") || DELETES.has(name));
+    this.subject = calls[0]?.[1] ?? name;
+    this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;
+  }
+
+  /** Most jobs never need them. */
+  get keys(): readonly RowName[] {
+    return this.#keys ??= declaredKeys(this.unit.db, this.unit.calls, this.unit.watched ?? NONE);
+  }
+
+  /** At least the size of its next attempt. */
+  get bytes(): number {
+    let bytes = this.#bytes;
+    if (this.sendsScripts) { for (const text of this.unit.scripts ?? []) bytes += text.length + FIELD_BYTES; }
+    for (const { key } of this.awaited?.keys ?? NONE) bytes += key.length + 4 * FIELD_BYTES;
+    return bytes;
+  }
+
+  /** It may take effect, whatever the front end does now. */
+  get isWriteInFlight(): boolean {
+    return this.state === "sent" && this.writes;
+  }
+
+  attempt(connection: number): RedisUnit {
+    const { calls, multi, db, protocol, watched, scripts } = this.unit;
+    return {
+      calls: calls.map((args) => ({ args })),
+      multi,
+      db,
+      protocol,
+      watched: watched === undefined ? NONE : [...watched],
+      scripts: this.sendsScripts ? (scripts ?? []).map(bytesFromBinary) : NONE,
+      connection,
+      age: this.age,
+      stay: this.stay,
+      awaited: this.awaited,
+      isLong: this.isLong || undefined,
+    };
+  }
+
+  /** Reports the result, unless one has been reported. A write in flight still holds back the jobs behind it. */
+  report(result: Uint8Array | CommandError): void {
+    const done = this.#done;
+    this.#done = undefined;
+    done?.(result);
+  }
+
+  finish(result: Uint8Array | CommandError): void {
+    this.state = "over";
+    this.report(result);
+  }
+
+  /** Ends it without a result, and returns true. A write in flight cannot be ended: it gets its result, but no retry. */
+  withdraw(): boolean {
+    this.isLastAttempt = true;
+    if (this.isWriteInFlight) return false;
+    this.state = "over";
+    this.#done = undefined;
+    return true;
+  }
+}

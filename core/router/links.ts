@@ -1,0 +1,170 @@
+/** One user's links to all nodes of the newest ring, and which of them leads to each slot's owner. */
+
+import type { ClientOptions } from "../client/api.ts";
+import { type RingListener, RingSource } from "../client/ring_source.ts";
+import { KvError, UnreachableError } from "../platform/errors.ts";
+import { Listeners } from "../platform/listeners.ts";
+import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
+import { keyOf, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { Link, type LinkListener } from "./link.ts";
+import type { Published } from "../../proto/gen/kv/v1/redis.ts";
+
+/** A failover takes less. */
+const TIMEOUT_MS = 5000;
+
+const UPGRADE_FIRST = new KvError(
+  "refused",
+  "Redis commands need every server to run this version of kv: finish the upgrade (see kv status)",
+);
+
+/** Links open on demand. Nothing here fails a request for being late: callers have their own deadlines. */
+export class Links implements RingListener, LinkListener {
+  readonly #opened = new Listeners<[Link]>();
+  readonly onOpened = this.#opened.add;
+  readonly #broke = new Listeners<[Link, KvError]>();
+  readonly onBroke = this.#broke.add;
+  readonly #published = new Listeners<[Link, Published | undefined]>();
+  readonly onPublished = this.#published.add;
+  readonly #rings = new Listeners<[]>();
+  readonly onRing = this.#rings.add;
+  readonly #source: RingSource;
+  #byNode = new Map<string, Link>();
+  /** By slot; empty before the first ring. */
+  #owners: readonly (Link | undefined)[] = [];
+  readonly #waiting = new Set<() => void>();
+  /** No server admits this user, and there is no ring. */
+  #denial: KvError | undefined;
+
+  constructor(private readonly options: ClientOptions) {
+    this.#source = new RingSource(options);
+    this.#source.start(this);
+  }
+
+  /** A request that makes no progress for this long fails. */
+  get timeoutMs(): number {
+    return this.options.timeoutMs ?? TIMEOUT_MS;
+  }
+
+  get needsRing(): boolean {
+    return this.#waiting.size > 0 && this.#owners.some((link) => link?.isOpen !== true) ||
+      this.#byNode.values().some((link) => link.isSilent);
+  }
+
+  /** The data nodes and standbys: any of them may become an owner. */
+  get all(): Iterable<Link> {
+    return this.#byNode.values();
+  }
+
+  /** The nodes that own slots. */
+  get owners(): Set<Link> {
+    return new Set(this.#owners.filter((link) => link !== undefined));
+  }
+
+  /** 0 before the first ring. */
+  get slotCount(): number {
+    return this.#owners.length;
+  }
+
+  /** Undefined before the first ring. */
+  slotOf(key: string): number | undefined {
+    return this.#owners.length === 0 ? undefined : slotOf(fnv1a32Binary(key), this.#owners.length);
+  }
+
+  /** The link to the slot's owner, if it takes requests now. Otherwise it is opened, and `retry` is called once, later. */
+  ready(slot: number | undefined, retry: () => void): Link | undefined {
+    const link = slot === undefined ? undefined : this.#owners[slot];
+    if (link?.isReady) return link;
+    link?.open();
+    // One of the other in-sync replicas takes over, unless the owner is back soon.
+    if (link?.lastError !== undefined) {
+      for (const ref of this.#source.current!.slots[slot!]!.isr) this.#byNode.get(keyOf(ref))?.open();
+    }
+    this.afterChange(retry);
+    return undefined;
+  }
+
+  /** Calls back once, when a link or the ring has changed. */
+  afterChange(retry: () => void): void {
+    this.#waiting.add(retry);
+  }
+
+  /** Why waiting for the slot, or for any slot, is pointless. */
+  refusal(slot?: number): KvError | undefined {
+    const ring = this.#source.current;
+    if (ring === undefined) return this.#denial;
+    if (ring.level < TRANSACTIONS_LEVEL) return UPGRADE_FIRST;
+    const link = slot === undefined ? undefined : this.#owners[slot];
+    if (link?.lastError?.code !== "forbidden") return undefined;
+    // The user may have been added again.
+    link.open();
+    return link.lastError;
+  }
+
+  /** For error messages: why the slot does not reply. */
+  trouble(slot: number | undefined, lastReason?: string): string {
+    if (this.#source.current === undefined || slot === undefined) return this.#source.trouble;
+    const link = this.#owners[slot];
+    if (link === undefined) return "no data node has joined the cluster yet";
+    const reason = link.lastError?.message ?? lastReason ?? `${link.node.address} does not answer`;
+    return `slot ${slot}: ${reason}${this.#source.otherCluster}`;
+  }
+
+  /** A node has refused a request. If it knows of another owner, it has the ring that says so. */
+  refused(link: Link, { code, fields }: KvError): void {
+    if (code !== "wrong-owner" || (fields.ringVersion ?? 0) <= (this.#source.current?.version ?? 0)) return;
+    void this.#source.ask();
+    void this.#source.ask(link.node.address);
+  }
+
+  ringChanged(ring: Ring): void {
+    const before = this.#byNode;
+    this.#byNode = new Map(
+      membersOf(ring).map((node) => {
+        const known = before.get(keyOf(node.ref));
+        return [
+          keyOf(node.ref),
+          known?.node.address === node.address ? known : new Link(node, this.options, this),
+        ];
+      }),
+    );
+    this.#owners = ring.slots.map(({ owner }) => owner && this.#byNode.get(keyOf(owner)));
+    for (const [key, link] of before) {
+      if (this.#byNode.get(key) === link) link.abandon((slot) => this.#owners[slot] !== link);
+      else link.close(new UnreachableError(`${link.node.address} is no longer in the cluster`));
+    }
+    this.#rings.emit();
+    this.changed();
+  }
+
+  noServer(error: KvError): void {
+    this.#denial = error.code === "forbidden" ? error : undefined;
+    this.changed();
+  }
+
+  opened(link: Link): void {
+    this.#opened.emit(link);
+  }
+
+  broke(link: Link, error: KvError): void {
+    this.#broke.emit(link, error);
+  }
+
+  published(link: Link, message: Published | undefined): void {
+    this.#published.emit(link, message);
+  }
+
+  changed(): void {
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const retry of waiting) retry();
+  }
+
+  close(): void {
+    const links = [...this.all];
+    this.#source.close();
+    this.#byNode.clear();
+    this.#owners = [];
+    for (const link of links) link.close(new UnreachableError("the front end is stopping"));
+    this.#waiting.clear();
+  }
+}

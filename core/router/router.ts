@@ -1,0 +1,190 @@
+/** The {@link Backend} of one user: takes the units of that user's connections to the slots' owners. */
+
+import type { ClientOptions } from "../client/api.ts";
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { commandNamed } from "../keyspace/redis/table.ts";
+import { decodeCompletion } from "../keyspace/redis/unit.ts";
+import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Clock } from "../platform/ports.ts";
+import type { Backend, CensusFilter, Done, Lane, LaneListener, Topic, Unit } from "./backend.ts";
+import { type Blocker, Blocking } from "./blocking.ts";
+import { Dispatcher, type Line } from "./dispatcher.ts";
+import { refusal, tryAgain } from "./errors.ts";
+import { Job } from "./job.ts";
+import { KeyspaceEvents } from "./keyspace_events.ts";
+import type { Request, Response } from "./link.ts";
+import { Links } from "./links.ts";
+import type { Order } from "./order.ts";
+import { Roster } from "./roster.ts";
+import { Routes } from "./routes.ts";
+import { Subscriber, Subscriptions, WIRE_TOPICS } from "./subscriptions.ts";
+import {
+  type Completion,
+  type KeyPosition,
+  KeyPositions,
+  type NamedClient,
+} from "../../proto/gen/kv/v1/redis.ts";
+
+export interface RouterOptions extends ClientOptions {
+  /** Default: `keys`. */
+  readonly order?: Order | undefined;
+  /** The same for all routers of a front end. Default: no notifications. */
+  readonly keyspaceEvents?: KeyspaceEvents | undefined;
+}
+
+/** The transport carries the user's credentials. The router does not close it. */
+export function createRouter(options: RouterOptions): Backend {
+  return new Router(options);
+}
+
+class Router implements Backend {
+  readonly links: Links;
+  readonly routes: Routes;
+  readonly dispatcher: Dispatcher;
+  readonly blocking: Blocking;
+  readonly subscriptions: Subscriptions;
+  readonly roster: Roster;
+  readonly clock: Clock;
+
+  constructor(options: RouterOptions) {
+    const { clock, order = "keys", keyspaceEvents = new KeyspaceEvents() } = options;
+    this.clock = clock;
+    this.links = new Links(options);
+    this.routes = new Routes(this.links);
+    this.dispatcher = new Dispatcher(this.links, this.routes, order, options);
+    this.blocking = new Blocking(this.dispatcher, this.links, this.routes, options);
+    this.subscriptions = new Subscriptions(this.links, keyspaceEvents, clock);
+    this.roster = new Roster(this.links);
+  }
+
+  open(listener: LaneListener): Lane {
+    return new RouterLane(this, listener);
+  }
+
+  async census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>> {
+    const pattern = filter.pattern === undefined ? undefined : bytesFromBinary(filter.pattern);
+    const census = { topic: WIRE_TOPICS[topic], pattern, names: (filter.names ?? []).map(bytesFromBinary) };
+    const bytes = census.names.reduce((sum, { length }) => sum + length + 6, pattern?.length ?? 0);
+    const response = await this.#askAnyOwner({ $case: "census", census }, bytes);
+    const found = response.$case === "census" ? response.census.subscriptions : [];
+    return new Map(found.map(({ name, count }) => [readBinary(name), count]));
+  }
+
+  async namedClients(frontEnd: string): Promise<readonly NamedClient[]> {
+    const response = await this.#askAnyOwner({ $case: "listClients", listClients: frontEnd }, 64);
+    return response.$case === "clients" ? response.clients.clients : [];
+  }
+
+  /** Every owner knows all subscriptions and named connections. */
+  #askAnyOwner(request: Request, bytes: number): Promise<Response> {
+    const { promise, resolve, reject } = Promise.withResolvers<Response>();
+    const { links } = this;
+    let isOver = false;
+    const ask = (): void => {
+      if (isOver) return;
+      const error = links.refusal(0);
+      if (error !== undefined) return reject(refusal(error));
+      const link = [...links.owners].find(({ isReady }) => isReady) ?? links.ready(links.slotOf(""), ask);
+      link?.request(request, bytes, undefined, (response) => {
+        if (response instanceof KvError) {
+          return response.code === "unreachable" ? ask() : reject(refusal(response));
+        }
+        resolve(response);
+      });
+    };
+    const cancel = this.clock.after(
+      this.links.timeoutMs,
+      () => reject(tryAgain(links.trouble(links.slotOf("")))),
+    );
+    ask();
+    return promise.finally(() => (isOver = true, cancel()));
+  }
+
+  close(): void {
+    this.blocking.close();
+    this.dispatcher.close();
+    this.subscriptions.close();
+    this.links.close();
+  }
+}
+
+class RouterLane implements Lane {
+  readonly #line: Line;
+  readonly #subscriber: Subscriber;
+  /** Its last blocking command. */
+  #blocker: Blocker | undefined;
+  #announced: NamedClient | undefined;
+  #isClosed = false;
+
+  constructor(private readonly router: Router, listener: LaneListener) {
+    this.#line = router.dispatcher.newLine();
+    this.#subscriber = new Subscriber(listener);
+  }
+
+  get isBlocked(): boolean {
+    return this.#blocker?.isBlocked ?? false;
+  }
+
+  run(unit: Unit, done: Done<Completion>): void {
+    const { blocking, routes } = this.router;
+    if (!unit.multi && commandNamed(unit.calls[0]![0])?.flags.includes("blocking")) {
+      this.#blocker = blocking.start(this.#line, unit, done);
+      return;
+    }
+    const job: Job = new Job(unit, (result) => {
+      if (result instanceof CommandError) return void (this.#isClosed || done(result));
+      const completion = decodeCompletion(result, unit.multi);
+      if (job.isScripted) routes.ran(job, completion.confined === true);
+      // A script declares many keys that it does not write.
+      else if (job.writes) blocking.wrote(job);
+      if (!this.#isClosed) done(completion);
+    });
+    blocking.add(this.#line, job);
+  }
+
+  /** Each key is read at its own slot, because positions are those of that slot's log. */
+  watch(db: number, keys: readonly string[], done: Done<readonly KeyPosition[]>): void {
+    const positions: KeyPosition[] = [];
+    let [left, error]: [number, CommandError | undefined] = [keys.length, undefined];
+    if (left === 0) return done(positions);
+    for (const key of keys) {
+      const watched = [{ db, key: bytesFromBinary(key), position: 0 }];
+      const job = new Job({ calls: [], multi: false, db, protocol: 2, watched }, (result) => {
+        if (result instanceof CommandError) error ??= result;
+        else positions.push(...KeyPositions.decode(copyOf(result)).keys);
+        if (--left === 0 && !this.#isClosed) done(error ?? positions);
+      });
+      job.stay = true;
+      this.router.dispatcher.add(this.#line, job);
+    }
+  }
+
+  subscribe(topic: Topic, names: readonly string[], done: Done<undefined>): void {
+    this.router.subscriptions.subscribe(this.#subscriber, topic, names, done);
+  }
+
+  unsubscribe(topic: Topic, names: readonly string[]): void {
+    this.router.subscriptions.unsubscribe(this.#subscriber, topic, names);
+  }
+
+  announce(client: NamedClient): void {
+    this.router.roster.set(this.#announced = client);
+  }
+
+  unblock(error?: CommandError): boolean {
+    if (!this.isBlocked) return false;
+    this.router.blocking.end(this.#blocker!, error);
+    return true;
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    for (const job of this.#line.jobs) if (!job.writes && job !== this.#blocker?.attempt) job.withdraw();
+    if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
+    if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });
+    this.router.subscriptions.leave(this.#subscriber);
+    this.#line.wake();
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Write batches for one slot under one client ID, one at a time. A batch is sent once. If its reply is lost, the writer inquires
+ * until an owner settles it: that owner returns the logged results, or logs that the batch never runs. So a popped element
+ * is not lost in a failover, and no pop is repeated for a client that has gone.
+ */
+
+import { assert } from "../platform/assert.ts";
+import { KvError } from "../platform/errors.ts";
+import type { Cancel, World } from "../platform/ports.ts";
+import { backoffMs, uuidV7 } from "../platform/system.ts";
+import type { Link, Response } from "./link.ts";
+import type { Links } from "./links.ts";
+import { BatchKind, type RedisBatch, type RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
+
+const INQUIRY_BYTES = 64;
+const EMPTY_RESULT: CommandResult = { result: { $case: "done", done: new Uint8Array(0) } };
+
+/** One result for each unit; or an error, after which nothing was done, unless it is `outcome-unknown`. */
+export type Settled = readonly CommandResult[] | KvError;
+
+/** The slot keeps the results of a client's last batch only, which is enough because one is in flight. */
+export class SlotWriter {
+  #clientId: Uint8Array;
+  #sequence = 0;
+  #flight: { readonly batch: RedisBatch; done(settled: Settled): void } | undefined;
+  #failures = 0;
+  /** Defined while the next inquiry waits for its backoff. */
+  #cancelBackoff: Cancel | undefined;
+
+  constructor(
+    readonly slot: number,
+    private readonly links: Links,
+    private readonly ports: Pick<World, "clock" | "random">,
+  ) {
+    this.#clientId = uuidV7(ports.clock, ports.random);
+  }
+
+  send(link: Link, units: RedisUnit[], bytes: number, done: (settled: Settled) => void): void {
+    assert(this.#flight === undefined, "a writer has one batch in flight");
+    const batch = {
+      slot: this.slot,
+      kind: BatchKind.WRITE_BATCH,
+      units,
+      clientId: this.#clientId,
+      sequence: ++this.#sequence,
+      requestHash: 1 + this.ports.random.below(2 ** 30),
+    };
+    this.#flight = { batch, done };
+    this.#failures = 0;
+    link.request(
+      { $case: "batch", batch },
+      bytes,
+      this.slot,
+      (response) => this.#replied(link, response, false),
+    );
+  }
+
+  /** The slot may have a new owner, so an inquiry need not wait. */
+  hurry(): void {
+    if (this.#cancelBackoff === undefined) return;
+    this.#cancelBackoff();
+    this.#failures = 0;
+    this.#inquire();
+  }
+
+  close(): void {
+    this.#cancelBackoff?.();
+    this.#cancelBackoff = this.#flight = undefined;
+  }
+
+  readonly #inquire = (): void => {
+    this.#cancelBackoff = undefined;
+    const batch = this.#flight?.batch;
+    const link = batch && this.links.ready(this.slot, this.#inquire);
+    if (batch === undefined || link === undefined) return;
+    const replied = (response: Response | KvError) => this.#replied(link, response, true);
+    const inquiry = { ...batch, kind: BatchKind.INQUIRY, units: [] };
+    link.request({ $case: "batch", batch: inquiry }, INQUIRY_BYTES, this.slot, replied);
+  };
+
+  #replied(link: Link, response: Response | KvError, isInquiry: boolean): void {
+    if (this.#flight === undefined) return;
+    if (!(response instanceof KvError)) {
+      if (response.$case === "allEmpty") {
+        return this.#settle(this.#flight.batch.units.map(() => EMPTY_RESULT));
+      }
+      const results = response.$case === "results" ? response.results.results : [];
+      if (results.length === this.#flight.batch.units.length) return this.#settle(results);
+      return this.#settle(
+        response.$case === "neverRuns"
+          ? new KvError("unavailable", "the connection to the slot's owner was lost")
+          : new KvError("outcome-unknown", "this version does not know the node's reply"),
+      );
+    }
+    this.links.refused(link, response);
+    const { code, fields: { clientIdAboveMs } } = response;
+    if (code === "client-forgotten" || clientIdAboveMs !== undefined) {
+      this.#clientId = uuidV7(this.ports.clock, this.ports.random, (clientIdAboveMs ?? 0) + 1);
+      this.#sequence = 0;
+      return this.#settle(
+        isInquiry
+          ? new KvError("outcome-unknown", `slot ${this.slot} no longer keeps its result`)
+          : new KvError("unavailable", response.message),
+      );
+    }
+    const mayHaveRun = code === "outcome-unknown" || code === "unreachable" || code === "internal";
+    if (!isInquiry) return mayHaveRun ? this.#inquire() : this.#settle(response);
+    // A failed inquiry says nothing about the batch.
+    this.#cancelBackoff = this.ports.clock.after(
+      backoffMs(++this.#failures, this.ports.random),
+      this.#inquire,
+    );
+  }
+
+  #settle(settled: Settled): void {
+    const { done } = this.#flight!;
+    this.#flight = undefined;
+    done(settled);
+  }
+}

@@ -1,0 +1,277 @@
+/** The connections of a front end: order, transactions, subscriptions, authentication, and the limits. */
+
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { FrontWorld, settled, wire } from "./front_world.ts";
+import { fuzz } from "../fuzz.ts";
+import { textOf } from "../../../core/platform/metrics.ts";
+import { LOCAL_COMMANDS } from "../../../core/frontend/commands/table.ts";
+
+Deno.test("replies keep the order of the requests, whichever completes first", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  const held = world.held = [] as (() => void)[];
+  assertEquals(
+    await client.ask("incrby a 1", "ping", "select 2", "incrby b 2", "nope", "client getname", "get c"),
+    "",
+  );
+  assertEquals(world.units.map(({ db }) => db), [0, 2], "CLIENT waits for the commands before it");
+  held.pop()!();
+  assertEquals(await client.ask(), "");
+  held.pop()!();
+  assertEquals(
+    await client.ask(),
+    ":1 +PONG +OK :2 -ERR unknown command 'nope', with args beginning with:  $-1",
+  );
+  assertEquals(held.length, 1);
+});
+
+Deno.test("the commands of a client that has closed still run", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  const held = world.held = [] as (() => void)[];
+  await client.ask(...Array(600).fill("incr n"));
+  assert(held.length < 600, "the commands in flight are bounded");
+  client.receiver.closed(undefined);
+  while (held.length > 0) held.shift()!();
+  assertEquals([world.keyspace.call("get n"), world.frontEnd.sessions.size], ["600", 0]);
+  assertEquals(world.frontEnd.totals, { requestBytes: 0, unreadBytes: 0 });
+});
+
+Deno.test("a client that has only stopped sending gets its replies", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  const held = world.held = [] as (() => void)[];
+  await client.ask("incr n", "echo done");
+  client.receiver.ended!();
+  assertEquals([await client.ask(), client.isClosed], ["", false]);
+  held.pop()!();
+  assertEquals([await client.ask(), client.isClosed], [":1 $4 done", true]);
+});
+
+Deno.test("a blocking command holds back the next ones, and ends with its client", async () => {
+  const world = await FrontWorld.start();
+  const command = { name: "block", arity: 1, flags: ["write", "blocking"], group: "list", run: () => null };
+  const commands = new Map<string, unknown>(world.frontEnd.commands).set("block", {
+    where: "owner",
+    command,
+  });
+  Object.assign(world.frontEnd, { commands });
+  const client = world.connect(), other = world.connect();
+  world.held = [];
+  assertEquals([await client.ask("ping", "block", "incr n"), world.units.length], ["+PONG", 1]);
+  const lane = world.lanes[0]!;
+  lane.isBlocked = true;
+  assertStringIncludes(await other.ask("info clients"), "blocked_clients:1 ");
+  client.receiver.ended!();
+  assertStringIncludes(await other.ask("info clients"), "blocked_clients:0 ");
+  assertEquals([lane.isClosed, client.isClosed, world.units.length], [true, true, 1]);
+});
+
+Deno.test("a transaction is one unit, and the front end's commands take their places in its reply", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  await client.ask("multi", "set a 1", "echo hi", "select 3", "incr a", "client setname me");
+  assertEquals([await client.ask("exec", "get a", "client getname")], ["*5 +OK $2 hi +OK :1 +OK $1 1 $2 me"]);
+  assertEquals(world.units[0]!.calls.map(([name]) => name), ["set", "select", "incr"]);
+  assertEquals(world.units[1]!.db, 3);
+  await client.ask("multi", "set b 1", "get");
+  assertMatch(await client.ask("exec", "get b"), /^-EXECABORT .* \$-1$/);
+});
+
+Deno.test("WATCH keeps the first position of a key, and a WATCH that failed aborts the transaction", async () => {
+  const world = await FrontWorld.start(), client = world.connect(), other = world.connect();
+  await client.ask("watch a");
+  await other.ask("set a 1");
+  assertEquals(await client.ask("watch a", "multi", "exec"), "+OK +OK *-1");
+  assertEquals(await client.ask("watch a", "multi", "incr a", "exec"), "+OK +OK +QUEUED *1 :2");
+  world.isDown = true;
+  assertMatch(await client.ask("watch a", "multi", "incr a", "exec", "get a"), /^-TRYAGAIN .* \*-1 \$1 2$/);
+});
+
+Deno.test("a subscription does not wait for an earlier one, and other commands do", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  await client.ask("subscribe a");
+  const confirms: ((result: undefined) => void)[] = [];
+  world.lanes[0]!.subscribe = (_topic, _names, done) => void confirms.push(done);
+  assertEquals([await client.ask("subscribe b", "unsubscribe a", "subscribe c", "ping"), confirms.length], [
+    "",
+    2,
+  ]);
+  for (const done of confirms) done(undefined);
+  assertMatch(await client.ask(), /subscribe \$1 b :2 .*unsubscribe \$1 a :1 .*subscribe \$1 c :2 .*pong/);
+});
+
+Deno.test("a subscriber gets counts and messages, and in RESP2 may send little else", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  assertEquals(
+    await client.ask("subscribe a a", "psubscribe b*", "ssubscribe s"),
+    "*3 $9 subscribe $1 a :1 *3 $9 subscribe $1 a :1 *3 $10 psubscribe $2 b* :2 *3 $10 ssubscribe $1 s :1",
+  );
+  const { listener, subscribed } = world.lanes[0]!;
+  listener.message("pattern", "b*", "bx", "hi");
+  assertMatch(await client.ask("get a"), /^\*4 \$8 pmessage \$2 b\* \$2 bx \$2 hi -ERR Can't execute 'get'/);
+  assertEquals(
+    await client.ask("unsubscribe", "unsubscribe"),
+    "*3 $11 unsubscribe $1 a :1 *3 $11 unsubscribe $-1 :1",
+  );
+  assertEquals([...subscribed], ["b*", "s"]);
+  world.isDown = true;
+  assertMatch(await client.ask("subscribe c", "unsubscribe"), /^-TRYAGAIN .* \$-1 :1$/);
+  listener.gap("a node has gone");
+  await settled();
+  assert(client.isClosed && world.lanes[0]!.isClosed);
+});
+
+Deno.test("commands run with the rights of the user who has authenticated", async () => {
+  const world = await FrontWorld.start({}, true), ann = world.connect(), root = world.connect();
+  assertMatch(await ann.ask("get a", "auth guess", "get a"), /^-NOAUTH .* -WRONGPASS .* -NOAUTH /);
+  assertEquals(await ann.send(wire("auth", "ann") + wire("set", "a", "x".repeat(20_000))), "+OK +OK");
+  await root.ask("auth ann", "get b", "auth root", "get b");
+  assertEquals(world.lanes.map(({ user, isClosed }) => [user, isClosed]), [["ann", false], ["ann", true], [
+    "root",
+    false,
+  ]]);
+  assertEquals((await ann.ask("client list")).match(/user=\w+/g), ["user=ann"]);
+  assertEquals((await root.ask("client list")).match(/user=\w+/g), ["user=ann", "user=root"]);
+  assertMatch(
+    await ann.ask("client kill id 2", "client pause 9", "config set save 1"),
+    /^:0 -NOPERM .* -NOPERM /,
+  );
+  assertMatch(await ann.ask("reset", "get a"), /^\+RESET -NOAUTH/);
+  assertEquals([await root.ask("client kill id 1"), ann.isClosed], [":1", true]);
+});
+
+Deno.test("a connection that does not authenticate is closed", async () => {
+  const world = await FrontWorld.start({}, true), silent = world.connect(), ann = world.connect();
+  await ann.ask("auth ann");
+  world.clock.advance(60_000);
+  assertEquals([await silent.ask(), silent.isClosed], [
+    "-ERR no AUTH within 60 s; closing the connection",
+    true,
+  ]);
+  assert(!ann.isClosed);
+});
+
+Deno.test("an HTTP request ends the connection before its body runs", async () => {
+  const world = await FrontWorld.start();
+  for (const head of ["POST / HTTP/1.1", "GET /x HTTP/1.0", "PROPFIND / HTTP/1.1\r\nhost: a"]) {
+    const client = world.connect();
+    assertEquals([await client.ask(head, "", "set a 1"), client.isClosed], ["", true]);
+  }
+  assertEquals(world.units, []);
+});
+
+Deno.test("a request, a transaction or subscriptions beyond their limits are refused, and the connection stays", async () => {
+  const world = await FrontWorld.start({ requestBytes: 1000, subscriptionBytes: 100 }),
+    client = world.connect();
+  const set = (bytes: number) => wire("set", "a", "x".repeat(bytes));
+  assertEquals(
+    await client.send(set(2000)),
+    "-ERR the request has 2029 bytes (limit: 1000 bytes); nothing was done",
+  );
+  assertMatch(
+    await client.send(wire("multi") + set(600) + set(600) + wire("exec")),
+    /^\+OK \+QUEUED -ERR the transaction is too large \(limit: 1000 bytes\) -EXECABORT/,
+  );
+  assertMatch(
+    await client.ask("subscribe a b", "ping"),
+    /^-ERR too many subscriptions \(limit: 100 .* \+PONG$/,
+  );
+  assertEquals(world.units, []);
+});
+
+Deno.test("connections and their unfinished requests are bounded together", async () => {
+  const world = await FrontWorld.start({ connections: 3, allRequestBytes: 100_000 });
+  const [first, second, small, extra] = [1, 2, 3, 4].map(() => world.connect());
+  assertEquals([await extra!.ask(), extra!.isClosed], [
+    "-ERR max number of clients reached (limit: 3)",
+    true,
+  ]);
+  const half = wire("set", "a", "x".repeat(200_000)).slice(0, 60_000);
+  assertEquals(await first!.send(half), "");
+  assertStringIncludes(
+    await second!.send(half),
+    "too many large requests at once (limit: 100000 bytes in all)",
+  );
+  assertEquals([await small!.ask("ping"), await world.connect().ask("ping")], ["+PONG", "+PONG"]);
+  assertEquals([first!.isClosed, second!.isClosed], [false, true]);
+});
+
+Deno.test("a client that reads slowly is held back, and one that does not read is closed", async () => {
+  const world = await FrontWorld.start({ unreadBytes: 200_000 }), client = world.connect();
+  world.keyspace.call("set", "a", "x".repeat(50_000));
+  client.isReading = false;
+  await client.ask(...Array(100).fill("get a"));
+  const started = world.units.length;
+  assert(started < 10, `${started} commands have run`);
+  world.clock.advance(9000);
+  client.receiver.drained!();
+  world.clock.advance(9000);
+  assert(world.units.length > started && !client.isClosed);
+  await client.send(wire("get", "x".repeat(2 << 20)));
+  assert(client.isPaused);
+  world.clock.advance(2000);
+  assertMatch(await client.ask(), /x -ERR too many unread replies \(limit: 200000 bytes per connection/);
+  assertEquals([client.isClosed, world.frontEnd.totals], [true, { requestBytes: 0, unreadBytes: 0 }]);
+});
+
+Deno.test("a subscriber that falls behind is closed", async () => {
+  const world = await FrontWorld.start({ unreadBytes: 200_000 }), client = world.connect();
+  client.isReading = false;
+  await client.ask("subscribe a");
+  for (let i = 0; i < 5; i++) world.lanes[0]!.listener.message("channel", "a", "a", "x".repeat(50_000));
+  assertStringIncludes(await client.ask(), "-ERR too many unread replies");
+  assert(client.isClosed);
+});
+
+Deno.test("CLIENT REPLY, CLIENT PAUSE, WAIT and CONFIG", async () => {
+  const world = await FrontWorld.start(), client = world.connect();
+  assertEquals(
+    await client.ask("client reply skip", "incr n", "incr n", "client reply off", "nope", "incr n"),
+    ":2",
+  );
+  assertEquals(
+    await client.ask("client reply on", "client pause 100 write", "get n", "incr n"),
+    "+OK +OK $1 3",
+  );
+  world.clock.advance(100);
+  assertEquals([await client.ask("wait 1 0"), world.clock.monotonicMs()], [":4 :1", 100]);
+  assertEquals([await client.ask("wait 2 500"), world.clock.monotonicMs()], [":1", 600]);
+  assertMatch(
+    await client.ask("config set save 9 maxmemory 5", "config get save"),
+    /immutable config \*2 \$4 save \$0$/,
+  );
+  assertEquals(
+    await client.ask("config set notify-keyspace-events Ex", "config get notify*"),
+    "+OK *2 $22 notify-keyspace-events $2 Ex",
+  );
+});
+
+Deno.test("metrics count commands, errors and connections", async () => {
+  const world = await FrontWorld.start();
+  await world.connect().ask("set a x", "incr a", "nope", "multi", "set b 1", "exec");
+  const text = textOf(world.frontEnd.metrics());
+  const samples = [
+    'commands_total{command="set"} 2',
+    'errors_total{code="ERR"} 2',
+    "command_duration_seconds_count 4",
+    "connections 1",
+  ];
+  for (const sample of samples) assertStringIncludes(text, `kv_redis_${sample}\n`);
+});
+
+Deno.test("fuzz: no sequence of the front end's commands fails unexpectedly, or leaks memory", async () => {
+  const words = ("0 1 3 -1 a * on off skip id type list kill info get set help setname getkeys docs auth " +
+    "unblock reply filterby pattern __proto__ constructor \0 99999999999999999999").split(" ");
+  await fuzz(150, async (random) => {
+    const world = await FrontWorld.start({}, random.chance(0.2)), client = world.connect();
+    const names = [...world.frontEnd.commands].filter(([name, { where }]) =>
+      where === "here" && !LOCAL_COMMANDS.has(name) && !["quit", "wait", "info"].includes(name)
+    ).map(([name]) => name).concat("client", "command", "config", "multi", "exec", "incr");
+    const command = () =>
+      wire(random.pick(names), ...Array.from({ length: random.below(4) }, () => random.pick(words)));
+    await client.send(Array.from({ length: 60 }, command).join(""));
+    client.receiver.closed(undefined);
+    await settled();
+    assertEquals([world.frontEnd.sessions.size, world.frontEnd.totals], [0, {
+      requestBytes: 0,
+      unreadBytes: 0,
+    }]);
+  });
+});

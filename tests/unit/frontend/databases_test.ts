@@ -1,0 +1,185 @@
+/** SCAN, KEYS, DBSIZE, RANDOMKEY and the flushes, against a simulated cluster. Only their DELs bypass the router. */
+
+import { assert, assertAlmostEquals, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { CommandError, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
+import { RowType } from "../../../core/keyspace/rows.ts";
+import { Databases } from "../../../core/node/databases.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
+import type { Lane } from "../../../core/router/backend.ts";
+import type { CommandContext, RunsHere } from "../../../core/frontend/command.ts";
+import { DATABASE_COMMANDS, keyspaceInfo } from "../../../core/frontend/commands/databases.ts";
+import { UserRights } from "../../../core/ring/users.ts";
+import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
+import {
+  bytesOf,
+  effect,
+  many,
+  openOn,
+  recordFor,
+  seeded,
+  TestClock,
+  textOf,
+  written,
+} from "../storage/world.ts";
+import { command, world } from "../txn/world.ts";
+
+const NAMES = Array.from({ length: 300 }, (_, i) => `key${i}`).sort();
+const texts = (reply: Reply) => (reply as Uint8Array[]).map(textOf).sort();
+
+async function frontEnd() {
+  const cluster = await world();
+  const { client, transport, complete, slotOf, stage } = cluster;
+  const deletes = { fail: false };
+  const run: Lane["run"] = ({ calls: [args], db }, done) => {
+    if (deletes.fail) return done(new CommandError("TRYAGAIN no owner"));
+    const keys = args!.slice(1);
+    void complete(
+      slotOf(keys[0]!),
+      command([], ({ rows }) => keys.forEach((key) => rows.write(db, key, undefined))),
+    )
+      .then(() => done({ replies: [bytesOf(":1\r\n")], aborted: false, blocked: undefined }));
+  };
+  const account = { client, transport, backend: { open: () => ({ run, close: () => {} }) } };
+  const outside = { clock: stage.cluster.clients[0]!.clock, random: seeded(1) };
+  const contextOf = (db: number) => ({ db, account, world: outside }) as unknown as CommandContext;
+  const call = (line: string, db = 0) => {
+    const args = line.split(" ");
+    const row = DATABASE_COMMANDS.find(({ name }) => name === args[0]) as RunsHere;
+    return cluster.run(Promise.resolve(row.run(contextOf(db), args)));
+  };
+  const set = (db: number, key: string, type: RowType, expiresAtMs = 0) =>
+    cluster.run(
+      complete(
+        slotOf(key),
+        command([], ({ rows }) => rows.write(db, key, { type, value: bytesOf("v"), expiresAtMs })),
+      ),
+    );
+  return {
+    ...cluster,
+    account,
+    clock: outside.clock!,
+    call,
+    set,
+    deletes,
+    info: () => cluster.run(keyspaceInfo(contextOf(0))),
+  };
+}
+
+Deno.test("SCAN returns every key once, in small pages, while the owner of its cursor dies", async () => {
+  const { run, client, call, nodeOf } = await frontEnd();
+  assertEquals(await call("scan 0"), ["0", []]);
+  await run(client.putMany(NAMES.map((key) => [key, ""])));
+  const found: string[] = [];
+  for (let cursor = "0", pages = 0; pages === 0 || cursor !== "0"; pages++) {
+    if (pages === 7) nodeOf(Math.floor(Number(cursor) / 2 ** 32))!.kill("process");
+    const [next, keys] = await call(`scan ${cursor} count 7`) as [string, Uint8Array[]];
+    assert(keys.length < 14, `a page of ${keys.length}`);
+    found.push(...texts(keys));
+    cursor = next;
+  }
+  assertEquals(found.sort(), NAMES);
+});
+
+Deno.test("the commands on a database wait for an owner as long as the setting timeoutMs says", async () => {
+  const { account, call, clock } = await frontEnd();
+  const transport = { call: () => Promise.reject(new KvError("unreachable", "it is down")) };
+  Object.assign(account, { transport, timeoutMs: 12_000 });
+  for (const line of ["scan 0", "dbsize"]) {
+    const startMs = clock.monotonicMs();
+    await assertRejects(() => call(line), KvError, "cannot be read now");
+    assertAlmostEquals(clock.monotonicMs() - startMs, 13_000, 1000);
+  }
+});
+
+Deno.test("the commands on a database see its keys of all types, and a flush deletes only those", async (t) => {
+  const { run, client, call, set, info, deletes } = await frontEnd();
+  assertEquals([await call("randomkey"), await call("flushall"), await info()], [null, OK, {}]);
+  await run(client.putMany(NAMES.map((key) => [key, ""])));
+  await set(0, "hash", RowType.Hash);
+  await set(5, "five", RowType.String, 2.5e12);
+  await set(5, "list", RowType.List);
+  await set(9, "nine", RowType.String);
+
+  await t.step("reading", async () => {
+    assertEquals([await call("dbsize"), await call("dbsize", 5), await call("dbsize", 6)], [301, 2, 0]);
+    assertEquals(texts(await call("keys key1?")), NAMES.filter((key) => /^key1.$/.test(key)));
+    assertEquals(texts(await call("keys *", 5)), ["five", "list"]);
+    assertEquals(await call("scan 0 TYPE Hash COUNT 1000"), ["0", [bytesOf("hash")]]);
+    assertEquals(await call("scan 0 match f*", 5), ["0", [bytesOf("five")]]);
+    assertEquals(await call("scan 18446744073709551615"), ["0", []]);
+    const drawn = new Set<string>();
+    for (let i = 0; i < 20; i++) {
+      drawn.add(textOf(await call("randomkey") as Uint8Array));
+      assertEquals(await call("randomkey", 9), bytesOf("nine"));
+    }
+    assert(drawn.size > 10);
+    assertEquals(await info(), {
+      db0: "keys=301,expires=0,avg_ttl=0",
+      db5: "keys=2,expires=1,avg_ttl=0",
+      db9: "keys=1,expires=0,avg_ttl=0",
+    });
+  });
+
+  await t.step("bad arguments", async () => {
+    const errors = {
+      "scan x": "ERR invalid cursor",
+      "scan 18446744073709551616": "ERR invalid cursor",
+      "scan 0 count 0": "ERR syntax error",
+      "scan 0 count x": "ERR value is not an integer or out of range",
+      "scan 0 match": "ERR syntax error",
+      "flushdb now": "ERR syntax error",
+    };
+    for (const [line, message] of Object.entries(errors)) {
+      await assertRejects(() => call(line), CommandError, message);
+    }
+  });
+
+  await t.step("flushing", async () => {
+    deletes.fail = true;
+    assertMatch(
+      (await assertRejects(() => call("flushdb"), CommandError)).message,
+      /^UNKNOWN some keys may be left/,
+    );
+    deletes.fail = false;
+    assertEquals([await call("flushdb ASYNC", 5), Object.keys(await info())], [OK, ["db0", "db9"]]);
+    await set(5, "five", RowType.String);
+    assertEquals((await info())["db5"], "keys=1,expires=0,avg_ttl=0");
+    assertEquals([await call("flushall"), await info(), await run(client.count(""))], [OK, {}, 0]);
+  });
+});
+
+Deno.test("a node's scan hides expired keys and those that the user may not read; counts and flushes need all rights", async () => {
+  const engine = await openOn(new SimDisk(new TestClock(), seeded(2)));
+  const rows = many(effect("team/a", ""), effect("team/expired", "", 99), effect("secret/b", ""));
+  await written(engine, () => engine.append(recordFor(engine, 1, rows)));
+  const owner = { checkLease: () => {}, confirm: (_: unknown, answer: () => void) => answer() };
+  const ownerAt = (slot: number) => {
+    if (slot !== 1) throw new KvError("wrong-owner", "another node owns it");
+    return owner;
+  };
+  const node = new Databases(
+    engine,
+    { ownerAt, clocks: { now: () => 100 } },
+    () => undefined,
+  );
+  const call = { timeLeftMs: () => Infinity };
+  const scan = (caller: Caller, flush = false, slots = [1, 2]) =>
+    node.scan({ slots, position: 0, db: 0, count: 10, flush }, caller, call);
+  const sizes = (caller: Caller, flush = false) =>
+    node.sizes({ slots: [1], estimate: false, flush }, caller, call);
+  const userWith = (access: KeyAccess) => {
+    const rules = [{ prefix: bytesOf(""), access: KeyAccess.WRITE }, { prefix: bytesOf("secret/"), access }];
+    return new UserRights({ name: "u", admin: false, tokenHash: "", rules });
+  };
+  const [blind, reader] = [userWith(KeyAccess.NONE), userWith(KeyAccess.READ)];
+  const page = await scan(blind);
+  assertEquals([texts(page.keys), page.slotsDone], [["team/a"], 1]);
+  assertEquals(texts((await scan(MEMBER, true)).keys), ["secret/b", "team/a", "team/expired"]);
+  assertEquals((await sizes(reader)).keys[0], 3);
+  for (const refused of [() => sizes(blind), () => sizes(reader, true), () => scan(reader, true)]) {
+    assertEquals((await assertRejects(refused, KvError)).code, "forbidden");
+  }
+  assertEquals((await assertRejects(() => scan(MEMBER, false, [2, 1]), KvError)).code, "wrong-owner");
+});

@@ -1,0 +1,163 @@
+/** A front end on streams in memory. Its backend runs units on a `MemoryKeyspace`, at once or when the test says so. */
+
+import { MemoryKeyspace } from "../keyspace/memory.ts";
+import { TestClock } from "../storage/world.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { CommandError } from "../../../core/keyspace/redis/reply.ts";
+import { runUnit } from "../../../core/keyspace/redis/session.ts";
+import { finished } from "../../../core/keyspace/steps.ts";
+import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import type { ByteReceiver, ByteStream, Sockets } from "../../../core/platform/sockets.ts";
+import type { Accounts } from "../../../core/frontend/accounts.ts";
+import type { Done, Lane, LaneListener, Unit } from "../../../core/router/backend.ts";
+import type { Account } from "../../../core/frontend/command.ts";
+import { FrontEnd } from "../../../core/frontend/front_end.ts";
+import type { Limits } from "../../../core/frontend/limits.ts";
+import { type Completion, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+
+/** A command as an array of bulk strings. */
+export function wire(...words: string[]): string {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
+}
+
+/** Lets all promises settle. */
+export function settled(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
+/** The server's end of a connection, with the means to play its client. */
+export class TestClient implements ByteStream {
+  readonly local = "127.0.0.1:6379";
+  readonly unsentBytes = 0;
+  receiver!: ByteReceiver;
+  isReading = true;
+  isPaused = false;
+  isClosed = false;
+  #received = "";
+
+  constructor(readonly remote: string) {}
+
+  /** Sends inline commands, and returns what has arrived since the last call, with blanks for line ends. */
+  ask(...lines: string[]): Promise<string> {
+    return this.send(lines.map((line) => `${line}\r\n`).join(""));
+  }
+
+  async send(text: string): Promise<string> {
+    if (text !== "") this.receiver.data(bytesFromBinary(text));
+    await settled();
+    const received = this.#received;
+    this.#received = "";
+    return received.replaceAll("\r\n", " ").trimEnd();
+  }
+
+  write(bytes: Uint8Array): boolean {
+    if (!this.isClosed) this.#received += readBinary(bytes);
+    return this.isReading;
+  }
+
+  pause = () => void (this.isPaused = true);
+  resume = () => void (this.isPaused = false);
+  end = () => void (this.isClosed = true);
+  destroy = this.end;
+}
+
+export class TestLane implements Lane {
+  readonly subscribed = new Set<string>();
+  isBlocked = false;
+  isClosed = false;
+
+  constructor(readonly world: FrontWorld, readonly user: string, readonly listener: LaneListener) {}
+
+  run(unit: Unit, done: Done<Completion>): void {
+    const { world } = this;
+    world.units.push(unit);
+    const { db, protocol, multi, watched = [] } = unit;
+    const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
+    message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
+    const run = () =>
+      done(world.keyspace.atomically(() => finished(runUnit(world.keyspace.context, message, unit.calls))));
+    if (world.held === undefined) run();
+    else world.held.push(run);
+  }
+
+  watch: Lane["watch"] = (db, keys, done) => {
+    if (this.world.isDown) return done(new CommandError("TRYAGAIN the slot is unavailable"));
+    const { rows } = this.world.keyspace.context;
+    done(keys.map((key) => ({ db, key: bytesFromBinary(key), position: rows.position(db, key) })));
+  };
+
+  subscribe: Lane["subscribe"] = (_, names, done) => {
+    if (this.world.isDown) return done(new CommandError("TRYAGAIN a node is unavailable"));
+    for (const name of names) this.subscribed.add(name);
+    done(undefined);
+  };
+
+  unsubscribe: Lane["unsubscribe"] = (_, names) => names.forEach((name) => this.subscribed.delete(name));
+  announce = () => {};
+  unblock = () => false;
+  close = () => void (this.isClosed = true);
+}
+
+/** With `hasUsers`, the users `ann` and `root` (an admin) have their names as passwords. */
+export class FrontWorld {
+  readonly clock = new TestClock();
+  readonly keyspace = new MemoryKeyspace();
+  readonly units: Unit[] = [];
+  readonly lanes: TestLane[] = [];
+  /** If defined, units wait here, and each function runs one. */
+  held: (() => void)[] | undefined;
+  isDown = false;
+  frontEnd!: FrontEnd;
+  #accept!: Parameters<Sockets["listen"]>[1];
+  #ports = 1000;
+
+  static async start(limits: Partial<Limits> = {}, hasUsers = false): Promise<FrontWorld> {
+    const world = new FrontWorld();
+    const users = [world.#account("ann", false), world.#account("root", true)];
+    const accounts: Accounts = {
+      anonymous: hasUsers ? undefined : world.#account("default", true),
+      login: (_, password) => Promise.resolve(users.find(({ name }) => name === password)),
+      onRevoked: () => () => {},
+      close() {},
+    };
+    const listen: Sockets["listen"] = (address, accept) => {
+      world.#accept = accept;
+      return Promise.resolve({ address, close: () => Promise.resolve() });
+    };
+    const keyspaceEvents = {
+      text: "",
+      set: (text: string) => Promise.resolve(void (keyspaceEvents.text = text)),
+    };
+    world.frontEnd = await FrontEnd.start({
+      clock: world.clock,
+      random: new SeededRandom(1),
+      log(level, message, fields) {
+        if (level === "error") throw new Error(`${message}: ${JSON.stringify(fields)}`);
+      },
+      sockets: { listen } as Sockets,
+      address: "127.0.0.1:6379",
+      accounts,
+      keyspaceEvents,
+      limits,
+    });
+    return world;
+  }
+
+  connect(): TestClient {
+    const client = new TestClient(`127.0.0.1:${++this.#ports}`);
+    client.receiver = this.#accept(client);
+    return client;
+  }
+
+  #account(name: string, isAdmin: boolean): Account {
+    const open = (listener: LaneListener) =>
+      this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
+    const client = { ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }) };
+    return {
+      name,
+      isAdmin,
+      backend: { open, namedClients: () => Promise.resolve([]) },
+      client,
+    } as unknown as Account;
+  }
+}

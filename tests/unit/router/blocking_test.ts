@@ -1,0 +1,141 @@
+/** Blocking commands through routers, on a simulated cluster. */
+
+import { assert, assertEquals } from "@std/assert";
+import { CommandError } from "../../../core/keyspace/redis/reply.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { pushBackOf } from "../../../core/router/push_back.ts";
+import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
+import { world } from "./world.ts";
+
+async function blockingWorld() {
+  const base = await world();
+  /** Resolves when the client is blocked. */
+  const block = async (text: string, backend = base.router) => {
+    const connection = base.connect(backend);
+    const reply = connection.send(text);
+    await base.stage.until("the client is blocked", () => connection.lane.isBlocked);
+    return { lane: connection.lane, reply };
+  };
+  return { ...base, block };
+}
+
+Deno.test("blocked clients", async (t) => {
+  const { batches, block, call, connect, hooks, newRouter, run, stage } = await blockingWorld();
+
+  await t.step(
+    "are served in their order, before the next read, and send nothing while they wait",
+    async () => {
+      const clients = [await block("blpop q 0"), await block("blpop other q 0"), await block("brpop q 0")];
+      await stage.pass(1500);
+      const before = batches.length;
+      await stage.pass(3000);
+      assertEquals(batches.length, before);
+      assertEquals([await call("rpush q a b c d"), await call("lrange q 0 -1")], ["4", "c"]);
+      assertEquals(await run(Promise.all(clients.map(({ reply }) => reply))), ["q a", "q b", "q d"]);
+      assert(clients.every(({ lane }) => !lane.isBlocked));
+    },
+  );
+
+  await t.step("stay blocked if a MULTI leaves nothing, or another type", async () => {
+    const { lane, reply } = await block("blpop first second 0");
+    await call("rpush first a; del first");
+    await call("set first text");
+    await stage.pass(200);
+    assert(lane.isBlocked);
+    await call("rpush second b");
+    assertEquals(await run(reply), "second b");
+  });
+
+  await t.step("wake when another slot has written their key", async () => {
+    const { reply } = await block("blpop k3 0", newRouter());
+    await call("incr k1; incr k2; rpush k3 x; incr k4; incr k5");
+    assertEquals(await run(reply), "k3 x");
+  });
+
+  await t.step("keep their order when they arrive together, at different slots", async () => {
+    for (let i = 0; i < 8; i++) {
+      const replies = [
+        `brpoplpush s${i} a${i} 0`,
+        `brpoplpush s${i} b${i} 0`,
+        `lpush s${i} 1`,
+        `lpush s${i} 2`,
+      ];
+      const [first, second] = await run(Promise.all(replies.map((text) => connect().send(text))));
+      assertEquals([first, second], ["1", "2"]);
+    }
+  });
+
+  await t.step("pass an element down a chain before the next read", async () => {
+    await block("blmove c1 c2 right left 0"), await block("blmove c2 c3 left right 0");
+    const pusher = connect();
+    const lengths = pusher.send("rpush c1 x").then(
+      async () => [await pusher.send("llen c1"), await pusher.send("llen c2"), await pusher.send("llen c3")],
+    );
+    assertEquals(await run(lengths), ["0", "0", "1"]);
+  });
+
+  await t.step("all wake if they only read, also from a key that a hot group holds", async () => {
+    await resetScripting();
+    const script =
+      "redis.call('xadd', 'q:a:events', ARGV[1], 'f', 'v') return redis.call('zadd', 'q:a:marker', 0, ARGV[1])";
+    const add = (id: string) => run(connect().send("", { calls: [["eval", script, "1", "q:a:id", id]] }));
+    await add("1-1"), await call("del q:a:marker");
+    const readers = [
+      await block("xread block 0 streams q:a:events $"),
+      await block("xread block 0 streams q:a:events 1-1", newRouter()),
+    ];
+    const poppers = [await block("bzpopmin q:a:marker 0"), await block("bzpopmin q:a:marker 0")];
+    await add("2-1");
+    assertEquals(await run(Promise.all(readers.map(({ reply }) => reply))), [
+      "q:a:events 2-1 f v",
+      "q:a:events 2-1 f v",
+    ]);
+    assertEquals([await run(poppers[0]!.reply), poppers[1]!.lane.isBlocked], ["q:a:marker 2-1 0", true]);
+    await add("3-1");
+    assertEquals(await run(poppers[1]!.reply), "q:a:marker 3-1 0");
+  });
+
+  await t.step("time out, or are unblocked", async () => {
+    const startMs = stage.cluster.scheduler.nowMs;
+    assertEquals(await run(connect().send("blpop none 7")), "nil");
+    assert(stage.cluster.scheduler.nowMs - startMs >= 6900);
+    const [first, second] = [await block("blpop none 0"), await block("blpop none 0")];
+    assert(
+      first.lane.unblock() && second.lane.unblock(new CommandError("UNBLOCKED")) && !first.lane.unblock(),
+    );
+    assertEquals([await first.reply, await second.reply], ["nil", "UNBLOCKED"]);
+  });
+
+  await t.step("take nothing once they have gone, even if their pop is in flight", async () => {
+    (await block("blpop left 0")).lane.close();
+    const { lane } = await block("blpop left 0");
+    hooks.sent = ({ units }) => void (units[0]?.awaited && lane.close());
+    await call("rpush left a b");
+    await stage.pass(200);
+    assertEquals(await call("lrange left 0 -1"), "a b");
+    assert(!lane.isBlocked);
+  });
+});
+
+Deno.test("a popped element is neither lost nor doubled by a failover, and waits move to the new owner", async () => {
+  const { block, call, count, hooks, killAtCommit, run } = await blockingWorld();
+  const [first, second] = [await block("blpop q 0"), await block("blpop q 0")];
+  // The next write after this push is the pop.
+  hooks.sent = () => killAtCommit("q");
+  await call("rpush q a");
+  assertEquals(await run(first.reply), "q a");
+  assert(count(BatchKind.INQUIRY) > 0 && second.lane.isBlocked);
+  await call("rpush q b");
+  assertEquals([await run(second.reply), await call("lrange q 0 -1")], ["q b", ""]);
+});
+
+Deno.test("the reply of a pop says how to push its elements back", () => {
+  const undo = (command: string, reply: string) =>
+    pushBackOf(command.split(" "), `${reply.replaceAll(" ", "\r\n")}\r\n`);
+  assertEquals(undo("BRPOP a b 0", "*2 $1 b $5 $1 x"), ["rpush", "b", "$1\r\nx"]);
+  assertEquals(undo("blmpop 0 1 a LEFT count 2", "*2 $1 a *2 $1 x $1 y"), ["lpush", "a", "y", "x"]);
+  assertEquals(undo("bzpopmin z 0", "*3 $1 z $1 m ,1.5"), ["zadd", "z", "nx", "1.5", "m"]);
+  assertEquals(undo("bzmpop 0 1 z min", "*2 $1 z *1 *2 $1 m $1 2"), ["zadd", "z", "nx", "2", "m"]);
+  assertEquals(undo("blpop a 0", "-WRONGTYPE"), undefined);
+  assertEquals(undo("blmove a b left left 0", "$1 x"), undefined);
+});

@@ -1,0 +1,45 @@
+/** The ring of release 0fc5017 is migrated in the coordinator. */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { EmbeddedCoordinator } from "../../../core/coordination/embedded.ts";
+import { translateRing, withMigratedRing } from "../../../core/upgrade/ring.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { ringFromJson } from "../../../core/ring/document.ts";
+import { loadFixture } from "../../releases/fixtures.ts";
+import { MemoryDisk } from "../storage/world.ts";
+
+/** Two data nodes, one standby, `replicas` 1. */
+const OLD = loadFixture("0fc5017-servers").notes["ring"]!;
+const log = (): void => {};
+
+Deno.test("migrated ring: only `replicas` changes", () => {
+  const { replicas, ...old } = JSON.parse(OLD);
+  assertEquals([replicas, JSON.parse(translateRing(OLD)!)], [1, { ...old, copies: 2, level: 1 }]);
+  const [{ ref, address }] = old.standbys;
+  const standbys = ["a", "b", "c"].map((id) => ({ ref: { ...ref, id }, address }));
+  assertEquals(ringFromJson(translateRing(JSON.stringify({ ...old, standbys }))!).copies, 4);
+});
+
+Deno.test("migrated ring: any other text is left alone", () => {
+  const unknownField = JSON.stringify({ ...JSON.parse(OLD), future: 1 });
+  for (const text of [translateRing(OLD)!, unknownField, "", "null", "[]", "{}", OLD.slice(0, -9)]) {
+    assertEquals(translateRing(text), undefined, text);
+  }
+});
+
+Deno.test("migrated ring: it waits for the old servers to stop, and is then written once", async () => {
+  const coordinator = new EmbeddedCoordinator({ disk: new MemoryDisk(), log, directory: "coordinator" });
+  const oldServer = await coordinator.open();
+  await oldServer.ensurePath("/kv/sb");
+  await oldServer.create("/kv/ring", "", "persistent");
+  await oldServer.set("/kv/ring", OLD, 0);
+  await oldServer.create("/kv/sb/127.0.0.1:1", "{}", "ephemeral");
+  const migrating = withMigratedRing(coordinator, "/kv", log);
+  await assertRejects(() => migrating.open(), KvError, "still registered (127.0.0.1:1)");
+  assertEquals(coordinator.read("/kv/ring")?.data, OLD);
+  await oldServer.close();
+  await Promise.all([migrating.open(), migrating.open(), migrating.open()]);
+  const { data, stat } = coordinator.read("/kv/ring")!;
+  assertEquals([data, stat.version], [translateRing(OLD), 2]);
+  await coordinator.close();
+});
