@@ -2,7 +2,7 @@
 
 import { ALL_COMMANDS } from "../core/frontend/catalog.ts";
 
-export const PAGE = new URL("../commands/REDIS.md", import.meta.url);
+export const PAGE = new URL("../commands/manual/redis.md", import.meta.url);
 
 /** The page with a current table, formatted as `deno fmt` does. */
 export function withCommandTable(page: string): string {

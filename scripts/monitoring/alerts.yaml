@@ -51,7 +51,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The certificate or CA of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-      # The backup job of commands/OPERATING.md exports this metric. Remove the rule if you monitor backups another way.
+      # The backup job of commands/manual/deployment.md exports this metric. Remove the rule if you monitor backups another way.
       - alert: KvBackupMissing
         expr: count(kv_info) unless on() (time() - max_over_time(kv_backup_last_success_seconds[26h]) < 26 * 3600)
         for: 15m

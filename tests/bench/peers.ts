@@ -1,6 +1,6 @@
 /**
  * Compares kv with Redis, Kvrocks and etcd on this machine, which should be idle. It prints the tables of
- * tests/bench/README.md, where the method is.
+ * commands/manual/benchmarks.md, where the method is.
  *
  *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
  *                           [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]

@@ -1,6 +1,6 @@
 /**
  * The format of a backup: JSON lines in gzip, so that `zcat` shows it. A header is followed by the keys of each slot, each
- * slot by its count and checksum, and all by an end line. commands/BACKUP.md has the fields.
+ * slot by its count and checksum, and all by an end line. commands/manual/formats.md has the fields.
  */
 
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";

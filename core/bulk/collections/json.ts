@@ -1,4 +1,4 @@
-/** The lines of a collection in exports and backups. commands/BACKUP.md has the fields. */
+/** The lines of a collection in exports and backups. commands/manual/formats.md has the fields. */
 
 import {
   type CollectionType,

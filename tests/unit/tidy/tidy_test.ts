@@ -184,9 +184,11 @@ Deno.test("tidy: the top level has only what is agreed", () => {
   check("top level", strange.map(({ name }) => name));
 });
 
-Deno.test("tidy: scripts/README.md names every task of deno.json", () => {
+Deno.test("tidy: .github/CONTRIBUTING.md names every task of deno.json", () => {
   const { tasks } = JSON.parse(read("deno.json")) as { tasks: Record<string, string> };
-  const named = new Set([...read("scripts/README.md").matchAll(/`([\w:]+)[^`]*`/g)].map(([, name]) => name));
+  const named = new Set(
+    [...read(".github/CONTRIBUTING.md").matchAll(/`([\w:]+)[^`]*`/g)].map(([, name]) => name),
+  );
   check("tasks", Object.keys(tasks).filter((name) => !named.has(name)));
 });
 
