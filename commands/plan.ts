@@ -11,7 +11,7 @@ import {
   refuseTyped,
   UsageError,
 } from "./framework/command.ts";
-import { duration, size } from "./framework/io.ts";
+import { duration, size } from "../core/platform/quantities.ts";
 import { countOf, memberNamed, nameOf, slotsName, viewOf } from "../core/console/cluster_view.ts";
 import { type Moves, movesFor, rebalancedRing, ringWithNewcomer } from "./status/moves.ts";
 import { KvError } from "../core/platform/errors.ts";

@@ -1,7 +1,8 @@
 /** `kv status`: a verdict on the cluster, and a row or a line for each server. */
 
 import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framework/command.ts";
-import { duration, type Io, jsonLine, painted, size } from "./framework/io.ts";
+import { duration, size } from "../core/platform/quantities.ts";
+import { type Io, jsonLine, painted } from "./framework/io.ts";
 import { masterState, roleInRing, serverTable } from "./status/table.ts";
 import type { ClusterStatus, ServerStatus, SyncSummary } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";

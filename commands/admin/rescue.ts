@@ -6,7 +6,8 @@
 import { confirmed, untilDone } from "./steps.ts";
 import { keyFields } from "../../core/bulk/json.ts";
 import { type Context, ExitCode, printResult, UnfinishedError, UsageError } from "../framework/command.ts";
-import { oneLine, size } from "../framework/io.ts";
+import { oneLine } from "../framework/io.ts";
+import { size } from "../../core/platform/quantities.ts";
 import type { Client } from "../../core/client/api.ts";
 import {
   type ClusterView,

@@ -1,7 +1,7 @@
 /** The servers of a cluster as a table, for `kv status`. */
 
 import { columnsText } from "../framework/columns.ts";
-import { duration, size } from "../framework/io.ts";
+import { duration, size } from "../../core/platform/quantities.ts";
 import type { ServerStatus } from "../../core/client/api.ts";
 import type { SlotStatus, StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 

@@ -1,6 +1,7 @@
 /** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
 
-import { type Io, oneLine } from "../../commands/framework/io.ts";
+import type { Io } from "../../commands/framework/io.ts";
+import { oneLine } from "../platform/escapes.ts";
 import type { Client } from "../client/api.ts";
 import { ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";

@@ -2,7 +2,8 @@
 
 import type { ServerStatus } from "../client/api.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
-import { duration, quoted } from "../../commands/framework/io.ts";
+import { duration } from "../platform/quantities.ts";
+import { quoted } from "../platform/escapes.ts";
 import { UnreachableError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";

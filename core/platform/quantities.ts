@@ -1,4 +1,4 @@
-/** Parses integers, durations and sizes as people type them. Each function returns undefined for text that is none. */
+/** Integers, durations and sizes as people write them. Each parser returns undefined for text that is none. */
 
 const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
 
@@ -57,4 +57,18 @@ export function parseSize(text: string): number | undefined {
 /** Drops the error of binary fractions first: 1.1 * 1000 is a little more than 1100. */
 function roundUp(value: number): number {
   return Math.ceil(Number(value.toPrecision(15)));
+}
+
+/** In the largest unit that leaves a number of at least 1: `12 s`, `3 h`. */
+export function duration(ms: number): string {
+  const units = [["d", DAY], ["h", HOUR], ["min", MINUTE], ["s", SECOND]] as const;
+  const [name, size] = units.find(([, size]) => ms >= size) ?? ["ms", 1];
+  return `${Math.floor(ms / size)} ${name}`;
+}
+
+/** `512 bytes`, `3.1 MB`: in powers of a thousand. */
+export function size(bytes: number): string {
+  const units = [["TB", 1e12], ["GB", 1e9], ["MB", 1e6], ["KB", 1e3]] as const;
+  const found = units.find(([, size]) => bytes >= size);
+  return found === undefined ? `${Math.round(bytes)} bytes` : `${(bytes / found[1]).toFixed(1)} ${found[0]}`;
 }

@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { exitCodeOf, UnfinishedError, UsageError } from "../../../commands/framework/command.ts";
-import { bytesOf, duration, jsonLine, oneLine, oneWord } from "../../../commands/framework/io.ts";
+import { bytesOf, jsonLine, oneLine, oneWord } from "../../../commands/framework/io.ts";
+import { duration } from "../../../core/platform/quantities.ts";
 import { parseCommandLine } from "../../../commands/framework/command_line.ts";
 import { COMMANDS, program } from "../../../commands/program.ts";
 import { splitWords } from "../../../commands/shell/words.ts";
