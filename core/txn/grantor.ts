@@ -13,9 +13,9 @@ import {
   NO_MARK,
   type SlotParts,
   STUCK_MS,
-  timesOf,
   toForeignRow,
 } from "./slot.ts";
+import { timesOf } from "./grantor_clock.ts";
 import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A recall is repeated this often while a command waits for it. */

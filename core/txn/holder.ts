@@ -3,7 +3,8 @@
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
-import { CLOCK_AGE_MS_MAX, Holding } from "./holding.ts";
+import { CLOCK_AGE_MS_MAX } from "./grantor_clock.ts";
+import { Holding } from "./holding.ts";
 import type { Name } from "./names.ts";
 import { compareMarks, fromForeignRow, NO_MARK, type SlotParts, toForeignRow } from "./slot.ts";
 import { type Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";

@@ -4,19 +4,10 @@ import type { ClockReading } from "../keyspace/context.ts";
 import { groupOf } from "../keyspace/groups.ts";
 import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
-import { CLOCK_DRIFT } from "../platform/timing.ts";
 import { ForeignRows } from "./foreign_rows.ts";
+import { GrantorClock } from "./grantor_clock.ts";
 import { isGroup, type Name, overlapping } from "./names.ts";
-import {
-  bytesOf,
-  compareMarks,
-  NO_MARK,
-  type SlotParts,
-  type SlotTimes,
-  STUCK_MS,
-  timesOf,
-  toForeignRow,
-} from "./slot.ts";
+import { bytesOf, compareMarks, NO_MARK, type SlotParts, STUCK_MS, toForeignRow } from "./slot.ts";
 import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 /** An exchange without a reply is sent again after the first time, then twice as late each time. */
@@ -31,8 +22,6 @@ const EXCHANGE_BYTES = 2 << 20;
 const BACKLOG_BYTES_MAX = 1 << 20;
 /** The names held of one grantor, and asked of it. */
 export const NAME_BYTES_MAX = 256 << 10;
-/** A reading of the grantor's clock is used for this long. Its error grows by 20 % of its age. */
-export const CLOCK_AGE_MS_MAX = 250;
 /** Up to this size, the rows of a group wait for their turn to be written back. */
 const DEFERRED_BYTES_MAX = BACKLOG_BYTES_MAX / 4;
 /** So many awaited keys are remembered. */
@@ -53,12 +42,6 @@ interface Use {
   recall?: number;
 }
 
-/** The grantor's clock was read between `sentMs` and `atMs`, by this node's monotonic clock. */
-interface Reading extends SlotTimes {
-  readonly sentMs: number;
-  readonly atMs: number;
-}
-
 interface InFlight {
   readonly exchange: Exchange;
   /** How many of the unsent records it carries. */
@@ -70,6 +53,7 @@ interface InFlight {
 /** In memory only. A new owner starts with no names, and its first complete exchange ends those of its predecessor. */
 export class Holding {
   readonly rows: ForeignRows;
+  readonly grantorClock: GrantorClock;
   /** Each is in the grantor's committed row for this holder, under this epoch. Disjoint from #leaving. */
   readonly #inUse = new Map<Name, Use>();
   /** No longer used. A name is returned once the holder's log has committed through its LSN. */
@@ -94,11 +78,10 @@ export class Holding {
   #askAtMs = 0;
   /** The last reply, and when it came. */
   #reply: { readonly message: ExchangeReply; readonly atMs: number } | undefined;
-  /** From the last reply to an exchange or a fetch, or a later one if this node owns the grantor. */
-  #reading: Reading | undefined;
 
   constructor(private readonly parts: SlotParts, readonly grantor: number) {
     this.rows = new ForeignRows(parts, grantor);
+    this.grantorClock = new GrantorClock(parts, grantor);
   }
 
   /** Nothing is held or due. */
@@ -153,12 +136,11 @@ export class Holding {
    * @param beganMs when the run began. A long run must not lose a reading by its own duration.
    */
   clock(nowMs: number, beganMs = nowMs): ClockReading | undefined {
-    const ageMs = beganMs - (this.#reading?.atMs ?? -Infinity);
-    if (ageMs > this.parts.pace.stretch(CLOCK_AGE_MS_MAX) && !this.#readLocalClock(nowMs)) {
+    if (!this.grantorClock.isFresh(beganMs) && !this.grantorClock.readLocally(nowMs)) {
       if (!this.rows.expectsReply(nowMs)) this.hurry();
       return undefined;
     }
-    return this.clockBounds(nowMs);
+    return this.grantorClock.bounds(nowMs);
   }
 
   /**
@@ -166,43 +148,14 @@ export class Holding {
    * only for the slots that this node replicates, which few nodes own. For the others, the fetch of a new key brings a reading.
    */
   keepClockFresh(nowMs: number): void {
-    const isAging = nowMs - (this.#reading?.atMs ?? nowMs) > 0.7 * CLOCK_AGE_MS_MAX;
-    if (isAging && this.#hasGroup && this.rows.hasReplica && !this.#readLocalClock(nowMs)) this.hurry();
+    const isDue = this.grantorClock.isAging(nowMs) && this.#hasGroup && this.rows.hasReplica;
+    if (isDue && !this.grantorClock.readLocally(nowMs)) this.hurry();
   }
 
   /** The key's name must be in use. */
   fetched(reply: FetchReply, nowMs: number): void {
     this.rows.fetched(reply);
-    const { clock } = reply;
-    // In another epoch, `sentMs` may be another process's time.
-    if (clock?.epoch !== this.parts.owner.epoch || nowMs - clock.sentMs > CLOCK_AGE_MS_MAX) return;
-    if (clock.sentMs >= (this.#reading?.sentMs ?? Infinity)) this.#reading = { ...clock, atMs: nowMs };
-  }
-
-  /** Returns whether this node serves the grantor, and has taken a new reading. */
-  #readLocalClock(nowMs: number): boolean {
-    const { ownership, clock } = this.parts;
-    if (this.#reading === undefined || ownership.owners.get(this.grantor)?.canServe !== true) return false;
-    const times = timesOf(this.parts, this.grantor);
-    // The run may have converted an expiry time with the old offset already.
-    if (times.offsetMs !== this.#reading.offsetMs) return false;
-    this.#reading = { ...times, sentMs: nowMs, atMs: clock.monotonicMs() };
-    return true;
-  }
-
-  /** Likewise, however old the last reading is. The bounds are then far apart. */
-  clockBounds(nowMs: number): ClockReading | undefined {
-    const reading = this.#reading;
-    if (reading === undefined) return undefined;
-    return {
-      earliestMs: Math.floor(reading.nowMs - reading.offsetMs + (1 - CLOCK_DRIFT) * (nowMs - reading.atMs)),
-      latestMs: Math.ceil(reading.dueMs - reading.offsetMs + (1 + CLOCK_DRIFT) * (nowMs - reading.sentMs)),
-    };
-  }
-
-  /** The grantor's slot clock less Unix time. */
-  get offsetMs(): number {
-    return this.#reading?.offsetMs ?? 0;
+    this.grantorClock.fetched(reply, nowMs);
   }
 
   /** A record with these effects has been appended. */
@@ -319,8 +272,7 @@ export class Holding {
     if (compareMarks(id, inFlight.exchange.id) !== 0) return;
     this.#inFlight = undefined;
     this.#reply = { message, atMs: nowMs };
-    const { dueMs, offsetMs, sentMs } = message;
-    this.#reading = { nowMs: message.nowMs, dueMs, offsetMs, sentMs, atMs: nowMs };
+    this.grantorClock.exchanged(message, nowMs);
     this.#base = grant.id ?? NO_MARK;
     this.rows.grantorReached(position);
     if (grant.lost) return this.#lose();

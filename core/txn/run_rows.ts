@@ -230,7 +230,7 @@ export class RunRows implements Rows {
   /** A group is held for long, so the reading of its grantor's clock is often old. That will do for a lock with 30 s left. */
   #isFarOff({ name, slot }: Claim, expiresAtMs: number): boolean {
     const bounds = isGroup(name)
-      ? this.access.holder.find(slot)?.clockBounds(this.parts.clock.monotonicMs())
+      ? this.access.holder.find(slot)?.grantorClock.bounds(this.parts.clock.monotonicMs())
       : undefined;
     return bounds !== undefined && expiresAtMs > bounds.latestMs + FAR_OFF_MS;
   }
@@ -361,7 +361,7 @@ export class RunRows implements Rows {
 
   #offsetMs(slot: number): number {
     const { owner, ownership } = this.parts;
-    if (slot !== owner.slot) return this.access.holder.of(slot).offsetMs;
+    if (slot !== owner.slot) return this.access.holder.of(slot).grantorClock.offsetMs;
     return this.#ownOffsetMs ??= ownership.clocks.offsetMs(slot);
   }
 

@@ -12,7 +12,7 @@ import type { Subscribers } from "./batch.ts";
 import type { Pace } from "./pace.ts";
 import type { LongRuns, Turns } from "./long_runs.ts";
 import type { Ages, Pins } from "./pins.ts";
-import type { ExchangeReply, ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
+import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
 export type MessageBody = NonNullable<SlotMessage["body"]>;
 
@@ -66,14 +66,6 @@ export function isFileFree(
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();
   return true;
-}
-
-/** A reading of the clock of a slot that this node owns. */
-export type SlotTimes = Pick<ExchangeReply, "nowMs" | "dueMs" | "offsetMs">;
-
-/** What a holder needs to know of its grantor's clock. */
-export function timesOf({ ownership: { clocks } }: NodeParts, slot: number): SlotTimes {
-  return { nowMs: clocks.now(slot), dueMs: clocks.expiryAfter(slot, 0), offsetMs: clocks.offsetMs(slot) };
 }
 
 /** An effect as it is stored in the outbox, and sent. */
