@@ -109,7 +109,7 @@ export async function program(
     }
     const { name, before, after } = await locateCommand(words);
     if (name === "version") {
-      const { VERSION } = await import("../core/cluster/rings.ts");
+      const { VERSION } = await import("../core/platform/version.ts");
       io.out(`kv ${VERSION}\n`);
       return ExitCode.done;
     }

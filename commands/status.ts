@@ -63,7 +63,7 @@ export function statusDocuments({ ring, servers }: ClusterStatus): unknown[] {
 /** An event loop pause of this length is noticeable to clients. */
 const PAUSE_SHOWN_MS = 100;
 
-/** `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv 0.1.0`, and lines for its followers. */
+/** `master 127.0.0.1:9666 active, up 12 s, ring 4, coordinator connected, kv 0.4.0`, and lines for its followers. */
 function serverText(server: ServerStatus): string {
   const { address, node, reply, error, sync } = server;
   const label = node === undefined ? "" : ` label ${node.label}${node.leaving ? " leaving" : ""}`;

@@ -3,7 +3,7 @@
 import { ConsoleRoutes } from "../../core/console/routes.ts";
 import { HttpListener, type HttpReply, type HttpRequest } from "./listener.ts";
 import { type Monitored, type Source, sourceOf } from "./sources.ts";
-import { VERSION } from "../../core/cluster/rings.ts";
+import { VERSION } from "../../core/platform/version.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";

@@ -2,7 +2,7 @@
 
 import process from "node:process";
 import type { Source } from "../monitor/sources.ts";
-import { VERSION } from "../../core/cluster/rings.ts";
+import { VERSION } from "../../core/platform/version.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import type { Config } from "../../core/platform/config.ts";

@@ -20,16 +20,18 @@ const HEADINGS = [
 type Heading = typeof HEADINGS[number];
 type Cells = Partial<Record<Heading, string>>;
 
-/** These columns are left out, in this order, until the table fits. */
+/** These columns are left out, in this order, until the table fits. Versions that differ always stay. */
 const DISPENSABLE: readonly Heading[] = ["FOLLOWS", "VERSION", "UP", "SIZE", "REPLICAS", "SLOTS", "KEYS"];
 
 /** One line for each server, below the headings. An address is never cut, so only a very long one exceeds the width. */
 export function serverTable(servers: readonly ServerStatus[], width: number): string {
   const rows = servers.map(cellsOf);
+  const versions = new Set(rows.flatMap((cells) => cells.VERSION ?? []));
+  const dispensable = DISPENSABLE.filter((heading) => heading !== "VERSION" || versions.size <= 1);
   for (let dropped = 0;; dropped++) {
-    const shown = HEADINGS.filter((heading) => !DISPENSABLE.slice(0, dropped).includes(heading));
+    const shown = HEADINGS.filter((heading) => !dispensable.slice(0, dropped).includes(heading));
     const text = columnsText([shown, ...rows.map((cells) => shown.map((heading) => cells[heading] ?? "-"))]);
-    if (dropped === DISPENSABLE.length || text.split("\n").every((line) => line.length <= width)) return text;
+    if (dropped === dispensable.length || text.split("\n").every((line) => line.length <= width)) return text;
   }
 }
 

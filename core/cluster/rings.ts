@@ -112,9 +112,6 @@ export class SavedRing {
   }
 }
 
-/** Shown by `kv --version` and in every status. */
-export const VERSION = "0.1.0";
-
 /** Binds the service `Routing`. Masters and nodes serve it alike, from the newest ring that they know. */
 export function bindRouting(
   services: Services,

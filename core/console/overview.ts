@@ -5,7 +5,7 @@ import type { Past } from "./past.ts";
 import type { RedisEndpoint } from "../../commands/monitor/sources.ts";
 import { healthOf } from "./health.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
-import { VERSION } from "../cluster/rings.ts";
+import { VERSION } from "../platform/version.ts";
 import { joinAddress, splitAddress } from "../platform/address.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";

@@ -11,7 +11,8 @@ import {
   type StoredRing,
   UnreadableRing,
 } from "../cluster/registry.ts";
-import { bindRouting, RingKeeper, VERSION } from "../cluster/rings.ts";
+import { bindRouting, RingKeeper } from "../cluster/rings.ts";
+import { VERSION } from "../platform/version.ts";
 import { type ServerOptions, SessionLoop, type SessionUser } from "../cluster/session.ts";
 import type { Session } from "../coordination/coordinator.ts";
 import { LockRequest } from "../coordination/lock.ts";

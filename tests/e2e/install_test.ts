@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { VERSION } from "../../core/cluster/rings.ts";
+import { VERSION } from "../../core/platform/version.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";

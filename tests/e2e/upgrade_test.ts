@@ -10,7 +10,7 @@ import { ExitCode } from "../../commands/framework/command.ts";
 import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
 
 const PROJECT = `${import.meta.dirname}/../..`;
-const SOURCES = ["main.ts", "deno.json", "deno.lock", "commands", "core", "proto", "scripts"];
+const SOURCES = ["main.ts", "deno.json", "deno.lock", "package.json", "commands", "core", "proto", "scripts"];
 const SOME = 300;
 
 /** A copy of kv that may write more into the ring than this one can read. Returns the program. */
@@ -20,7 +20,7 @@ function makeNewerVersion(directory: string): string {
   const changed = [
     ["core/ring/ring.ts", ` LEVEL = ${LEVEL};`, ` LEVEL = ${LEVEL + 1};`],
     ["core/ring/ring.ts", `AUTOMATIC_LEVEL = ${AUTOMATIC_LEVEL};`, `AUTOMATIC_LEVEL = ${LEVEL + 1};`],
-    ["core/cluster/rings.ts", /VERSION = ".*";/, 'VERSION = "99.0.0";'],
+    ["package.json", /"version": ".*"/, '"version": "99.0.0"'],
   ] as const;
   for (const [file, before, after] of changed) {
     const text = Deno.readTextFileSync(`${directory}/${file}`);

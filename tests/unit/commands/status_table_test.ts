@@ -42,6 +42,9 @@ Deno.test("status: a table that fits, and all details with --verbose", async () 
   assertEquals((await table(60))[0], "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS");
   assertStringIncludes(await status(200, "--verbose"), "data a:1 label 68, 1 of 2 slots served");
 
+  client.servers[0].reply.version = "2.0";
+  assertEquals((await table(40)).map((line) => line.split(" ").at(-1)), ["VERSION", "2.0", "1.0", "-"]);
+
   const address = "kv-data-0.kv-data.production.svc.cluster.local:9701";
   client.servers = client.servers.map((server) => ({ ...server, address }));
   assertStringIncludes((await table())[2]!, `${address}  serving`);

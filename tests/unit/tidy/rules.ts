@@ -94,7 +94,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/coordination": ["core/platform"],
   "core/rpc": ["core/platform", "proto"],
   "core/ring": ["core/platform", "proto"],
-  "core/platform": [],
+  "core/platform": ["package.json"],
   "proto": ["core/platform"],
 };
 
