@@ -135,6 +135,9 @@ function withRedis(node: Server, redis: RedisPort): Server {
     get address() {
       return node.address;
     },
+    get hasListened() {
+      return node.hasListened;
+    },
     get isReady() {
       return node.isReady;
     },
@@ -186,7 +189,7 @@ async function serverOptions({ flags, config }: Context, name: string) {
   return { world, coordinator, config, address, advertised };
 }
 
-/** @throws KvError if the server would be reachable from the network without authentication */
+/** @throws KvError `invalid`, or as {@link checkProtected} */
 export function serverAddress(
   text: string,
   flags: FlagValues,
@@ -198,7 +201,13 @@ export function serverAddress(
   const address = flags.text("advertise") === undefined
     ? listenAddress(text, options)
     : parseAddress(text, options);
-  if (tls !== "off" || flags.boolean("insecure") || isLoopback(address)) return address;
+  checkProtected(address, flags, options.isEncrypted);
+  return address;
+}
+
+/** @throws KvError `refused` if the port would be reachable from the network without authentication */
+function checkProtected(address: Address, flags: FlagValues, isEncrypted: boolean): void {
+  if (isEncrypted || flags.boolean("insecure") || isLoopback(address)) return;
   throw new KvError(
     "refused",
     `${address} is reachable from the network, and without TLS any client may do everything. ` +
@@ -208,6 +217,8 @@ export function serverAddress(
 
 /** The common part of `Master` and `DataNode`. */
 interface Server extends LocalServer {
+  /** False while a node recovers its data, which can take any time. */
+  readonly hasListened: boolean;
   /** Resolves when the server has stopped, with the reason if that was not requested. */
   readonly stopped: Promise<Error | undefined>;
   stop(): Promise<void>;
@@ -225,8 +236,9 @@ async function serve(
   start: () => Promise<void>,
 ): Promise<number> {
   const { io } = context;
-  const monitor = await openMonitor(context, [server], () => [server.address], certificates);
   const signal = stopRequest(context);
+  const cluster = () => server.hasListened ? [server.address] : [];
+  const monitor = await openMonitor(context, [server], cluster, certificates);
   const running = start().then(() => server.stopped);
   // Rejects when the start fails, but not when it fails because a signal came first.
   const ended = await Promise.race([signal, running]);
@@ -259,7 +271,10 @@ export async function openMonitor(
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;
-  const address = serverAddress(text, flags, config, HTTP_PORT);
+  const isEncrypted = config.tls !== "off";
+  // No other server is told this address, so it may be a wildcard.
+  const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
+  checkProtected(address, flags, isEncrypted);
   const { Monitor } = await import("./monitor/http.ts");
   const monitor = await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
   io.err(PAGE_LINE + monitor.url);

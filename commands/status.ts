@@ -4,12 +4,12 @@ import { clientFlags, type Command, ExitCode, flag, outputFlag } from "./framewo
 import { duration, size } from "../core/platform/quantities.ts";
 import { type Io, jsonLine, painted } from "./framework/io.ts";
 import { masterState, roleInRing, serverTable } from "./status/table.ts";
-import type { ClusterStatus, ServerStatus, SyncSummary } from "../core/client/api.ts";
+import type { ServerStatus, SyncSummary } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { type Health, healthOf } from "../core/console/health.ts";
+import { statusDocuments } from "../core/console/status_documents.ts";
 import { wrap } from "../core/platform/config.ts";
 import { UnreachableError } from "../core/platform/errors.ts";
-import { jsonField } from "../core/platform/text.ts";
 import type { FollowerStatus, SlotStatus, TransferStatus } from "../proto/gen/kv/v1/kv.ts";
 
 const TABLE_WIDTH_MAX = 100;
@@ -54,11 +54,6 @@ operator forced an owner on slots; it is absent if that never happened.`,
     return health.state === "unavailable" ? ExitCode.unavailable : ExitCode.done;
   },
 };
-
-/** The verdict first, then a document for each server. */
-export function statusDocuments({ ring, servers }: ClusterStatus): unknown[] {
-  return [{ verdict: healthOf(ring, servers), forced: ring?.forced }, ...servers.map(serverJson)];
-}
 
 /** An event loop pause of this length is noticeable to clients. */
 const PAUSE_SHOWN_MS = 100;
@@ -135,11 +130,3 @@ function fitting(text: string, columns: number | undefined): string {
 }
 
 const MIN_WIDTH = 30;
-
-/** JSON leaves out what is undefined. */
-function serverJson({ address, node, standby, sync, reply, error }: ServerStatus): unknown {
-  const problem = error && { code: error.code, message: error.message };
-  const named = reply?.waiting?.named.map(({ key, ...rest }) => ({ ...jsonField("key", key), ...rest }));
-  const shown = reply?.waiting === undefined ? reply : { ...reply, waiting: { ...reply.waiting, named } };
-  return { address, label: node?.label, node: node?.ref, standby, sync, reply: shown, error: problem };
-}

@@ -1,21 +1,22 @@
 /** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the console. */
 
 import { ConsoleRoutes } from "../../core/console/routes.ts";
-import { HttpListener, type HttpReply, type HttpRequest } from "./listener.ts";
+import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
+import { HttpListener } from "./listener.ts";
 import { type Monitored, type Source, sourceOf } from "./sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
-import { stderrLog, systemClock } from "../../core/platform/system.ts";
+import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
 export type { Monitored };
 
 interface MonitorOptions {
   readonly address: Address;
   readonly servers: readonly Monitored[];
-  /** Addresses at which the cluster can be reached. */
+  /** Addresses at which the cluster can be reached; none while the servers are starting. */
   readonly cluster: () => readonly Address[];
   /** The `tls` setting. */
   readonly tls: string;
@@ -34,6 +35,8 @@ export class Monitor {
       certificatesIn(options.tls, { clock: systemClock, log: stderrLog("warn", "http") });
     this.#certificates?.checkServer();
     this.#console = new ConsoleRoutes({
+      world: { clock: systemClock, random: systemRandom, log: stderrLog("error", "console") },
+      password: environment("KV_REDIS_PASSWORD") || undefined,
       cluster: options.cluster,
       ownAddresses: () => [options.address, ...this.#sources.map(({ address }) => address)],
       redis: () => this.#sources.find(({ redis }) => redis !== undefined)?.redis,

@@ -3,31 +3,12 @@
 import http from "node:http";
 import https from "node:https";
 import type { AddressInfo, Socket } from "node:net";
+import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { joinAddress, splitAddress } from "../../core/platform/address.ts";
 import type { Certificates } from "../../core/platform/certificates.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address, Cancel } from "../../core/platform/ports.ts";
 import { systemClock } from "../../core/platform/system.ts";
-
-export interface HttpRequest {
-  readonly method: string;
-  readonly path: string;
-  /** As `URL.search`. */
-  readonly search: string;
-  /** The IP address at which the request has arrived. */
-  readonly localAddress: string;
-  /** The headers Authorization, Host, Origin and Sec-Fetch-Site; empty if they are missing. */
-  readonly authorization: string;
-  readonly host: string;
-  readonly origin: string;
-  readonly fetchSite: string;
-}
-
-export interface HttpReply {
-  readonly status: number;
-  readonly body: string;
-  readonly headers?: Readonly<Record<string, string>>;
-}
 
 /** A connection is closed if it takes this long to deliver a request, from its start or from the last reply. */
 const REQUEST_TIMEOUT_MS = 10_000;

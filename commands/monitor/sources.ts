@@ -4,13 +4,14 @@ import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
+import type { RedisEndpoint } from "../../core/console/overview.ts";
 import { type Certificates, SERVER_NAME } from "../../core/platform/certificates.ts";
+import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Access, Address } from "../../core/platform/ports.ts";
 
 /** A server of this process. */
 export interface LocalServer {
-  /** Throws before the server listens. */
   readonly address: Address;
   readonly isReady: boolean;
   readonly access: Access;
@@ -25,19 +26,13 @@ export interface ChildServer {
 
 export type Monitored = LocalServer | ChildServer | Source;
 
-/** A port for Redis clients. */
-export interface RedisEndpoint {
-  readonly address: Address;
-  readonly hasTls: boolean;
-}
-
 /** What the HTTP port asks a server. Each result is undefined if the server does not respond. */
 export interface Source {
   readonly address: Address;
   /** Only if the server is a Redis front end. */
   readonly redis?: RedisEndpoint;
   isReady(): Promise<boolean | undefined>;
-  /** Whether the token is that of a user. */
+  /** Whether the token is that of a user. Rejects if the server does not know the users yet. */
   admits(token: string): Promise<boolean | undefined>;
   /** In the Prometheus text format. */
   metrics(token: string): Promise<string | undefined>;
@@ -58,8 +53,9 @@ function localSource(server: LocalServer): Source {
       try {
         server.access.admit({ isMember: false, user: undefined, token }, "/kv.v1.Routing/Status");
         return Promise.resolve(true);
-      } catch {
-        return Promise.resolve(false);
+      } catch (error) {
+        const isStarting = error instanceof KvError && error.code === "unavailable";
+        return isStarting ? Promise.reject(error) : Promise.resolve(false);
       }
     },
     metrics: () => Promise.resolve(textOf(server.metrics())),

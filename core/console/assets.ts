@@ -22,7 +22,7 @@ import poll from "./page/poll.js" with { type: "text" };
 import ring from "./page/ring.js" with { type: "text" };
 import servers from "./page/servers.js" with { type: "text" };
 import value from "./page/value.js" with { type: "text" };
-import type { HttpReply } from "../../commands/monitor/listener.ts";
+import type { HttpReply } from "./http.ts";
 
 const SCRIPTS = {
   bytes,

@@ -2,7 +2,6 @@
 
 import type { NodeRow, Overview, ServerRow, Transfer } from "./api.ts";
 import type { Past } from "./past.ts";
-import type { RedisEndpoint } from "../../commands/monitor/sources.ts";
 import { healthOf } from "./health.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
 import { VERSION } from "../platform/version.ts";
@@ -11,6 +10,12 @@ import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, type Ring, sameRef, zoneOf } from "../ring/ring.ts";
 import type { Traffic } from "../../proto/gen/kv/v1/kv.ts";
+
+/** A port for Redis clients. */
+export interface RedisEndpoint {
+  readonly address: Address;
+  readonly hasTls: boolean;
+}
 
 /** What the status does not say about reaching the cluster. */
 export interface Reach {

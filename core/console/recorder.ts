@@ -4,8 +4,7 @@ import { Past } from "./past.ts";
 import { STEP_MS } from "./series.ts";
 import type { Client, ClusterStatus } from "../client/api.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Address, Cancel, Transport } from "../platform/ports.ts";
-import { systemClock } from "../platform/system.ts";
+import type { Address, Cancel, Clock, Transport } from "../platform/ports.ts";
 import { history } from "../rpc/server_messages.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -43,17 +42,17 @@ export class Recorder {
   #cancel: Cancel = () => {};
   #isClosed = false;
 
-  /** `connect` throws while the server does not listen yet. */
-  constructor(private readonly connect: () => Connection) {
+  /** `connect` throws `unavailable` while the server is starting. */
+  constructor(private readonly clock: Clock, private readonly connect: () => Connection) {
     this.#askAfter(SHARED_MS);
   }
 
   /** When it resolves, {@link past} has it. */
   status(): Promise<ClusterStatus> {
-    if (this.#status === undefined || systemClock.monotonicMs() >= this.#statusUntilMs) {
+    if (this.#status === undefined || this.clock.monotonicMs() >= this.#statusUntilMs) {
       this.#statusUntilMs = Infinity;
       this.#status = this.#ask().finally(() => {
-        this.#statusUntilMs = systemClock.monotonicMs() + SHARED_MS;
+        this.#statusUntilMs = this.clock.monotonicMs() + SHARED_MS;
         this.#askAfter(this.#periodMs);
       });
     }
@@ -69,13 +68,13 @@ export class Recorder {
   /** Every status postpones the next one, so a page that polls replaces these. Errors are for the page to show. */
   #askAfter(delayMs: number): void {
     this.#cancel();
-    if (!this.#isClosed) this.#cancel = systemClock.after(delayMs, () => void this.status().catch(() => {}));
+    if (!this.#isClosed) this.#cancel = this.clock.after(delayMs, () => void this.status().catch(() => {}));
   }
 
   async #ask(): Promise<ClusterStatus> {
     if (this.#isClosed) throw new KvError("unavailable", "the server is stopping");
     const { client, transport } = this.#connection ??= this.connect();
-    const atMs = Date.now();
+    const atMs = this.clock.wallMs();
     const status = await client.status();
     this.past.addStatus(status, atMs);
     this.#periodMs = Math.min(
@@ -110,7 +109,7 @@ export class Recorder {
       for (let hasMore = withTraffic || ringVersion !== before?.ringVersion; hasMore; withTraffic = false) {
         const request = { aboveVersion: layoutVersion, withTraffic };
         const memory = await transport.call(address, history.read, request, HISTORY_TIMEOUT_MS);
-        this.past.addMemory(status, memory, Date.now());
+        this.past.addMemory(status, memory, this.clock.wallMs());
         layoutVersion = memory.layouts.at(-1)?.ringVersion ?? layoutVersion;
         hasMore = memory.hasMore;
       }

@@ -2,20 +2,18 @@
 
 import { ASSETS } from "./assets.ts";
 import { keyDetail, keyList } from "./keys.ts";
-import { overviewOf } from "./overview.ts";
+import { overviewOf, type RedisEndpoint } from "./overview.ts";
 import { Query } from "./query.ts";
 import { type Connection, Recorder } from "./recorder.ts";
 import { hostOf, whyForeign } from "./same_site.ts";
-import type { HttpReply, HttpRequest } from "../../commands/monitor/listener.ts";
-import type { RedisEndpoint } from "../../commands/monitor/sources.ts";
-import { statusDocuments } from "../../commands/status.ts";
+import type { HttpReply, HttpRequest } from "./http.ts";
+import { statusDocuments } from "./status_documents.ts";
 import type { ClusterStatus } from "../client/api.ts";
 import { openClient } from "../client/open.ts";
 import { known } from "../platform/assert.ts";
 import type { Certificates } from "../platform/certificates.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
-import type { Address, Transport } from "../platform/ports.ts";
-import { environment, stderrLog, systemClock, systemRandom } from "../platform/system.ts";
+import type { Address, Transport, World } from "../platform/ports.ts";
 import {
   type AccountOptions,
   type Accounts,
@@ -29,12 +27,15 @@ import { ringToMessage } from "../ring/document.ts";
 import { clientTransport } from "../rpc/client.ts";
 
 export interface ConsoleOptions {
-  /** Addresses at which the cluster can be reached. It throws while the server does not listen yet. */
+  readonly world: Pick<World, "clock" | "random" | "log">;
+  /** Addresses at which the cluster can be reached; none while the server is starting. */
   readonly cluster: () => readonly Address[];
   /** The addresses of the HTTP port and of the servers behind it. */
   readonly ownAddresses: () => readonly Address[];
   readonly redis: () => RedisEndpoint | undefined;
   readonly certificates: Certificates | undefined;
+  /** Guards the keys of a cluster without TLS. */
+  readonly password: string | undefined;
 }
 
 /** The page waits this long for an unavailable slot, and then shows the other keys. */
@@ -46,12 +47,13 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
 };
 
 export class ConsoleRoutes {
-  readonly #world = { clock: systemClock, random: systemRandom, log: stderrLog("error", "console") };
-  readonly #recorder = new Recorder(() => this.#connect());
+  readonly #recorder: Recorder;
   /** Made when a page first asks for keys. */
   #accounts: Accounts | undefined;
 
-  constructor(private readonly options: ConsoleOptions) {}
+  constructor(private readonly options: ConsoleOptions) {
+    this.#recorder = new Recorder(options.world.clock, () => this.#connect());
+  }
 
   /** Undefined: the path is not the console's. With TLS, the caller has checked that the token is a user's. */
   async reply(request: HttpRequest, token: string): Promise<HttpReply | undefined> {
@@ -67,7 +69,7 @@ export class ConsoleRoutes {
         return {
           status: 401,
           body: `${NO_LOGIN.message}\n`,
-          headers: { "www-authenticate": 'Basic realm="kv"' },
+          headers: { "www-authenticate": 'Basic realm="kv", charset="UTF-8"' },
         };
       }
       if (!(error instanceof KvError)) throw error;
@@ -81,7 +83,7 @@ export class ConsoleRoutes {
   }
 
   async #document(request: HttpRequest, token: string): Promise<object | undefined> {
-    const { past } = this.#recorder, query = new Query(request.search);
+    const { past } = this.#recorder, { clock } = this.options.world, query = new Query(request.search);
     switch (request.path) {
       case "/cluster.json": {
         const status = await this.#status(request, token);
@@ -100,13 +102,13 @@ export class ConsoleRoutes {
           status,
           past,
           { hasTls: certificates !== undefined, redis: redis(), host },
-          Date.now(),
+          clock.wallMs(),
         );
       }
       case "/console/history.json":
         // A page that opens asks for the overview at the same time, so this costs no further status.
         if (query.text("from") === "0") await this.#recorder.status();
-        return past.history(query.number("from", Number.MAX_SAFE_INTEGER), Date.now());
+        return past.history(query.number("from", Number.MAX_SAFE_INTEGER), clock.wallMs());
       case "/console/keys.json":
         return await keyList(await this.#account(request, token), query);
       case "/console/key.json":
@@ -139,24 +141,34 @@ export class ConsoleRoutes {
 
   /** As those of a Redis port: with TLS, a user's connections show that user's token, and not the server's certificate. */
   #openAccounts(): Accounts {
-    const { certificates, cluster } = this.options;
+    const { certificates, world } = this.options;
     const options: AccountOptions = {
-      ...this.#world,
-      masters: cluster(),
+      ...world,
+      masters: this.#cluster(),
       timeoutMs: KEYS_TIMEOUT_MS,
       transportOf: (token) =>
-        clientTransport({ ...this.#world, certificates: certificates?.withoutIdentity(), token }),
+        clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
       backendOf: createRouter,
     };
     if (certificates !== undefined) return new UserAccounts(options);
-    return singleAccount(options, environment("KV_REDIS_PASSWORD") || undefined);
+    return singleAccount(options, this.options.password);
+  }
+
+  #cluster(): readonly Address[] {
+    const addresses = this.options.cluster();
+    if (addresses.length === 0) throw new KvError("unavailable", "the server is still starting; try again");
+    return addresses;
   }
 
   #connect(): Connection {
-    const { certificates, cluster } = this.options;
+    const { certificates, world } = this.options;
     let transport: Transport | undefined;
-    const options = { log: this.#world.log, certificates };
-    const client = openClient(cluster().join(), options, (wanted) => transport = clientTransport(wanted));
+    const options = { log: world.log, certificates };
+    const client = openClient(
+      this.#cluster().join(),
+      options,
+      (wanted) => transport = clientTransport(wanted),
+    );
     return { client, transport: known(transport, "the client's transport") };
   }
 }

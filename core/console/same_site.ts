@@ -1,6 +1,6 @@
 /** Keeps other web sites from reading keys through the browser of somebody who can reach the HTTP port. */
 
-import type { HttpRequest } from "../../commands/monitor/listener.ts";
+import type { HttpRequest } from "./http.ts";
 
 /** No other site can be served under these names. Tunnels and containers make them reach any address. */
 const LOOPBACK = /^(localhost|127(\.\d{1,3}){3}|\[::1\])$/;

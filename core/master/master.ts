@@ -18,7 +18,6 @@ import type { Session } from "../coordination/coordinator.ts";
 import { LockRequest } from "../coordination/lock.ts";
 import { Leader, notInCharge, type RingRequest } from "./leader.ts";
 import { advertisedFor } from "../platform/address.ts";
-import { known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { eventLoopDelay, type Metric } from "../platform/metrics.ts";
@@ -79,10 +78,13 @@ export class Master implements SessionUser {
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));
   }
 
-  /** The advertised address, with the port that was bound. Valid after {@link start}. */
+  /** The advertised address. Once it listens, with the port that was taken. */
   get address(): Address {
-    const { address } = known(this.#listener, "the master's address");
-    return advertisedFor(address, this.options.advertised);
+    return advertisedFor(this.#listener?.address ?? this.options.address, this.options.advertised);
+  }
+
+  get hasListened(): boolean {
+    return this.#listener !== undefined;
   }
 
   /** Whether this master has written the ring since it acquired the lock, and may still hold the lock. */

@@ -108,10 +108,13 @@ export class DataNode {
     this.#ready.promise.catch(() => {});
   }
 
-  /** With the port that was taken; only after {@link start}. */
+  /** The advertised address. Once it listens, with the port that was taken. */
   get address(): Address {
-    const { address } = known(this.#listener, "the node's address");
-    return advertisedFor(address, this.options.advertised);
+    return advertisedFor(this.#listener?.address ?? this.options.address, this.options.advertised);
+  }
+
+  get hasListened(): boolean {
+    return this.#listener !== undefined;
   }
 
   /** Only after {@link start}. */
@@ -185,6 +188,7 @@ export class DataNode {
 
   /** Opens the storage, loads the saved ring, listens, and registers. */
   async #open(): Promise<void> {
+    this.#checkGoesOn();
     const { world, config, directory, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
     const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits: config });

@@ -5,7 +5,7 @@ import { eventsOf } from "../../../core/console/events.ts";
 import { Past } from "../../../core/console/past.ts";
 import { Query } from "../../../core/console/query.ts";
 import { whyForeign } from "../../../core/console/same_site.ts";
-import type { HttpRequest } from "../../../commands/monitor/listener.ts";
+import type { HttpRequest } from "../../../core/console/http.ts";
 import { HISTORY_MS, layoutOf, Layouts } from "../../../core/cluster/history.ts";
 import { HISTORY_STEPS, TrafficSteps } from "../../../core/node/traffic.ts";
 import { KvError } from "../../../core/platform/errors.ts";

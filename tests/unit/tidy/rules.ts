@@ -57,6 +57,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "proto",
   ],
   "core/console": [
+    "core/frontend",
     "core/bulk",
     "core/router",
     "core/client",
