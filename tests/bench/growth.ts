@@ -21,14 +21,12 @@ import { KEYS, VALUE } from "./peers/peer.ts";
 import { commandLoad, prepareWith, RANDOM_KEY } from "./peers/redis_loads.ts";
 import { SET } from "./peers/workloads.ts";
 import { buildGo } from "./program.ts";
-import { cpuPerCommand, fill, usesAt } from "./programs/collections.ts";
+import { cpuPerCommand, fill, usesAt } from "./growth/collections.ts";
 import { countFlag, hardware, listFlag, markdownTable, rounded, secondsFlag } from "./report.ts";
 import { interruption } from "./signals.ts";
 import { keyOf, Workload } from "./workload.ts";
 
 const GROWTH = 10;
-/** CPU time per operation may grow by this factor. Memory and restart time may grow as the size does. */
-const CPU_FACTOR_MAX = 2;
 const IN_FLIGHT = 256;
 const WARM_SECONDS = 3;
 const ROUNDS = 5;
@@ -94,7 +92,6 @@ interface Line {
   readonly what: string;
   readonly small: readonly number[];
   readonly large: readonly number[];
-  readonly factorMax: number;
 }
 
 /** The two sizes take turns, so that a change in the machine's speed hits both. */
@@ -110,7 +107,7 @@ async function compareCpu(smallProbes: Probes, largeProbes: Probes, seconds: num
       small.push(await probeSmall(seconds));
       large.push(await probeLarge(seconds));
     }
-    lines.push({ what: `CPU time per ${operation} (us)`, small, large, factorMax: CPU_FACTOR_MAX });
+    lines.push({ what: `CPU time per ${operation} (us)`, small, large });
   }
   return lines;
 }
@@ -138,15 +135,14 @@ async function compare(part: Part, smallSize: number, largeSize: number, seconds
   ]);
   const [small, large] = [await measureRestart(smallNode), await measureRestart(largeNode)];
   const others = Object.keys(small)
-    .map((what) => ({ what, small: [small[what]!], large: [large[what]!], factorMax: GROWTH }));
+    .map((what) => ({ what, small: [small[what]!], large: [large[what]!] }));
   return [...cpu, ...others];
 }
 
-function cellsOf({ what, small, large, factorMax }: Line): string[] {
+function cellsOf({ what, small, large }: Line): string[] {
   const median = (values: readonly number[]) => percentile(values, 50);
   const factor = median(large.map((figure, round) => figure / small[round]!));
-  const figures = [rounded(median(small)), rounded(median(large)), factor.toFixed(1), `${factorMax}`];
-  return [what, ...figures, factor <= factorMax ? "yes" : "no"];
+  return [what, rounded(median(small)), rounded(median(large)), factor.toFixed(1)];
 }
 
 async function main(): Promise<void> {
@@ -162,7 +158,7 @@ async function main(): Promise<void> {
     const lines = await compare(PARTS[name]![0], ...sizes, seconds);
     rows.push(...lines.map((line, i) => [i === 0 ? title : "", ...cellsOf(line)]));
   }
-  console.log(markdownTable(["growth", "of", "small", "large", "factor", "limit", "met"], rows, 2));
+  console.log(markdownTable(["growth", "of", "small", "large", "factor"], rows, 2));
   console.log(`\nAll on one machine: ${hardware()}.`);
 }
 

@@ -5,9 +5,9 @@
  *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
  *                           [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]
  *
- * --quick      one short round without kv-redis, in under three minutes rather than twelve
+ * --quick      one short round without kv-redis and kv-keys, in under three minutes rather than twelve
  * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
- * --only       stores: kv2, kv-redis, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
+ * --only       stores: kv2, kv-redis, kv-keys, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
  * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout
  * --warm       seconds of warm-up for code that V8 compiles; a busy machine needs more
  * --tls        uses mutual TLS everywhere, and omits Redis and its protocol
@@ -43,6 +43,7 @@ const WITH_TLS: readonly Peer[] = [
 const PEERS: readonly Peer[] = [
   ...WITH_TLS,
   kv("kv-redis", "kv behind `kv redis`", { ...ONE_NODE, frontEnd: "apart" }),
+  kv("kv-keys", "kv, order `keys`", { ...ONE_NODE, order: "keys" }),
   redis,
   redisAlone,
   redisWithoutSync,
@@ -132,7 +133,7 @@ async function main(): Promise<void> {
   const seconds = secondsFlag("seconds", flags.seconds, pace.seconds);
   const { groups, hasFailover } = chooseWorkloads(flags.workloads, Boolean(flags.tls));
   const only = listFlag("only", flags.only, (flags.tls ? WITH_TLS : PEERS).map(({ name }) => name))
-    .filter((name) => name !== "kv-redis" || !flags.quick || flags.only !== undefined);
+    .filter((name) => !["kv-redis", "kv-keys"].includes(name) || !flags.quick || flags.only !== undefined);
   const peers = [
     ...PEERS.filter(({ name }) => only.includes(name)),
     ...flags.against === undefined ? [] : othersOf(only, String(flags.against)),

@@ -19,6 +19,8 @@ export interface Shape {
   readonly standbys: number;
   /** Where the Redis front end runs: in the first data node, or as `kv redis`. */
   readonly frontEnd?: "node" | "apart";
+  /** The `--redis-order` of a front end in a node. */
+  readonly order?: "keys";
   /** Another version of kv, for the servers. */
   readonly program?: string;
 }
@@ -47,7 +49,7 @@ export function kv(name: string, title: string, shape: Shape): Peer {
 export async function startKv(
   parts: AsyncDisposableStack,
   directory: string,
-  { frontEnd, ...shape }: Shape,
+  { frontEnd, order, ...shape }: Shape,
   { tls, network }: { readonly tls?: string | undefined; readonly network?: Network | undefined } = {},
 ): Promise<KvServers> {
   const { addresses: zk } = parts.use(
@@ -56,6 +58,7 @@ export async function startKv(
   const masterFlags = tls === undefined ? [] : ["--tls", tls];
   const nodeFlags = tls === undefined ? ["--http", "127.0.0.1:"] : [...masterFlags];
   if (frontEnd === "node") nodeFlags.push("--redis", "127.0.0.1:");
+  if (order !== undefined) nodeFlags.push("--redis-order", order);
   const options = { zk, directory, masters: 1, masterFlags, nodeFlags, ...shape, ...network && { network } };
   const cluster = parts.use(await Cluster.start(options));
   const { masterAddresses } = cluster;

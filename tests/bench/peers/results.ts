@@ -52,9 +52,9 @@ export class Results {
     return JSON.stringify(Object.fromEntries(entries));
   }
 
-  /** The targets, the rates of each group, and the details, each with the medians of all rounds. */
+  /** The rates of each group and the details, each with the medians of all rounds. */
   markdown(groups: readonly Group[]): string {
-    return [this.#targets(groups), ...groups.map((group) => this.#rates(group)), this.#details(groups)]
+    return [...groups.map((group) => this.#rates(group)), this.#details(groups)]
       .filter((table) => table !== "").join("\n\n");
   }
 
@@ -68,19 +68,13 @@ export class Results {
   }
 
   /** A share is the median of the rounds' ratios, because the two runs of a round are close in time. */
-  #targets(groups: readonly Group[]): string {
-    const rows = groups.flatMap(({ peers: [peer], baseline, workloads }) =>
-      workloads.flatMap(({ title, target }) => {
-        const [ours, theirs] = [this.#values(peer!, title), this.#values(baseline, title)];
-        if (target === undefined || ours.length === 0 || theirs.length === 0) return [];
-        const shares = ours.map((rate, round) => rate / theirs[round]!);
-        const share = percentile(shares, 50);
-        const range = `${Math.min(...shares).toFixed(2)} to ${Math.max(...shares).toFixed(2)}`;
-        const figures = [share.toFixed(2), range, target.toFixed(2), share >= target ? "yes" : "no"];
-        return [[title, this.titles.get(baseline)!, ...figures]];
-      })
-    );
-    return table(["workload", "beside", "kv's share", "range", "target", "met"], rows, 2);
+  #share(peer: string, baseline: string, row: string): string {
+    const [ours, theirs] = [this.#values(peer, row), this.#values(baseline, row)];
+    if (ours.length === 0 || theirs.length === 0) return "";
+    const shares = ours.map((rate, round) => rate / theirs[round]!);
+    const [median, least, most] = [percentile(shares, 50), Math.min(...shares), Math.max(...shares)]
+      .map((share) => share.toFixed(2));
+    return `${median} (${least} to ${most})`;
   }
 
   #rates(group: Group): string {
@@ -88,9 +82,19 @@ export class Results {
     const names = [...group.workloads.map(({ title }) => title), ...more];
     const has = (peer: string, row: string) => this.#values(peer, row).length > 0;
     const peers = group.peers.filter((peer) => names.some((row) => has(peer, row)));
-    const rows = names.filter((row) => peers.some((peer) => has(peer, row)))
-      .map((row) => [row, ...peers.map((peer) => this.#cell(peer, row))]);
-    return table([group.title, ...peers.map((peer) => this.titles.get(peer)!)], rows, 1);
+    // With --against, the other version takes the baseline's place.
+    const baseline = peers.find((peer) => peer.startsWith("other")) ?? group.baseline;
+    const shared = peers.indexOf(baseline) > 0 ? [peers[0]!] : [];
+    const rows = names.filter((row) => peers.some((peer) => has(peer, row))).map((row) => [
+      row,
+      ...peers.map((peer) => this.#cell(peer, row)),
+      ...shared.map((peer) => more.includes(row) ? "" : this.#share(peer, baseline, row)),
+    ]);
+    const head = [
+      ...peers.map((peer) => this.titles.get(peer)!),
+      ...shared.map(() => `share of ${this.titles.get(baseline)}`),
+    ];
+    return table([group.title, ...head], rows, 1);
   }
 
   #details(groups: readonly Group[]): string {

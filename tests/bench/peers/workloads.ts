@@ -1,4 +1,4 @@
-/** What is measured, on which stores, and what share of another store's rate kv aims at. */
+/** What is measured, and on which stores. */
 
 import { buildGo } from "../program.ts";
 import { fetchBullMq } from "../queues/programs.ts";
@@ -22,7 +22,7 @@ export interface Group {
   readonly title: string;
   /** The stores, by name. */
   readonly peers: readonly string[];
-  /** The store whose rate the targets refer to. */
+  /** The store whose rate kv's shares refer to. */
   readonly baseline: string;
   /** Whether it runs with --tls. */
   readonly hasTls?: boolean;
@@ -39,7 +39,6 @@ export interface Workload {
   readonly name: string;
   /** The heading of its row. */
   readonly title: string;
-  readonly target?: number | undefined;
   open(peer: RunningPeer, prepared: string): Promise<Load> | Load;
 }
 
@@ -59,13 +58,13 @@ return {count, left}`;
 export const SET: Commands = { command: ["SET", RANDOM_KEY, VALUE], reply: "+OK" };
 const INCR: Commands = { command: ["INCR", `num-${RANDOM}`], reply: ":" };
 
-function command(name: string, title: string, target: number, commands: Commands): Workload {
-  return { name, title, target, open: (peer, client) => commandLoad(client, peer, commands) };
+function command(name: string, title: string, commands: Commands): Workload {
+  return { name, title, open: (peer, client) => commandLoad(client, peer, commands) };
 }
 
 function insertion(name: string, ...args: string[]): Workload {
   const title = name.toUpperCase();
-  return command(name, title, 0.7, { command: [title, name, ...args], reply: ":", range: MEMBERS });
+  return command(name, title, { command: [title, name, ...args], reply: ":", range: MEMBERS });
 }
 
 async function openLimiter(peer: RunningPeer, client: string): Promise<Load> {
@@ -74,11 +73,10 @@ async function openLimiter(peer: RunningPeer, client: string): Promise<Load> {
   return commandLoad(client, peer, { command, reply: "*2\r\n:" });
 }
 
-function own(name: string, what: string, operation: Operation, inFlight: number, target?: number): Workload {
+function own(name: string, what: string, operation: Operation, inFlight: number): Workload {
   return {
     name,
     title: `${what}, ${inFlight} in flight`,
-    target,
     async open({ own }) {
       if (operation === "get" || operation === "swap") await fill(own!.put);
       return own!.load(operation, inFlight);
@@ -100,7 +98,7 @@ async function fill(put: (key: string) => Promise<unknown>): Promise<void> {
 }
 
 /** The workload whose CPU time the table of the stores' own clients shows. */
-export const BUSIEST_WRITES = own("writes256", "writes/s", "put", 256, 1);
+export const BUSIEST_WRITES = own("writes256", "writes/s", "put", 256);
 
 /** The stores' own clients. Its table also has the failover. */
 export const OWN_CLIENTS: Group = {
@@ -116,7 +114,7 @@ export const OWN_CLIENTS: Group = {
     BUSIEST_WRITES,
     own("reads1", "reads/s", "get", 1),
     own("reads16", "reads/s", "get", 16),
-    own("reads256", "reads/s", "get", 256, 0.6),
+    own("reads256", "reads/s", "get", 256),
     own("adds", "adds/s on one key", "add", 64),
   ],
 };
@@ -124,25 +122,25 @@ export const OWN_CLIENTS: Group = {
 export const GROUPS: readonly Group[] = [{
   name: "commands",
   title: `commands/s, ${CONNECTIONS} connections`,
-  peers: ["kv2", "other", "kv-redis", "redis", "redis-nosync", "kvrocks"],
+  peers: ["kv2", "other", "kv-redis", "kv-keys", "redis", "redis-nosync", "kvrocks"],
   baseline: "redis",
   async prepare(directory) {
     await versionOf("redis-benchmark", "redis-tools");
     return await buildGo("peers/resp.go", directory);
   },
   workloads: [
-    command("set", "SET", 1, SET),
-    command("set16", "SET, pipelines of 16", 1, { ...SET, pipeline: 16 }),
-    command("incr", "INCR", 1, INCR),
-    command("incr16", "INCR, pipelines of 16", 1, { ...INCR, pipeline: 16 }),
-    { name: "get", title: "GET", target: 0.7, open: (peer) => getLoad(peer, 1) },
-    { name: "get16", title: "GET, pipelines of 16", target: 0.4, open: (peer) => getLoad(peer, 16) },
+    command("set", "SET", SET),
+    command("set16", "SET, pipelines of 16", { ...SET, pipeline: 16 }),
+    command("incr", "INCR", INCR),
+    command("incr16", "INCR, pipelines of 16", { ...INCR, pipeline: 16 }),
+    { name: "get", title: "GET", open: (peer) => getLoad(peer, 1) },
+    { name: "get16", title: "GET, pipelines of 16", open: (peer) => getLoad(peer, 16) },
     insertion("lpush", VALUE),
-    { name: "lpop", title: "LPOP", target: 0.7, open: (peer, client) => popLoad(client, peer) },
+    { name: "lpop", title: "LPOP", open: (peer, client) => popLoad(client, peer) },
     insertion("hset", MEMBER, VALUE),
     insertion("sadd", MEMBER),
     insertion("zadd", RANDOM, MEMBER),
-    { name: "limiter", title: "a rate limiter's script", target: 0.7, open: openLimiter },
+    { name: "limiter", title: "a rate limiter's script", open: openLimiter },
   ],
 }, {
   name: "bullmq",
@@ -152,11 +150,10 @@ export const GROUPS: readonly Group[] = [{
   isCompiledLate: true,
   warmFactor: 2,
   prepare: fetchBullMq,
-  workloads: [[1, 0.4], [50, 0.33]].map(([concurrency, target]) => ({
+  workloads: [1, 50].map((concurrency) => ({
     name: `bullmq${concurrency}`,
     title: `jobs/s, concurrency ${concurrency}`,
-    target,
-    open: (peer) => queueLoad(peer, concurrency!),
+    open: (peer) => queueLoad(peer, concurrency),
   })),
 }, {
   name: "transactions",
@@ -165,5 +162,5 @@ export const GROUPS: readonly Group[] = [{
   baseline: "etcd",
   hasTls: true,
   warmFactor: 4,
-  workloads: [own("swaps", "transactions/s", "swap", 64, 2)],
+  workloads: [own("swaps", "transactions/s", "swap", 64)],
 }, OWN_CLIENTS];

@@ -1,17 +1,11 @@
-/** What a command costs the owner, in CPU time and log bytes, on a small collection and on a large one. */
+/** Collections of a given size, and what a command on them costs the owner. */
 
 import { keyOf } from "../../../core/keyspace/tree/member_map.ts";
-import { Connection } from "../../differential/resp.ts";
-import { TempDirectory } from "../../e2e/harness/process.ts";
+import type { Connection } from "../../differential/resp.ts";
 import { usedUs } from "../cpu_time.ts";
-import { type KvServers, startKv } from "../peers/kv.ts";
-import { markdownTable, rounded } from "../report.ts";
 
-const SMALL = 1000;
 const FILLED_AT_ONCE = 500;
 const PIPELINE = 64;
-/** Log bytes are measured with one command at a time, because the commands of a batch share the pages that they log. */
-const SINGLE_COMMANDS = 200;
 const ADD_ENTRIES = "for i = 2, #ARGV do redis.call('xadd', KEYS[1], ARGV[1] + i - 1, 'f', ARGV[i]) end";
 const VALUE = "v".repeat(16);
 
@@ -91,40 +85,4 @@ export async function cpuPerCommand(
   const usBefore = cpuUs();
   const sent = await pipelines(seconds * 1000);
   return (cpuUs() - usBefore) / sent;
-}
-
-/** CPU time and log bytes per command. */
-async function measure(store: KvServers, connection: Connection, next: () => Command[], seconds: number) {
-  const us = await cpuPerCommand({ pid: store.processes.owner![0]! }, connection, next, 0.4 * seconds);
-  const bytesBefore = await store.loggedBytes();
-  for (let count = 0; count < SINGLE_COMMANDS;) {
-    for (const command of next()) await send(connection, [command]).then(() => count++);
-  }
-  return { us, bytes: (await store.loggedBytes() - bytesBefore) / SINGLE_COMMANDS };
-}
-
-/** Prints a table. */
-export async function measureCollections(large: number, seconds: number): Promise<void> {
-  await using parts = new AsyncDisposableStack();
-  const { path } = parts.use(await TempDirectory.make("."));
-  const store = await startKv(parts, path, { data: 1, standbys: 1, frontEnd: "apart" });
-  using connection = await Connection.open(store.redisPort!);
-  const results = new Map(Object.keys(USES).map((name) => [name, [] as { us: number; bytes: number }[]]));
-  const sizes = [SMALL, large];
-  // The first pass only lets V8 compile the code. Otherwise the small collections would pay for that.
-  for (const size of [SMALL, ...sizes]) {
-    await fill(connection, size);
-    for (const [name, next] of usesAt(size)) {
-      results.get(name)!.push(await measure(store, connection, next, seconds));
-    }
-  }
-  const head = ["CPU time (us)", "log bytes"].flatMap((what) =>
-    sizes.map((size) => `${what}, ${size.toLocaleString("en-US")}`)
-  );
-  const rows = [...results].map(([name, [, ...each]]) => [
-    name,
-    ...each.map(({ us }) => rounded(us)),
-    ...each.map(({ bytes }) => rounded(Math.round(bytes))),
-  ]);
-  console.log(markdownTable(["per command, by members", ...head], rows));
 }
