@@ -42,7 +42,11 @@ Deno.test("status: a table that fits, and all details with --verbose", async () 
   assertEquals((await table(60))[0], "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS");
   assertStringIncludes(await status(200, "--verbose"), "data a:1 label 68, 1 of 2 slots served");
 
-  client.servers[0].reply.version = "2.0";
+  client.servers = client.servers.with(0, {
+    address: "m:1",
+    node: undefined,
+    reply: { ...REPLY, role: "master", version: "2.0" },
+  });
   assertEquals((await table(40)).map((line) => line.split(" ").at(-1)), ["VERSION", "2.0", "1.0", "-"]);
 
   const address = "kv-data-0.kv-data.production.svc.cluster.local:9701";

@@ -229,3 +229,14 @@ export function missingFiles(path: string, text: string, files: readonly string[
 function at(path: string, { what, line }: Found): string {
   return `${path}:${line} ${what}`;
 }
+
+/** Refuses links to files and headings that do not exist. `read` gives undefined for a missing file. */
+export function brokenLinks(path: string, read: (path: string) => string | undefined): string[] {
+  const anchorOf = (heading: string) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-");
+  return [...read(path)!.matchAll(/\]\(([^):#\s]*)(?:#([^)]+))?\)/g)].flatMap(([link, file, anchor]) => {
+    const text = read(file ? targetOf(path, `./${file}`)! : path);
+    if (text === undefined) return [`${path} ${link}: no such file`];
+    const anchors = [...text.matchAll(/^#+ (.*)/gm)].map(([, heading]) => anchorOf(heading!));
+    return anchor === undefined || anchors.includes(anchor) ? [] : [`${path} ${link}: no such heading`];
+  });
+}

@@ -7,6 +7,7 @@ import { assertEquals } from "@std/assert";
 import {
   ALLOWED,
   anyTypes,
+  brokenLinks,
   FILE_LINES_MAX,
   forbiddenImports,
   FUNCTION_LINES_MAX,
@@ -57,7 +58,7 @@ function exists(path: string): boolean {
   }
 }
 
-const OURS = [...DIRECTORIES].flatMap((directory) => [...filesBelow(directory)]).concat(
+const OURS = [...DIRECTORIES, ".github"].flatMap((directory) => [...filesBelow(directory)]).concat(
   [...FILES].filter(exists),
 )
   .filter((path) => !/^(proto\/(gen|google|grpc)|core\/client\/gen)\//.test(path)).sort();
@@ -216,4 +217,16 @@ Deno.test("tidy: every source file that a document or comment names exists", () 
     assertEquals(complaints("core/a.ts", `${begin} see lost.ts`), 1, begin);
   }
   assertEquals(complaints("core/a.ts", 'import "./lost.ts";'), 0);
+});
+
+Deno.test("tidy: every link leads somewhere, and the README leads to every page of the manual", () => {
+  const pages = OURS.filter((path) => path.endsWith(".md"));
+  check("links", pages.flatMap((page) => brokenLinks(page, (path) => exists(path) ? read(path) : undefined)));
+  const manual = pages.filter((page) => page.startsWith("commands/manual/"));
+  check("pages", manual.filter((page) => !read("README.md").includes(`(${page})`)));
+  const text = "## From 0.1\n[a](#from-01) [b](../a/b.md) [c](c.md) [d](b.md#from)";
+  assertEquals(brokenLinks("a/b.md", (path) => path === "a/b.md" ? text : undefined), [
+    "a/b.md ](c.md): no such file",
+    "a/b.md ](b.md#from): no such heading",
+  ]);
 });
