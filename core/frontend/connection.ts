@@ -7,7 +7,14 @@ import { encodeError, errorText } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
 import { NO_BYTES, Output } from "./output.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
-import { ClientSession, Encoded, type Link, type Row, type Server, type SessionCommand } from "./session.ts";
+import {
+  type ClientConnection,
+  ClientSession,
+  Encoded,
+  type Row,
+  type Server,
+  type SessionCommand,
+} from "./session.ts";
 import { type Args, mayWrite } from "../keyspace/redis/command.ts";
 import { CommandError, encodeReply, type Reply } from "../keyspace/redis/reply.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -29,7 +36,7 @@ const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessag
 type Finish = (reply: Uint8Array) => void;
 
 /** Serves one client. */
-export class Connection implements ByteReceiver, Link {
+export class Connection implements ByteReceiver, ClientConnection {
   readonly session: ClientSession;
   readonly local: Address;
   readonly remote: Address;

@@ -71,7 +71,7 @@ export interface ProcessFacts {
 }
 
 /** The connection of a session. */
-export interface Link extends LaneListener {
+export interface ClientConnection extends LaneListener {
   readonly local: Address;
   readonly remote: Address;
   readonly requestBytes: number;
@@ -135,7 +135,7 @@ export class ClientSession implements CommandContext {
   #lane: Lane | undefined = undefined;
   #isClosed = false;
 
-  constructor(readonly id: number, readonly server: Server, readonly link: Link) {
+  constructor(readonly id: number, readonly server: Server, readonly link: ClientConnection) {
     this.#account = server.accounts.anonymous;
     this.openedMs = this.activeMs = server.world.clock.monotonicMs();
   }

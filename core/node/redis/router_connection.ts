@@ -18,7 +18,7 @@ import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
-import { Outbox } from "./outbox.ts";
+import { SendBuffer } from "./send_buffer.ts";
 import {
   BatchKind,
   type Census,
@@ -55,7 +55,7 @@ const KINDS: ReadonlyMap<BatchKind, Batch["kind"]> = new Map([
 const UNREAD = new KvError("outcome-unknown", "the front end has not read its earlier replies");
 
 /** The same for all streams of a node. */
-export interface StreamParts {
+export interface ConnectionParts {
   readonly nodeId: string;
   readonly msn: number;
   readonly clock: Clock;
@@ -69,8 +69,8 @@ export interface StreamParts {
 }
 
 /** Requests start in order. While the front end does not read its replies, none starts and no message is read. */
-export class RedisStream implements Incoming<RedisRequests> {
-  readonly #outbox: Outbox;
+export class RouterConnection implements Incoming<RedisRequests> {
+  readonly #unsent: SendBuffer;
   readonly #audience: Audience;
   /** Messages with requests that have not started: the first one's from `#next` on. */
   #queue: { readonly requests: readonly RedisRequest[]; readonly cameAtMs: number }[] = [];
@@ -89,11 +89,11 @@ export class RedisStream implements Incoming<RedisRequests> {
   #isClosed = false;
 
   constructor(
-    private readonly parts: StreamParts,
+    private readonly parts: ConnectionParts,
     private readonly outgoing: Replies<RedisEvents>,
     private readonly caller: Caller,
   ) {
-    this.#outbox = new Outbox(outgoing);
+    this.#unsent = new SendBuffer(outgoing);
     this.#audience = new Audience(caller, (message) => this.#publish(message));
     outgoing.send({ nodeId: parts.nodeId, events: [], part: new Uint8Array(0), isLastPart: false });
   }
@@ -104,7 +104,7 @@ export class RedisStream implements Incoming<RedisRequests> {
   }
 
   drained(): void {
-    this.#outbox.drained();
+    this.#unsent.drained();
     this.#advance();
   }
 
@@ -117,7 +117,7 @@ export class RedisStream implements Incoming<RedisRequests> {
     this.#isClosed = true;
     this.#queue = [];
     this.#cancelTurn?.();
-    this.#outbox.close();
+    this.#unsent.close();
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
     this.parts.clients.remove(this);
@@ -143,12 +143,12 @@ export class RedisStream implements Incoming<RedisRequests> {
     if (hasRest !== this.#isPaused) this.outgoing[hasRest ? "pause" : "resume"]();
     this.#isPaused = hasRest;
     if (!this.#isEnded || hasRest || this.#batches > 0) return;
-    this.#outbox.flush();
-    if (this.#outbox.bytes === 0) this.outgoing.end();
+    this.#unsent.flush();
+    if (this.#unsent.bytes === 0) this.outgoing.end();
   }
 
   get #mayStart(): boolean {
-    return !this.#outbox.isBlocked && this.#batches < BATCHES_MAX && this.#batchBytes < BATCH_BYTES_MAX &&
+    return !this.#unsent.isBlocked && this.#batches < BATCHES_MAX && this.#batchBytes < BATCH_BYTES_MAX &&
       this.#busyMs < TURN_MS;
   }
 
@@ -172,10 +172,10 @@ export class RedisStream implements Incoming<RedisRequests> {
         return this.#resume(id, body.resume);
       case "namedClient":
         this.parts.clients.set(this, this.caller, body.namedClient);
-        return this.#outbox.add(id, { $case: "clients", clients: { clients: [] } });
+        return this.#unsent.add(id, { $case: "clients", clients: { clients: [] } });
       case "listClients": {
         const { clients, bytes } = this.parts.clients.list(this.caller, body.listClients);
-        return this.#outbox.add(id, { $case: "clients", clients: { clients } }, bytes);
+        return this.#unsent.add(id, { $case: "clients", clients: { clients } }, bytes);
       }
       case "census":
         return this.#census(id, body.census);
@@ -228,15 +228,15 @@ export class RedisStream implements Incoming<RedisRequests> {
   readonly #isAbandoned = (): boolean => this.#isClosed;
 
   #reply(id: number, { outcome, results }: BatchReply): void {
-    if (outcome === Outcome.NotDone) return this.#outbox.add(id, { $case: "neverRuns", neverRuns: true });
-    if (outcome === Outcome.Done) return this.#outbox.add(id, { $case: "allEmpty", allEmpty: true });
-    if (this.#outbox.bytes >= UNSENT_BYTES_MAX) return this.#fail(id, UNREAD);
+    if (outcome === Outcome.NotDone) return this.#unsent.add(id, { $case: "neverRuns", neverRuns: true });
+    if (outcome === Outcome.Done) return this.#unsent.add(id, { $case: "allEmpty", allEmpty: true });
+    if (this.#unsent.bytes >= UNSENT_BYTES_MAX) return this.#fail(id, UNREAD);
     const bytes = results.reduce((sum, result) => sum + bytesOfResult(result), 0);
-    this.#outbox.add(id, { $case: "results", results: { results: [...results] } }, bytes);
+    this.#unsent.add(id, { $case: "results", results: { results: [...results] } }, bytes);
   }
 
   #fail(id: number, error: KvError): void {
-    this.#outbox.add(id, { $case: "error", error: errorToDetail(error) }, 3 * error.message.length);
+    this.#unsent.add(id, { $case: "error", error: errorToDetail(error) }, 3 * error.message.length);
   }
 
   /** A unit that is not done is counted when it runs. */
@@ -268,7 +268,7 @@ export class RedisStream implements Incoming<RedisRequests> {
     const cancel = this.parts.waits.add(db, readBinary(key), position, (result) => {
       this.#waits.get(id)?.();
       if (result instanceof KvError) this.#fail(id, result);
-      else this.#outbox.add(id, { $case: "changed", changed: result });
+      else this.#unsent.add(id, { $case: "changed", changed: result });
     });
     if (cancel === undefined) return;
     this.#waitBytes += bytes;
@@ -290,7 +290,7 @@ export class RedisStream implements Incoming<RedisRequests> {
     });
     channels.setKeyspaceEvents(this.#audience, keyspaceEvents);
     const places = this.parts.history.places();
-    this.#outbox.add(
+    this.#unsent.add(
       id,
       { $case: "refused", refused: { subscriptions: refused, keyspaceEvents: "", places } },
       bytesOfAll(refused) + 32 * places.length,
@@ -300,7 +300,7 @@ export class RedisStream implements Incoming<RedisRequests> {
   #resume(id: number, known: MessagePlace): void {
     checkSlots([known.slot], this.parts.msn);
     const { epoch, messages } = this.parts.history.after(known);
-    this.#outbox.add(id, { $case: "resumed", resumed: { epoch, isComplete: messages !== undefined } });
+    this.#unsent.add(id, { $case: "resumed", resumed: { epoch, isComplete: messages !== undefined } });
     for (const { channel, payload, isSharded, place } of messages ?? []) {
       this.parts.channels.publish(channel, payload, isSharded, place, this.#audience);
     }
@@ -318,7 +318,7 @@ export class RedisStream implements Incoming<RedisRequests> {
       pattern && readBinary(pattern),
     )
       .map(([name, count]) => ({ topic, name: bytesFromBinary(name), count, error: undefined }));
-    this.#outbox.add(
+    this.#unsent.add(
       id,
       { $case: "census", census: { subscriptions, keyspaceEvents: "", places: [] } },
       bytesOfAll(subscriptions),
@@ -326,11 +326,11 @@ export class RedisStream implements Incoming<RedisRequests> {
   }
 
   #publish(published: Published): void {
-    const isFull = this.#outbox.bytes >= UNSENT_BYTES_MAX;
+    const isFull = this.#unsent.bytes >= UNSENT_BYTES_MAX;
     const { name, channel, payload } = published;
     if (!isFull) {
-      this.#outbox.add(0, { $case: "published", published }, name.length + channel.length + payload.length);
-    } else if (!this.#hasGap) this.#outbox.add(0, { $case: "gap", gap: true });
+      this.#unsent.add(0, { $case: "published", published }, name.length + channel.length + payload.length);
+    } else if (!this.#hasGap) this.#unsent.add(0, { $case: "gap", gap: true });
     this.#hasGap = isFull;
   }
 }

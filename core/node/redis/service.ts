@@ -14,7 +14,7 @@ import { Channels } from "./channels.ts";
 import { KeyWaits } from "./key_waits.ts";
 import { MessageHistory } from "./message_history.ts";
 import { NamedClients } from "./named_clients.ts";
-import { RedisStream } from "./router_connection.ts";
+import { RouterConnection } from "./router_connection.ts";
 
 interface ServiceParts {
   readonly nodeId: string;
@@ -48,7 +48,7 @@ export class RedisService {
       history: this.#history,
       clients: new NamedClients(),
     };
-    services.stream(redis.run, (replies, caller) => new RedisStream(parts, replies, caller));
+    services.stream(redis.run, (replies, caller) => new RouterConnection(parts, replies, caller));
   }
 
   /** This node has committed the records as the slot's owner. */

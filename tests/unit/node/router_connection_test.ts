@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Audience, Channels } from "../../../core/node/redis/channels.ts";
 import { NamedClients } from "../../../core/node/redis/named_clients.ts";
-import { RedisStream, type StreamParts } from "../../../core/node/redis/router_connection.ts";
+import { type ConnectionParts, RouterConnection } from "../../../core/node/redis/router_connection.ts";
 import { WriteIdValidator } from "../../../core/node/write_ids.ts";
 import { bytesFromBinary as bytes, readBinary } from "../../../core/platform/bytes.ts";
 import { type Caller, MEMBER } from "../../../core/platform/ports.ts";
@@ -57,7 +57,7 @@ const WRITE: RedisBatch = {
 function open(caller: Caller = MEMBER) {
   const state = { takesMore: true, isPaused: false, waits: 0 };
   const [running, events, channels] = [[] as BatchWaiter[], [] as RedisEvent[], new Channels()];
-  const parts: StreamParts = {
+  const parts: ConnectionParts = {
     nodeId: "node",
     msn: 13,
     clock,
@@ -69,7 +69,7 @@ function open(caller: Caller = MEMBER) {
     history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
     waits: { add: () => (state.waits++, () => void state.waits--) },
   };
-  const stream = new RedisStream(parts, {
+  const stream = new RouterConnection(parts, {
     send: (message) => (events.push(...message.events), state.takesMore),
     end: () => {},
     cancel: () => {},

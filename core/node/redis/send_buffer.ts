@@ -14,7 +14,7 @@ const NO_PART = new Uint8Array(0);
 type Body = NonNullable<RedisEvent["body"]>;
 
 /** Events leave in order, at the end of their turn, as fast as the front end reads them. */
-export class Outbox {
+export class SendBuffer {
   /** The size of what is queued. */
   bytes = 0;
   /** The transport has asked to wait for {@link drained}. */
