@@ -17,7 +17,7 @@ import { isUnknown, refusal } from "./errors.ts";
 import { Job } from "./job.ts";
 import { KeyWait } from "./key_wait.ts";
 import type { Links } from "./links.ts";
-import { pushBackOf } from "./push_back.ts";
+import { PushBacks } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
 import type { BlockedOn, Completion } from "../../proto/gen/kv/v1/redis.ts";
@@ -66,6 +66,7 @@ export class Blocking {
   readonly #lists = new Map<RowName, Waitlist>();
   /** Tries that other jobs let go first. */
   readonly #precedence: TriesFirst;
+  readonly #pushBacks: PushBacks;
 
   constructor(
     private readonly dispatcher: Dispatcher,
@@ -74,6 +75,7 @@ export class Blocking {
     private readonly ports: Pick<World, "clock" | "random" | "log">,
   ) {
     this.#precedence = new TriesFirst(routes, ports.clock);
+    this.#pushBacks = new PushBacks(dispatcher, ports);
   }
 
   start(line: Line, unit: Unit, done: Done<Completion>): Blocker {
@@ -151,7 +153,7 @@ export class Blocking {
     const completion = decodeCompletion(result, false);
     const { blocked } = completion;
     if (blocked === undefined) {
-      if (blocker.done === undefined) this.#pushBack(blocker, completion);
+      if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);
       // More may be left for the next client, and BLMOVE has pushed to its destination.
       return this.#finish(blocker, completion, blocker.pops ? this.#madeDue(attempt.keys) : []);
     }
@@ -176,7 +178,7 @@ export class Blocking {
   #block(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
     const args: Args = retry.length > 0 ? retry.map((arg) => readBinary(arg)) : blocker.unit.calls[0]!;
     blocker.unit = { ...blocker.unit, calls: [args] };
-    blocker.kind = kindOf(args);
+    blocker.kind = commandNamed(args[0])!.blocking!.kind(args);
     blocker.awaited = {
       keys: keys.map((each) => ({ ...each, key: copyOf(each.key) })),
       timeoutMs,
@@ -199,22 +201,6 @@ export class Blocking {
     for (const { poppers, readers } of lists) (blocker.pops ? poppers : readers).delete(blocker);
     this.#serveAll([...lists, ...due]);
     if (reply !== undefined) done?.(reply);
-  }
-
-  /** The client has gone while its pop was in flight. */
-  #pushBack({ line, unit }: Blocker, { replies: [reply] }: Completion): void {
-    const args = reply && pushBackOf(unit.calls[0]!, readBinary(reply));
-    if (args === undefined) return;
-    const job = new Job({ ...unit, calls: [args] }, (result) => {
-      const text = result instanceof CommandError
-        ? result.message
-        : readBinary(decodeCompletion(result, false).replies[0]!);
-      if (text.startsWith(":")) return;
-      const message = "an element was popped for a client that had gone, and could not be pushed back";
-      this.ports.log("warn", message, { key: args[1], error: text.trim() });
-    });
-    job.patience = "unlimited";
-    this.dispatcher.add(line, job);
   }
 
   #listOf(db: number, key: string): Waitlist {
@@ -263,11 +249,4 @@ export class Blocking {
     list.wait.disarm();
     this.#lists.delete(list.key);
   }
-}
-
-/** All pops of one type find the same keys empty, and so do all consumers of one group of a stream. */
-function kindOf(args: Args): string {
-  const { name, group } = commandNamed(args[0]) ?? {};
-  if (group === "list" || group === "sorted-set") return group;
-  return JSON.stringify(name === "xreadgroup" && args[1]?.toLowerCase() === "group" ? args[2] : args);
 }

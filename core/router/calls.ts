@@ -2,14 +2,15 @@
 
 import type { Client } from "../client/api.ts";
 import type { Args } from "../keyspace/redis/command.ts";
-import { CommandError } from "../keyspace/redis/reply.ts";
+import { CommandError, type Decoded, decodeReply } from "../keyspace/redis/reply.ts";
+import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError } from "../platform/errors.ts";
 import type { Backend } from "./backend.ts";
 import { createRouter } from "./router.ts";
 
 /** A reply of RESP2. Strings are binary. */
-export type Value = string | number | null | readonly Value[];
+export type Value = Decoded;
 
 /** Runs one command, and rejects if its reply is an error. */
 export type Call = (...words: string[]) => Promise<Value>;
@@ -81,19 +82,8 @@ export class RedisCalls {
 
 /** Decodes one reply of kv. Throws {@link ReplyError} for an error. */
 export function valueOf(reply: string): Value {
-  let at = 0;
-  const next = (): Value => {
-    const end = reply.indexOf("\r\n", at);
-    const [mark, head] = [reply[at], reply.slice(at + 1, end)];
-    at = end + 2;
-    if (mark === "-") throw new ReplyError(head);
-    if (mark === "+") return head;
-    const number = Number(head);
-    if (mark === ":") return number;
-    if (number < 0) return null;
-    if (mark === "*") return Array.from({ length: number }, next);
-    at += number + 2;
-    return reply.slice(end + 2, at - 2);
-  };
-  return next();
+  const decoded = decodeReply(reply, (message) => {
+    throw new ReplyError(message);
+  });
+  return known(decoded, "a reply is whole")[0];
 }

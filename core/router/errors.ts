@@ -2,21 +2,28 @@
 
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
-import type { KvError } from "../platform/errors.ts";
+import type { ErrorCode, KvError } from "../platform/errors.ts";
+
+/** A {@link refusal}, with the code of its cause. */
+export class Refused extends CommandError {
+  constructor(readonly code: ErrorCode, message: string) {
+    super(message);
+  }
+}
 
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
-  return errorOf(code === "forbidden" ? "NOPERM" : "ERR", message);
+  return new Refused(code, textOf(code === "forbidden" ? "NOPERM" : "ERR", message));
 }
 
 /** Nothing was done, and nothing will be. */
 export function tryAgain(reason: string): CommandError {
-  return errorOf("TRYAGAIN", `the command was not run: ${reason}`);
+  return new CommandError(textOf("TRYAGAIN", `the command was not run: ${reason}`));
 }
 
 /** The command may have taken effect, or still may. */
 export function unknown(reason: string): CommandError {
-  return errorOf("UNKNOWN", `the command may have taken effect, or still may: ${reason}`);
+  return new CommandError(textOf("UNKNOWN", `the command may have taken effect, or still may: ${reason}`));
 }
 
 /** Whether the error came from {@link unknown}. */
@@ -30,6 +37,6 @@ export function isTransient({ code }: KvError): boolean {
     code === "overloaded" || code === "outcome-unknown";
 }
 
-function errorOf(code: string, text: string): CommandError {
-  return new CommandError(`${code} ${readBinary(bytesFromText(text))}`);
+function textOf(code: string, text: string): string {
+  return `${code} ${readBinary(bytesFromText(text))}`;
 }

@@ -1,46 +1,61 @@
-/** Undoes a blocking pop whose client has gone before the reply. */
+/** Undoes blocking pops whose clients have gone before the reply. */
 
 import type { Args } from "../keyspace/redis/command.ts";
+import { CommandError, type Decoded, decodeReply } from "../keyspace/redis/reply.ts";
+import { commandNamed } from "../keyspace/redis/table.ts";
+import { decodeCompletion } from "../keyspace/redis/unit.ts";
+import { readBinary } from "../platform/bytes.ts";
+import type { World } from "../platform/ports.ts";
+import type { Unit } from "./backend.ts";
+import type { Dispatcher } from "./dispatcher.ts";
+import { Refused } from "./errors.ts";
+import { Job } from "./job.ts";
 
-/**
- * The command that puts the elements of the reply back. Undefined if it has none, or if they are safe: BLMOVE has stored its
- * element, and XREADGROUP has left its entries pending.
- */
+/** A full disk takes a pop, but no push. So often the push is tried again. */
+const FULL_DISK_RETRY_MS = 1000;
+
+/** The command that puts the elements of the reply back. Undefined if it has none, or if they are stored. */
 export function pushBackOf(args: Args, reply: string): Args | undefined {
-  const [key, ...items] = scalarsOf(reply);
-  if (key === undefined || items.length === 0) return undefined;
-  switch (args[0]!.toLowerCase()) {
-    case "blpop":
-      return ["lpush", key, ...items];
-    case "brpop":
-      return ["rpush", key, ...items];
-    case "blmpop":
-      return [
-        args[3 + Number(args[2])]!.toLowerCase() === "left" ? "lpush" : "rpush",
-        key,
-        ...items.reverse(),
-      ];
-    case "bzpopmin":
-    case "bzpopmax":
-    case "bzmpop":
-      // Members and scores become scores and members. A member that has been added again keeps its newer score.
-      return ["zadd", key, "nx", ...items.reverse()];
-    default:
-      return undefined;
+  const popped = stringsOf(decodeReply(reply, () => null)?.[0] ?? null);
+  return popped.length === 0 ? undefined : commandNamed(args[0])?.blocking?.undo?.(args, popped);
+}
+
+function stringsOf(reply: Decoded): string[] {
+  return typeof reply === "object" ? reply?.flatMap(stringsOf) ?? [] : [String(reply)];
+}
+
+/** A push back is tried for as long as the router lives and it may succeed. One that fails is logged. */
+export class PushBacks {
+  constructor(
+    private readonly dispatcher: Dispatcher,
+    private readonly ports: Pick<World, "clock" | "log">,
+  ) {}
+
+  add(pop: Unit, reply: Uint8Array): void {
+    const args = pushBackOf(pop.calls[0]!, readBinary(reply));
+    if (args !== undefined) this.#send({ ...pop, calls: [args] }, false);
+  }
+
+  #send(unit: Unit, isRetry: boolean): void {
+    const { clock, log } = this.ports;
+    const job: Job = new Job(unit, (result) => {
+      const error = errorOf(result);
+      if (error === undefined) return;
+      const what = "an element was popped for a client that had gone";
+      const fields = { db: unit.db, key: job.bareKeys[0], error };
+      if (result instanceof Refused && result.code === "disk-full") {
+        if (!isRetry) log("warn", `${what}; it is pushed back when the disk has space`, fields);
+        this.#send(unit, true);
+      } else log("warn", `${what}, and could not be pushed back`, fields);
+    });
+    job.patience = "unlimited";
+    if (isRetry) job.notBeforeMs = clock.monotonicMs() + FULL_DISK_RETRY_MS;
+    this.dispatcher.add(this.dispatcher.newLine(), job);
   }
 }
 
-/** The bulk strings and doubles of a reply in RESP2 or RESP3, without its nesting. */
-function scalarsOf(reply: string): string[] {
-  const scalars: string[] = [];
-  for (let at = 0; at < reply.length;) {
-    const end = reply.indexOf("\r\n", at);
-    const [mark, text] = [reply[at], reply.slice(at + 1, end)];
-    at = end + 2;
-    if (mark === ",") scalars.push(text);
-    if (mark !== "$" || text === "-1") continue;
-    scalars.push(reply.slice(at, at + Number(text)));
-    at += Number(text) + 2;
-  }
-  return scalars;
+function errorOf(result: Uint8Array | CommandError): string | undefined {
+  if (result instanceof CommandError) return result.message;
+  const reply = readBinary(decodeCompletion(result, false).replies[0]!);
+  return reply.startsWith("-") ? reply.slice(1).trim() : undefined;
 }

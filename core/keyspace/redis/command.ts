@@ -1,6 +1,7 @@
 /** A Redis command: a function, and a row of the command table. Routing, `COMMAND` and the manual derive from the row. */
 
 import { Abort, type Context } from "../context.ts";
+import type { RowType } from "../rows.ts";
 import type { Steps } from "../steps.ts";
 import type { Protocol, Reply } from "./reply.ts";
 
@@ -63,6 +64,23 @@ export interface CommandSpec {
 export interface RedisCommand extends CommandSpec {
   /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
   readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
+  /** Defined exactly if it has the flag `blocking`. */
+  readonly blocking?: BlockingSpec;
+}
+
+/** How the clients that are blocked in a command are served. */
+export interface BlockingSpec {
+  /** To a blocked client a key of another type counts as absent. Undefined: the command sees it. */
+  readonly awaits?: RowType;
+  /** Calls with the same answer find the same keys empty. It gets the words of a further try. */
+  readonly kind: (args: Args) => string;
+  /** For a pop that blocks exactly if all its keys are absent: its result then. Throws as `run` does. */
+  readonly ifAbsent?: (args: Args) => Blocked;
+  /**
+   * For a pop whose reply has the only copy of its elements: the command that puts them back. It gets the
+   * reply's strings without their nesting.
+   */
+  readonly undo?: (args: Args, popped: readonly string[]) => Args;
 }
 
 /** The result of a blocking command that has found nothing. The front end tries it again when one of the keys changes. */

@@ -46,6 +46,44 @@ export function encodeReply(reply: Reply, protocol: Protocol): Uint8Array {
   return bytes;
 }
 
+/** A reply as a client sees it. Strings are binary, any aggregate is an array, and `E` stands for an error. */
+export type Decoded<E = never> = string | number | null | E | readonly Decoded<E>[];
+
+/**
+ * The inverse of {@link encodeReply}: the reply that begins at `at`, and its end. Both protocols give the value
+ * of RESP2. Undefined if the reply is incomplete.
+ */
+export function decodeReply<E>(
+  text: string,
+  errorOf: (message: string) => E,
+  at = 0,
+): [reply: Decoded<E>, end: number] | undefined {
+  const lineEnd = text.indexOf("\r\n", at);
+  if (lineEnd < 0) return undefined;
+  const mark = text[at]!, line = text.slice(at + 1, lineEnd);
+  let end = lineEnd + 2;
+  if ("+,(".includes(mark)) return [line, end];
+  if (mark === "-") return [errorOf(line), end];
+  if (mark === "_") return [null, end];
+  if (mark === "#") return [Number(line === "t"), end];
+  if (!":$=*%~>".includes(mark) || !/^-?\d+$/.test(line)) throw new Error(`no RESP reply at byte ${at}`);
+  const number = Number(line);
+  if (mark === ":") return [number, end];
+  if (number < 0) return [null, end];
+  if (mark === "$" || mark === "=") {
+    const from = mark === "=" ? end + "txt:".length : end;
+    return text.length < end + number + 2 ? undefined : [text.slice(from, end + number), end + number + 2];
+  }
+  const items: Decoded<E>[] = [];
+  while (items.length < (mark === "%" ? 2 * number : number)) {
+    const item = decodeReply(text, errorOf, end);
+    if (item === undefined) return undefined;
+    items.push(item[0]);
+    end = item[1];
+  }
+  return [items, end];
+}
+
 /** Whether the reply contains other replies. */
 export function isAggregate(reply: Reply): boolean {
   return itemsOf(reply) !== undefined;

@@ -5,7 +5,7 @@ import type { Args } from "../../keyspace/redis/command.ts";
 import { runUnit } from "../../keyspace/redis/session.ts";
 import { commandNamed } from "../../keyspace/redis/table.ts";
 import { declaredKeys, encodeCompletion } from "../../keyspace/redis/unit.ts";
-import { DATABASES, type RowName, rowName, RowType } from "../../keyspace/rows.ts";
+import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -16,13 +16,6 @@ import {
   KeyPositions,
   type RedisUnit,
 } from "../../../proto/gen/kv/v1/redis.ts";
-
-/** The type that a blocking command waits for, by its group. */
-const AWAITED_TYPES: ReadonlyMap<string, RowType> = new Map([
-  ["list", RowType.List],
-  ["sorted-set", RowType.SortedSet],
-  ["stream", RowType.Stream],
-]);
 
 /** A unit as a command. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
 export class UnitCommand implements Atomic {
@@ -80,9 +73,8 @@ export function checkDatabase(db: number): void {
 
 /** A blocked client stays blocked when one of its keys gets another type, as in Redis. Only a consumer group is told. */
 function withoutOtherTypes(rows: Rows, [name = ""]: Args, { keys }: BlockedOn): Rows | undefined {
-  const command = commandNamed(name);
-  const type = AWAITED_TYPES.get(command?.group ?? "");
-  if (type === undefined || command?.name === "xreadgroup") return undefined;
+  const type = commandNamed(name)?.blocking?.awaits;
+  if (type === undefined) return undefined;
   const awaited = new Set(keys.map(({ db, key }) => rowName(db, readBinary(key))));
   const read: Rows["read"] = (space, key) => {
     const row = rows.read(space, key);

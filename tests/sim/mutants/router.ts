@@ -15,7 +15,7 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "an element is popped for a client that has gone",
     "router/blocking.ts",
-    "if (blocker.done === undefined) this.#pushBack(blocker, completion);",
+    "if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);",
     "",
     "the element is lost",
   ],

@@ -2,7 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { errorOfReply, type Redis } from "../../../core/workload/redis.ts";
-import { encodeReply } from "../../../core/keyspace/redis/reply.ts";
+import { decodeReply, encodeReply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Address } from "../../../core/platform/ports.ts";
@@ -46,7 +46,8 @@ export class RedisClient implements Redis {
 
   #take(text: string): void {
     this.#unread += text;
-    for (let parsed = parse(this.#unread, 0); parsed !== undefined; parsed = parse(this.#unread, 0)) {
+    const next = () => decodeReply(this.#unread, errorOfReply);
+    for (let parsed = next(); parsed !== undefined; parsed = next()) {
       const [reply, end] = parsed;
       const waiting = this.#waiting.shift();
       if (waiting === undefined) throw new Error(`a reply without a command: ${this.#unread}`);
@@ -55,29 +56,4 @@ export class RedisClient implements Redis {
       else waiting.resolve(reply);
     }
   }
-}
-
-/** The reply that begins at `at`, and its end. Undefined if it is incomplete. */
-function parse(text: string, at: number): [reply: unknown, end: number] | undefined {
-  const lineEnd = text.indexOf("\r\n", at);
-  if (lineEnd < 0) return undefined;
-  const [type, line] = [text[at], text.slice(at + 1, lineEnd)];
-  let end = lineEnd + 2;
-  if (type === "+") return [line, end];
-  if (type === "-") return [errorOfReply(line), end];
-  const number = Number(line);
-  if (!":$*".includes(type!) || !Number.isInteger(number)) throw new Error(`not RESP2: ${text.slice(at)}`);
-  if (type === ":") return [number, end];
-  if (number < 0) return [null, end];
-  if (type === "$") {
-    return text.length < end + number + 2 ? undefined : [text.slice(end, end + number), end + number + 2];
-  }
-  const items: unknown[] = [];
-  while (items.length < number) {
-    const item = parse(text, end);
-    if (item === undefined) return undefined;
-    items.push(item[0]);
-    end = item[1];
-  }
-  return [items, end];
 }

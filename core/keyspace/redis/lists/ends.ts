@@ -1,5 +1,6 @@
 /** Commands that push to, pop from and move between the ends of lists, blocking or not. */
 
+import { RowType } from "../../rows.ts";
 import { readAll } from "../access.ts";
 import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
 import { wrongArity } from "../errors.ts";
@@ -9,6 +10,7 @@ import { NULL_ARRAY, type Reply } from "../reply.ts";
 import { type End, ONE_LIST, openList, parseEnd, pop, push } from "./list.ts";
 
 const END_NAMES = ["left", "right"] as const;
+const AWAITS_LIST = { awaits: RowType.List, kind: () => "list" } as const;
 
 function pushTo(session: Session, args: Args, end: End, mayCreate: boolean): Reply {
   const list = openList(session, args[1]!);
@@ -39,9 +41,13 @@ function popFirst(session: Session, keys: Args, end: End, count: number): [strin
   return key === undefined ? undefined : [key, popFrom(session, key, end, count)!];
 }
 
+function blockedPop(args: Args): Blocked {
+  return new Blocked(args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!), NULL_ARRAY);
+}
+
 function blockingPop(session: Session, args: Args, end: End): Reply | Blocked {
-  const [keys, timeoutMs] = [args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!)];
-  return popFirst(session, keys, end, 1)?.flat() ?? new Blocked(keys, timeoutMs, NULL_ARRAY);
+  const blocked = blockedPop(args);
+  return popFirst(session, blocked.keys, end, 1)?.flat() ?? blocked;
 }
 
 function lmpop(session: Session, args: Args): Reply {
@@ -49,10 +55,17 @@ function lmpop(session: Session, args: Args): Reply {
   return popFirst(session, keys, parseEnd(end), count) ?? NULL_ARRAY;
 }
 
+function blockedMultiPop(args: Args): Blocked {
+  return new Blocked(parseMultiPop(args, 2, END_NAMES).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
+}
+
 function blmpop(session: Session, args: Args): Reply | Blocked {
-  const { keys, end, count } = parseMultiPop(args, 2, END_NAMES);
-  const timeoutMs = parseTimeoutSeconds(args[1]!);
-  return popFirst(session, keys, parseEnd(end), count) ?? new Blocked(keys, timeoutMs, NULL_ARRAY);
+  const { keys, end, count } = parseMultiPop(args, 2, END_NAMES), blocked = blockedMultiPop(args);
+  return popFirst(session, keys, parseEnd(end), count) ?? blocked;
+}
+
+function undoPop(end: End, [key, ...elements]: Args): Args {
+  return [`${end}push`, key!, ...elements.reverse()];
 }
 
 /** Moves one element from the first key to the second, and returns it. */
@@ -97,12 +110,17 @@ function commandsOf(end: End): RedisCommand[] {
       keys: [1, -2, 1],
       group: "list",
       run: (session, args) => blockingPop(session, args, end),
+      blocking: { ...AWAITS_LIST, ifAbsent: blockedPop, undo: (_, popped) => undoPop(end, popped) },
     },
   ];
 }
 
 const MOVING = { flags: ["write", "denyoom"], keys: [1, 2, 1], group: "list" } as const;
-const BLOCKING_MOVE = { ...MOVING, flags: ["write", "denyoom", "noscript", "blocking"] } as const;
+const BLOCKING_MOVE = {
+  ...MOVING,
+  flags: ["write", "denyoom", "noscript", "blocking"],
+  blocking: AWAITS_LIST,
+} as const;
 
 export const LIST_END_COMMANDS: readonly RedisCommand[] = [
   ...commandsOf("l"),
@@ -122,6 +140,11 @@ export const LIST_END_COMMANDS: readonly RedisCommand[] = [
     findKeys: (args) => countedKeys(args, 2),
     group: "list",
     run: blmpop,
+    blocking: {
+      ...AWAITS_LIST,
+      ifAbsent: blockedMultiPop,
+      undo: (args, popped) => undoPop(parseEnd(parseMultiPop(args, 2, END_NAMES).end), popped),
+    },
   },
   { name: "rpoplpush", arity: 3, ...MOVING, run: (session, args) => move(session, args, "r", "l") },
   {

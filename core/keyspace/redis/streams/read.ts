@@ -218,6 +218,22 @@ function* deliverAgain(
 }
 
 export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
-  { name: "xread", arity: -4, flags: ["readonly", "blocking"], findKeys, group: "stream", run: xread },
-  { name: "xreadgroup", arity: -7, flags: ["write", "blocking"], findKeys, group: "stream", run: xreadgroup },
+  {
+    name: "xread",
+    arity: -4,
+    flags: ["readonly", "blocking"],
+    findKeys,
+    group: "stream",
+    run: xread,
+    blocking: { awaits: RowType.Stream, kind: (args) => JSON.stringify(args) },
+  },
+  {
+    name: "xreadgroup",
+    arity: -7,
+    flags: ["write", "blocking"],
+    findKeys,
+    group: "stream",
+    run: xreadgroup,
+    blocking: { kind: ([, , group]) => `group ${group}` },
+  },
 ];

@@ -1,8 +1,9 @@
 /** The commands that remove and return the members with the lowest or highest scores. */
 
+import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { readAll } from "../access.ts";
-import { type Args, Blocked, type RedisCommand, type Session } from "../command.ts";
+import { type Args, Blocked, type BlockingSpec, type RedisCommand, type Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { countedKeys, parseMultiPop } from "../multi_pop.ts";
 import { parseCount, parseTimeoutSeconds } from "../numbers.ts";
@@ -37,19 +38,32 @@ function zpop(session: Session, args: Args, end: End): Reply | Steps<Reply> {
   return args.length === 2 ? popped.flatMap(pairOf) : membersReply(session, popped, true);
 }
 
+function blockedPop(args: Args): Blocked {
+  return new Blocked(args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!), NULL_ARRAY);
+}
+
 function bzpop(session: Session, args: Args, end: End): Reply | Blocked {
-  const [keys, timeoutMs] = [args.slice(1, -1), parseTimeoutSeconds(args.at(-1)!)];
-  const found = popFirst(session, keys, end, 1);
-  return found ? [found[0], ...found[1].flatMap(pairOf)] : new Blocked(keys, timeoutMs, NULL_ARRAY);
+  const blocked = blockedPop(args), found = popFirst(session, blocked.keys, end, 1);
+  return found ? [found[0], ...found[1].flatMap(pairOf)] : blocked;
+}
+
+function blockedMultiPop(args: Args): Blocked {
+  return new Blocked(parseMultiPop(args, 2, ENDS).keys, parseTimeoutSeconds(args[1]!), NULL_ARRAY);
 }
 
 function zmpop(session: Session, args: Args, blocks: boolean): Reply | Blocked {
   const { keys, end, count } = parseMultiPop(args, blocks ? 2 : 1, ENDS);
-  const timeoutMs = blocks ? parseTimeoutSeconds(args[1]!) : undefined;
+  const nothing = blocks ? blockedMultiPop(args) : NULL_ARRAY;
   const found = popFirst(session, keys, end, count);
-  if (found) return [found[0], found[1].map(pairOf)];
-  return timeoutMs === undefined ? NULL_ARRAY : new Blocked(keys, timeoutMs, NULL_ARRAY);
+  return found ? [found[0], found[1].map(pairOf)] : nothing;
 }
+
+const BLOCKING: BlockingSpec = {
+  awaits: RowType.SortedSet,
+  kind: () => "sorted set",
+  // Members and scores become scores and members. A member that has been added again keeps its newer score.
+  undo: (_, [key, ...pairs]) => ["zadd", key!, "nx", ...pairs.reverse()],
+};
 
 const group = "sorted-set";
 
@@ -70,6 +84,7 @@ export const ZSET_POP_COMMANDS: readonly RedisCommand[] = [
       keys: [1, -2, 1],
       group,
       run: (session, args) => bzpop(session, args, end),
+      blocking: { ...BLOCKING, ifAbsent: blockedPop },
     },
   ]),
   {
@@ -87,5 +102,6 @@ export const ZSET_POP_COMMANDS: readonly RedisCommand[] = [
     findKeys: (args) => countedKeys(args, 2),
     group,
     run: (session, args) => zmpop(session, args, true),
+    blocking: { ...BLOCKING, ifAbsent: blockedMultiPop },
   },
 ];
