@@ -12,11 +12,13 @@ interface Cell {
   effect: Effect | undefined;
   /** The size of the row below the overlay, if that has been read. */
   storedBytes: number;
+  /** The savepoint under which it was last written. */
+  savepoint: number;
   /** The next cell with the same key. */
   readonly other: Cell | undefined;
 }
 
-/** One command can be rolled back: the one since the last {@link Overlay.savepoint}. */
+/** The writes since the last {@link Overlay.savepoint} can be rolled back. */
 export class Overlay {
   /** The number of written rows, and about what they take in a record. */
   size = 0;
@@ -25,7 +27,9 @@ export class Overlay {
   #cells: Map<string, Cell> | undefined;
   /** The cells with an effect, in the order of their first writes. */
   readonly #written: Cell[] = [];
+  /** Each cell at most once, so that a row which is written many times takes the memory of two. */
   readonly #undo: { readonly cell: Cell; readonly before: Effect | undefined }[] = [];
+  #savepoint = 0;
   #savedSize = 0;
   #savedBytes = 0;
 
@@ -44,7 +48,8 @@ export class Overlay {
 
   set(slot: number, effect: Effect): void {
     const cell = this.#cellOf(slot, effect.space, effect.key), before = cell.effect;
-    this.#undo.push({ cell, before });
+    if (cell.savepoint !== this.#savepoint) this.#undo.push({ cell, before });
+    cell.savepoint = this.#savepoint;
     if (before === undefined) this.size = this.#written.push(cell);
     cell.effect = effect;
     this.bytes += bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
@@ -57,12 +62,14 @@ export class Overlay {
 
   savepoint(): void {
     if (this.#undo.length > 0) this.#undo.length = 0;
+    this.#savepoint++;
     this.#savedSize = this.size;
     this.#savedBytes = this.bytes;
   }
 
   rollBack(): void {
-    for (const { cell, before } of this.#undo.splice(0).reverse()) cell.effect = before;
+    for (const { cell, before } of this.#undo.splice(0)) cell.effect = before;
+    this.#savepoint++;
     this.size = this.#written.length = this.#savedSize;
     this.bytes = this.#savedBytes;
   }
@@ -88,7 +95,7 @@ export class Overlay {
     const known = this.#find(slot, space, key);
     if (known !== undefined) return known;
     const cells = this.#cells ??= new Map<string, Cell>();
-    const cell = { slot, space, effect: undefined, storedBytes: 0, other: cells.get(key) };
+    const cell = { slot, space, effect: undefined, storedBytes: 0, savepoint: -1, other: cells.get(key) };
     cells.set(key, cell);
     return cell;
   }

@@ -4,7 +4,7 @@ import { Abort, type Context, Refusal, REPLY_BYTES_MAX } from "../keyspace/conte
 import { groupOf } from "../keyspace/groups.ts";
 import { ScriptMissing } from "../keyspace/redis/command.ts";
 import type { RowName } from "../keyspace/rows.ts";
-import { isSteps, type Steps } from "../keyspace/steps.ts";
+import { finished, isSteps, type Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -87,6 +87,8 @@ export class Run implements RunHooks {
   #draws = 0;
   /** A group whose home is here, and which this run has found the caller entitled to. */
   #heated: Name | undefined;
+  /** The connections whose first command that is not done waits for a miss, with that command's place. */
+  #waiting: Map<number, number> | undefined;
   /** What the run had before the current command. */
   readonly #before = { messages: 0, published: 0, publishedBytes: 0, isEmpty: true };
   readonly #context: Context;
@@ -139,6 +141,53 @@ export class Run implements RunHooks {
         this.results.push({ result: { $case: "notDone", notDone } });
       }
     }
+    if (this.#waiting !== undefined) this.#tryHeldBack(this.#waiting);
+  }
+
+  /**
+   * Finds the misses of the commands that a miss holds back, which would otherwise take a run each. A trial sees the writes
+   * of those before it, since it may name its keys after them, as a queue names jobs after a counter.
+   */
+  #tryHeldBack(waiting: Map<number, number>): void {
+    const { rows, batch: { commands } } = this;
+    const lastPlaces = new Map(commands.map(({ connection }, i) => [connection, i]));
+    const unitsMax = this.#units + BATCH_UNITS, { pendingLsn } = rows;
+    this.#savepoint();
+    for (const [i, command] of commands.entries()) {
+      const first = waiting.get(command.connection) ?? Infinity;
+      if (i < first || first === lastPlaces.get(command.connection)) continue;
+      if (this.#units > unitsMax || this.missedClaims.length >= MANY_NAMES) break;
+      const claims = this.#try(command, i);
+      if (claims === undefined) waiting.delete(command.connection);
+      else if (i > first) this.#waitFor(claims);
+    }
+    this.#rollBack();
+    rows.pendingLsn = pendingLsn;
+  }
+
+  /** Runs a command as a trial. Returns its claims; undefined if it will not be done in this batch. */
+  #try(command: Atomic, index: number): readonly Claim[] | undefined {
+    if (command.keys.length >= MANY_NAMES || this.#betterSlot(command) !== undefined) return undefined;
+    try {
+      const result = this.#begin(command, index);
+      if (isSteps(result)) finished(this.#inSlices(result));
+    } catch (error) {
+      if (error instanceof Redirect || error instanceof ScriptMissing || error === TOO_LONG) return undefined;
+      // A trial has read wrong values, so it may fail in any other way.
+    }
+    const nowMs = this.parts.clock.monotonicMs(), { claims, misses } = this.rows;
+    if (claims.all.some((claim) => this.access.isStuck(claim, nowMs))) return undefined;
+    return misses.length === 0 ? claims.all : [...claims.all, ...this.#prefetch()];
+  }
+
+  /** A trial may end early, as a script does that adds up absent values. Returns the claims on the other declared keys. */
+  #prefetch(): Claim[] {
+    return this.#command!.keys.slice(0, RECORD_ROWS_MAX).flatMap((key) => this.rows.prefetch(key) ?? []);
+  }
+
+  #waitFor(claims: Iterable<Claim>): void {
+    for (const miss of this.rows.misses) this.misses.push(miss);
+    for (const claim of claims) this.missedClaims.push(claim);
   }
 
   spend(units: number): void {
@@ -173,25 +222,41 @@ export class Run implements RunHooks {
 
   /** Runs one command. Unless it is done, it leaves no effect. */
   #attempt(command: Atomic, index: number): Attempted | Steps<Attempted> {
-    const slot = command.stay ? undefined : this.#betterSlot(command);
+    const slot = this.#betterSlot(command);
     if (slot !== undefined) return { slot };
-    this.#before.messages = this.messages.length;
-    this.#before.published = this.published.length;
-    this.#before.publishedBytes = this.#publishedBytes;
-    this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
+    this.#savepoint();
+    let result: Uint8Array | Abort | Steps<Uint8Array>;
+    try {
+      result = this.#begin(command, index);
+    } catch (error) {
+      result = this.#abortOf(error);
+    }
+    return isSteps(result) ? this.#concludeAfter(result) : this.#conclude(result);
+  }
+
+  #begin(command: Atomic, index: number): Uint8Array | Steps<Uint8Array> {
     this.#command = command;
     this.#declared = undefined;
     this.#index = index;
     this.#draws = 0;
     this.#commandStart = this.#stepStart = this.#units;
     this.rows.next();
-    let result: Uint8Array | Abort | Steps<Uint8Array>;
-    try {
-      result = command.run(this.#context, this.rows.claims);
-    } catch (error) {
-      result = this.#abortOf(error);
-    }
-    return isSteps(result) ? this.#inSlices(result) : this.#conclude(result);
+    return command.run(this.#context, this.rows.claims);
+  }
+
+  #savepoint(): void {
+    this.rows.overlay.savepoint();
+    this.#before.messages = this.messages.length;
+    this.#before.published = this.published.length;
+    this.#before.publishedBytes = this.#publishedBytes;
+    this.#before.isEmpty = this.#replyBytes === 0 && !this.hasEffects;
+  }
+
+  #rollBack(): void {
+    this.rows.overlay.rollBack();
+    this.messages.length = this.#before.messages;
+    this.published.length = this.#before.published;
+    this.#publishedBytes = this.#before.publishedBytes;
   }
 
   #abortOf(error: unknown): Abort {
@@ -210,10 +275,7 @@ export class Run implements RunHooks {
       for (const claim of rows.claims.all) this.claims.push(claim);
       return { result: { $case: "done", done: outcome } };
     }
-    rows.overlay.rollBack();
-    this.messages.length = before.messages;
-    this.published.length = before.published;
-    this.#publishedBytes = before.publishedBytes;
+    this.#rollBack();
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true };
     if (outcome === TOO_LONG) return { isLong: true };
@@ -223,22 +285,25 @@ export class Run implements RunHooks {
     return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
   }
 
-  /** Yields after each slice. */
-  *#inSlices(steps: Steps<Uint8Array>): Steps<Attempted> {
-    let outcome: Uint8Array | Abort | undefined;
+  *#concludeAfter(steps: Steps<Uint8Array>): Steps<Attempted> {
+    let outcome: Uint8Array | Abort;
     try {
-      for (let sliceStart = this.#commandStart; outcome === undefined;) {
-        const step = steps.next();
-        if (step.done) outcome = step.value;
-        else if (this.#endsSlice(sliceStart)) {
-          sliceStart = this.#units;
-          yield;
-        }
-      }
+      outcome = yield* this.#inSlices(steps);
     } catch (error) {
       outcome = this.#abortOf(error);
     }
     return this.#conclude(outcome);
+  }
+
+  /** Yields after each slice. */
+  *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
+    for (let sliceStart = this.#commandStart;;) {
+      const step = steps.next();
+      if (step.done) return step.value;
+      if (!this.#endsSlice(sliceStart)) continue;
+      sliceStart = this.#units;
+      yield;
+    }
   }
 
   /** The command has come to the end of a step. Throws if it is long, and must not pause. */
@@ -259,7 +324,7 @@ export class Run implements RunHooks {
   }
 
   #missed(): Attempted {
-    const claims = this.rows.claims.all;
+    const claims: readonly Claim[] = this.rows.claims.all;
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
     const bytes = new Map<number, number>();
@@ -269,15 +334,18 @@ export class Run implements RunHooks {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);
     }
-    if (names.size >= MANY_NAMES && this.#command!.isLong === false) return { isLong: true };
-    for (const miss of this.rows.misses) this.misses.push(miss);
-    if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
+    const ahead = this.#prefetch(), { connection, isLong } = this.#command!;
+    for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
+    if (names.size >= MANY_NAMES && isLong === false) return { isLong: true };
     // A long run has pinned its keys already.
-    for (const claim of this.beganMs === undefined ? claims : names.values()) this.missedClaims.push(claim);
+    this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
+    if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
     const isBehindLong = this.beganMs === undefined &&
       claims.some(({ key, slot }) => this.parts.longRuns.use(key, slot));
     this.isBehindLong ||= isBehindLong;
-    return isBehindLong ? { isBehindLong } : {};
+    if (isBehindLong) return { isBehindLong };
+    (this.#waiting ??= new Map()).set(connection, this.#index);
+    return {};
   }
 
   /** The limit that the run exceeds with this further reply, if any. */
@@ -295,10 +363,10 @@ export class Run implements RunHooks {
   }
 
   /** Any slot can run any command. It is cheaper where its keys are. */
-  #betterSlot({ keys }: Atomic): number | undefined {
+  #betterSlot({ keys, stay }: Atomic): number | undefined {
     const { owner: { slot: here }, config: { msn } } = this.parts;
     const { grantor, holder } = this.access;
-    if (keys.length === 0) return undefined;
+    if (stay || keys.length === 0) return undefined;
     const group = groupOf(keys[0]!);
     if (group !== undefined && holder.isHot(group)) return undefined;
     let lowest = Infinity, hasAny = false;

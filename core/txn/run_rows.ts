@@ -82,7 +82,18 @@ export class RunRows implements Rows {
     if (this.misses.length > 0) this.misses = [];
     this.claims.clear();
     this.#last = this.#lastStored = undefined;
-    this.overlay.savepoint();
+  }
+
+  /** Asks for and fetches a declared key that the trial has not reached, unless it is forbidden or unavailable. */
+  prefetch(name: RowName): Claim | undefined {
+    const space = name.charCodeAt(0), key = name.slice(1);
+    if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
+    if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
+    const claim = this.#newClaim(space, key, false, undefined);
+    if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
+    const isResolved = () => this.#isReadable(claim, space, key);
+    if (!isResolved()) this.misses.push(isResolved);
+    return claim;
   }
 
   read(space: number, key: string): Row | undefined {
@@ -294,18 +305,7 @@ export class RunRows implements Rows {
     this.#checkRight(space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
-    const name = known?.key ?? rowName(space, key);
-    const hash = known?.hash ?? fnv1a32Binary(key), slot = slotOf(hash, this.parts.config.msn);
-    const claim = {
-      key: name,
-      slot,
-      name: this.run.nameFor(name),
-      writes,
-      space,
-      bareKey: key,
-      hash,
-      holds: false,
-    };
+    const claim = this.#newClaim(space, key, writes, known);
     claim.holds = this.access.acquire(claim, this.run.priority);
     if (known === undefined) this.claims.add(claim);
     else this.claims.replace(claim);
@@ -316,6 +316,12 @@ export class RunRows implements Rows {
       : () => this.#isReadable(claim, space, key);
     this.misses.push(isResolved);
     return claim;
+  }
+
+  #newClaim(space: number, bareKey: string, writes: boolean, known: KeyClaim | undefined): KeyClaim {
+    const key = known?.key ?? rowName(space, bareKey);
+    const hash = known?.hash ?? fnv1a32Binary(bareKey), slot = slotOf(hash, this.parts.config.msn);
+    return { key, slot, name: this.run.nameFor(key), writes, space, bareKey, hash, holds: false };
   }
 
   #checkRight(space: number, key: string, writes: boolean): void {
