@@ -1,8 +1,10 @@
 /**
- * Decides whether a history of transactions is strictly serializable. Each value is the list of the transactions that have
- * appended to its key, so a read reveals the order of all earlier writes. The history is then strictly serializable exactly if
- * the reads of a key are prefixes of one list, and the dependencies and the real-time order together have no cycle. The method
- * is that of Kingsbury and Alvaro ("Elle: inferring isolation anomalies from experimental observations", 2020).
+ * Decides whether a history of transactions is strictly serializable, in an order that keeps that of each
+ * connection. Each value is the list of the transactions that have appended to its key, so a read reveals the
+ * order of all earlier writes. The history is then correct exactly if the reads of a key are prefixes of one
+ * list, and the dependencies, the real-time order and the connections' orders together have no cycle. The
+ * method is that of Kingsbury and Alvaro ("Elle: inferring isolation anomalies from experimental
+ * observations", 2020).
  */
 
 import { Graph } from "./cycles.ts";
@@ -14,6 +16,14 @@ export interface Access {
   readonly read?: readonly number[] | undefined;
   /** It appends its ID. */
   readonly appends: boolean;
+}
+
+/** Transactions of one pipeline overlap in time, but those that take effect do so in the order sent. */
+export interface PipelinePlace {
+  /** Unique in the history. */
+  readonly id: number;
+  /** Unique in the pipeline, and ascending as sent. */
+  readonly index: number;
 }
 
 /** One transaction, from its call to its reply. A single read or write is a transaction, too. */
@@ -31,6 +41,7 @@ export interface Transaction {
   /** Transactions that touch in time count as concurrent. */
   readonly callAt: number;
   readonly returnAt: number;
+  readonly pipeline?: PipelinePlace | undefined;
   /** At most one per key. */
   readonly accesses: readonly Access[];
 }
@@ -94,11 +105,11 @@ export class SerializabilityChecker {
   }
 
   add(transaction: Transaction): void {
-    const { id, client, outcome, callAt, returnAt } = transaction;
+    const { id, client, outcome, callAt, returnAt, pipeline } = transaction;
     const accesses = transaction.accesses.map(({ key, appends, read }) => (
       { key, appends, length: read?.length, last: read?.at(-1) }
     ));
-    this.#entries.set(id, { id, client, outcome, callAt, returnAt, accesses });
+    this.#entries.set(id, { id, client, outcome, callAt, returnAt, pipeline, accesses });
     if (outcome === "done") this.#apply(transaction);
     if (outcome === "unknown") this.#unseen.set(id, transaction);
   }
@@ -204,6 +215,7 @@ class Dependencies {
       for (const access of accesses) this.#addAccess(node, id, access, chains.get(access.key)!);
     }
     this.#addRealTime();
+    this.#addPipelines();
   }
 
   shortestCycle(): Anomaly | undefined {
@@ -252,6 +264,18 @@ class Dependencies {
         else end = middle;
       }
       if (earlier > 0) this.#graph.addEdge(first + earlier - 1, node);
+    }
+  }
+
+  /** One junction behind each transaction of a pipeline. */
+  #addPipelines(): void {
+    const places = this.applied.flatMap(({ pipeline }, node) => pipeline ? [{ ...pipeline, node }] : []);
+    for (const sent of Map.groupBy(places, ({ id }) => id).values()) {
+      const first = this.#chain(sent.length, "which its connection sent before this one");
+      for (const [i, { node }] of sent.sort((a, b) => a.index - b.index).entries()) {
+        this.#graph.addEdge(node, first + i);
+        if (i > 0) this.#graph.addEdge(first + i - 1, node);
+      }
     }
   }
 

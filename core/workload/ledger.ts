@@ -3,6 +3,7 @@
 import {
   type Access,
   type Anomaly,
+  type PipelinePlace,
   SerializabilityChecker,
   type Transaction,
 } from "../check/serializable.ts";
@@ -53,6 +54,7 @@ export class Attempt {
     readonly client: string,
     readonly steps: readonly [Step, ...Step[]],
     readonly callAt: number,
+    readonly pipeline?: PipelinePlace,
   ) {}
 
   get accesses(): Access[] {
@@ -137,8 +139,9 @@ export class Ledger {
     client: string,
     steps: Attempt["steps"],
     act: (attempt: Attempt) => Promise<boolean>,
+    pipeline?: PipelinePlace,
   ): Promise<{ readonly outcome: Transaction["outcome"]; readonly error?: unknown }> {
-    const attempt = new Attempt(++this.#lastId, client, steps, this.now());
+    const attempt = new Attempt(++this.#lastId, client, steps, this.now(), pipeline);
     this.inFlight.add(attempt);
     const result = await act(attempt).then(
       (isDone) => ({ outcome: isDone ? "done" as const : "not-done" as const }),
@@ -156,8 +159,8 @@ export class Ledger {
 
   #end(attempt: Attempt, outcome: Transaction["outcome"]): void {
     if (!this.inFlight.delete(attempt)) return;
-    const { id, client, callAt, accesses } = attempt;
-    this.#checker.add(this.keep({ id, client, outcome, callAt, returnAt: this.now(), accesses }));
+    const { id, client, callAt, pipeline, accesses } = attempt;
+    this.#checker.add(this.keep({ id, client, outcome, callAt, returnAt: this.now(), pipeline, accesses }));
   }
 
   #newList(place: number): { list: List; appendsLeft: number } {

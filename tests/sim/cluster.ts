@@ -402,7 +402,8 @@ export class Cluster {
   }
 
   #frontEnd(name: string, address: Address): Machine<Program> {
-    const make = (world: World) => new SimFrontEnd(world, address, this.workload.masters);
+    const make = (world: World) =>
+      new SimFrontEnd(world, address, this.workload.masters, this.plan.transactions?.order);
     return new Machine(this.#surroundings(), name, this.random.fork(name), undefined, make);
   }
 

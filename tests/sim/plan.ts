@@ -4,6 +4,7 @@ import type { NATIVE_WAYS } from "../../core/workload/native.ts";
 import type { REDIS_WAYS } from "../../core/workload/redis.ts";
 import { type Config, defaultConfig } from "../../core/platform/config.ts";
 import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
+import type { Order } from "../../core/router/order.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";
 import type { SeededRandom } from "./world/random.ts";
 
@@ -41,6 +42,10 @@ export interface TransactionPlan {
   readonly concurrency: number;
   readonly thinkMs: number;
   readonly hasTtls: boolean;
+  /** Of all front ends. */
+  readonly order: Order;
+  /** This share of the operations are pipelines of several transactions. */
+  readonly pipelineShare: number;
 }
 
 const QUEUE_KINDS = ["list", "moved", "sorted set", "stream", "scripted"] as const;
@@ -303,6 +308,8 @@ function drawTransactions(random: SeededRandom, profile: string): TransactionPla
     concurrency: isOwn ? random.pick([2, 3, 4]) : random.pick(isBeside ? [0, 0, 1] : [1, 2]),
     thinkMs: random.pick([10, 50, 150]),
     hasTtls: isApart || random.chance(0.4),
+    order: random.pick(["strict", "strict", "keys"] as const),
+    pipelineShare: random.pick([0, 0.1, 0.4]),
   };
 }
 

@@ -3,6 +3,7 @@
 import type { Address, World } from "../../../core/platform/ports.ts";
 import type { FrontEnd } from "../../../core/frontend/front_end.ts";
 import { startFrontEnd } from "../../../core/frontend/start.ts";
+import type { Order } from "../../../core/router/order.ts";
 import type { Program } from "../machine.ts";
 import { SimSockets } from "../world/sockets.ts";
 
@@ -15,10 +16,11 @@ export class SimFrontEnd implements Program {
     private readonly world: World,
     private readonly address: Address,
     private readonly masters: readonly Address[],
+    private readonly order?: Order,
   ) {}
 
   async start(): Promise<void> {
-    const { world, address, masters } = this;
+    const { world, address, masters, order } = this;
     const { clock, random, log, transport } = world;
     const sockets = new SimSockets(world);
     this.#frontEnd = await startFrontEnd({
@@ -28,6 +30,7 @@ export class SimFrontEnd implements Program {
       sockets,
       address,
       masters,
+      order,
       transportOf: () => transport,
     });
   }

@@ -2,8 +2,8 @@
 
 import { type Attempt, Ledger, type List } from "../../../core/workload/ledger.ts";
 import { NATIVE_WAYS } from "../../../core/workload/native.ts";
-import { REDIS_WAYS } from "../../../core/workload/redis.ts";
-import { anomalyText, type Transaction } from "../../../core/check/serializable.ts";
+import { type Redis, REDIS_WAYS } from "../../../core/workload/redis.ts";
+import { anomalyText, type PipelinePlace, type Transaction } from "../../../core/check/serializable.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
 import { TIMEOUTS_MS, type WorkloadClient } from "../client.ts";
 import type { TransactionPlan, WayName } from "../plan.ts";
@@ -15,12 +15,22 @@ import type { Surroundings } from "./surroundings.ts";
 const EXPIRING_SHARE = 0.25;
 /** A client whose operation has failed waits about this long, so that an outage does not use up the run's operations. */
 const BACKOFF_MS = 100;
+/** These send all their commands without waiting for a reply. */
+const PIPELINED_WAYS = ["command", "command", "MGET", "MULTI", "script"] as const;
+const PIPELINE_LENGTHS = [2, 3, 8, 16];
+
+/** The connection of a pipelined transaction, and its place among those whose order is promised. */
+interface Pipelined {
+  readonly redis: Redis;
+  readonly place: PipelinePlace | undefined;
+}
 
 /** Shared by all clients of a run. */
 export class TransactionLoad {
   readonly #ledger: Ledger;
   readonly #expiring: ExpiringKeys;
   #position = 0;
+  #pipelines = 0;
 
   constructor(
     readonly shape: TransactionPlan,
@@ -76,6 +86,8 @@ export class TransactionLoad {
       const expires = this.shape.hasTtls && random.chance(EXPIRING_SHARE);
       const isDone = expires
         ? await this.#useExpiring(client, way, timeoutMs)
+        : this.shape.pipelineShare > 0 && random.chance(this.shape.pipelineShare)
+        ? await this.#runPipeline(client, timeoutMs)
         : await this.#run(client, way, this.#ledger.draw(random), timeoutMs);
       if (!isDone || !random.chance(0.3)) {
         await clock.sleep(random.exponential(isDone ? this.shape.thinkMs : BACKOFF_MS));
@@ -83,7 +95,30 @@ export class TransactionLoad {
     }
   }
 
-  async #run(by: WorkloadClient, way: WayName, steps: Attempt["steps"], timeoutMs: number): Promise<boolean> {
+  /** The order `keys` is checked for the transactions that begin with one key. */
+  async #runPipeline(by: WorkloadClient, timeoutMs: number): Promise<boolean> {
+    const { random, workload } = by, id = ++this.#pipelines, isPlain = random.chance(0.5);
+    const drawn = Array.from({ length: random.pick(PIPELINE_LENGTHS) }, () => this.#ledger.draw(random));
+    const isOrdered = ([{ list }]: Attempt["steps"]) =>
+      this.shape.order === "strict" || list === drawn[0]![0].list && list.keys.length === 1;
+    workload.left -= Math.min(workload.left, drawn.length >> 1);
+    return await this.calls.withRedis(by, async (redis) => {
+      const areDone = await Promise.all(drawn.map((steps, index) => {
+        const way = isPlain ? "command" : random.pick(PIPELINED_WAYS);
+        const place = isOrdered(steps) ? { id, index } : undefined;
+        return this.#run(by, way, steps, timeoutMs, { redis, place });
+      }));
+      if (areDone.includes(false)) throw new Error("the connection must not be used again");
+    }).then(() => true, () => false);
+  }
+
+  async #run(
+    by: WorkloadClient,
+    way: WayName,
+    steps: Attempt["steps"],
+    timeoutMs: number,
+    pipelined?: Pipelined,
+  ): Promise<boolean> {
     const { name, client, random, workload: { trace } } = by;
     let text = "";
     const { outcome, error } = await this.#ledger.run(`${name} by ${way}`, steps, (attempt) => {
@@ -93,9 +128,11 @@ export class TransactionLoad {
         by,
         isNative(way)
           ? NATIVE_WAYS[way]({ client, timeoutMs }, attempt, random)
+          : pipelined !== undefined
+          ? REDIS_WAYS[way](pipelined.redis, attempt, random)
           : this.calls.withRedis(by, (redis) => REDIS_WAYS[way](redis, attempt, random)),
       );
-    });
+    }, pipelined?.place);
     trace?.(`${text} -> ${outcome}${error === undefined ? "" : `: ${messageOf(error)}`}`);
     this.around.count(`transaction by ${way}: ${outcome}`);
     return outcome === "done";

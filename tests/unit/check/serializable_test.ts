@@ -17,13 +17,16 @@ function check(history: readonly Transaction[]): Anomaly[] {
   return checker.anomalies();
 }
 
-/** `"0-9 unknown a=12 b+ c=+"` reads [1, 2] from a, appends to b, and reads an empty c before it appends. IDs count from 1. */
+/**
+ * `"0-9 unknown a=12 b+ c=+"` reads [1, 2] from a, appends to b, and reads an empty c before it appends. IDs
+ * count from 1. The lines with `piped` are one pipeline.
+ */
 function parse(lines: readonly string[]): Transaction[] {
   return lines.map((line, i) => {
     const [span, ...words] = line.split(" ");
     const [callAt, returnAt] = span!.split("-").map(Number) as [number, number];
     const outcome = (["unknown", "not-done"] as const).find((each) => words.includes(each)) ?? "done";
-    const accesses = words.filter((word) => word !== outcome).map((word) => {
+    const accesses = words.filter((word) => word !== outcome && word !== "piped").map((word) => {
       const [, key, read, plus] = /^(\w)(?:=(\d*))?(\+?)$/.exec(word)!;
       return {
         key: key!,
@@ -31,7 +34,8 @@ function parse(lines: readonly string[]): Transaction[] {
         appends: plus === "+",
       };
     });
-    return { id: i + 1, client: "c", outcome, callAt, returnAt, accesses };
+    const pipeline = words.includes("piped") ? { id: 1, index: i } : undefined;
+    return { id: i + 1, client: "c", outcome, callAt, returnAt, pipeline, accesses };
   });
 }
 
@@ -50,6 +54,11 @@ const CASES: readonly (readonly [name: string, history: string[], expected: stri
   ["writes in opposite orders", ["0-9 a+ b+", "0-9 a+ b+", "0-9 a=12", "0-9 b=21"], "cycle 1 2"],
   ["a long fork", ["0-9 a+", "0-9 b+", "0-9 a=1 b=", "0-9 a= b=2"], "cycle 1 2 3 4"],
   ["a short cycle beside a long one", ["0-9 a+", "1-2 a=1", "3-4 a=", "5-6 b+", "7-8 b="], "cycle 4 5"],
+  ["the first write of a pipeline alone", ["0-9 piped a+", "0-9 piped b+", "0-9 a=1 b="], ""],
+  ["the second write of a pipeline alone", ["0-9 piped a+", "0-9 piped b+", "0-9 a= b=2"], "cycle 1 2 3"],
+  ["a pipeline that reads backwards", ["0-9 a+ b+", "0-9 piped a=1", "0-9 piped b="], "cycle 1 2 3"],
+  ["a read of a later write", ["0-9 piped a=3", "0-9 piped not-done b+", "0-9 piped a+"], "cycle 1 3"],
+  ["an overtaken unknown outcome", ["0-1 piped unknown a+", "0-3 piped a+", "4-5 a=21"], "cycle 1 2"],
   ["a lost update", ["0-9 a=+", "0-9 a=+"], "diverged 1 2"],
   ["a transaction applied twice", ["0-1 a+", "2-3 a=11"], "duplicated 1 2"],
   ["an effect of what was not done", ["0-1 not-done a+", "2-3 a=1"], "not-done 1 2"],
@@ -90,12 +99,15 @@ function hasSerialOrder(
   const done = open.filter(({ outcome }) => outcome === "done");
   return done.length === 0 || open.some((next) => {
     if (next.outcome === "not-done" || done.some(({ returnAt }) => returnAt < next.callAt)) return false;
+    const isOvertaken = ({ pipeline }: Transaction) =>
+      pipeline !== undefined && pipeline.id === next.pipeline?.id && pipeline.index < next.pipeline.index;
+    if (done.some(isOvertaken)) return false;
     const after = { ...lists };
     for (const { key, read, appends } of next.accesses) {
       if (read !== undefined && read.join() !== (lists[key] ?? []).join()) return false;
       if (appends) after[key] = [...lists[key] ?? [], next.id];
     }
-    return hasSerialOrder(open.filter((each) => each !== next), after);
+    return hasSerialOrder(open.filter((each) => each !== next && !isOvertaken(each)), after);
   });
 }
 
@@ -127,6 +139,9 @@ function drawHistory(
       outcome,
       callAt: at - random.below(4),
       returnAt: at + random.below(4),
+      pipeline: random.chance(0.5)
+        ? { id: random.below(2), index: random.chance(wrong) ? -i : i }
+        : undefined,
       accesses,
     };
   });
