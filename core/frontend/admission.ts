@@ -7,10 +7,6 @@ import type { ClientSession, Row } from "./session.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
 import { wrongArity } from "../keyspace/redis/errors.ts";
 
-/** These run at once, also between MULTI and EXEC. */
-const NEVER_QUEUED = new Set(["multi", "exec", "discard", "watch", "quit", "reset"]);
-/** All that a subscriber may send in RESP2, where replies cannot be told from messages. */
-const WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
 const HTTP_METHOD = /^(GET|HEAD|PUT|DELETE|OPTIONS|PATCH|CONNECT|TRACE|PRI)$/;
 
 /** A web page can make a browser send an HTTP request, whose body would otherwise run as commands. */
@@ -22,7 +18,7 @@ export function isHttp(args: Args): boolean {
 
 /** Whether the command is queued for EXEC, and not run. */
 export function isQueued(session: ClientSession, { command }: Row): boolean {
-  return session.transaction !== undefined && !NEVER_QUEUED.has(command.name);
+  return session.transaction !== undefined && !command.isNeverQueued;
 }
 
 /** The error for a request that must not run; undefined if it may, and then it has a row. */
@@ -41,7 +37,7 @@ export function refusalOf(
   const own = row.command.refusal?.(args);
   if (own !== undefined) return own;
   if (!session.isAuthenticated && !flags.includes("no_auth")) return "NOAUTH Authentication required.";
-  if (session.protocol === 2 && session.isSubscribed && !WHILE_SUBSCRIBED.test(name)) {
+  if (session.protocol === 2 && session.isSubscribed && !row.command.isAllowedWhileSubscribed) {
     return `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
       "are allowed in this context";
   }

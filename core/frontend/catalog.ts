@@ -3,19 +3,19 @@
 import { CLIENT_COMMAND } from "./commands/client.ts";
 import { CONFIG_COMMAND } from "./commands/config.ts";
 import { SESSION_COMMANDS } from "./commands/connection.ts";
+import { DATABASE_COMMANDS } from "./commands/databases.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
-import { LOCAL_COMMANDS } from "./commands/table.ts";
 import { TRANSACTION_COMMANDS } from "./commands/transactions.ts";
 import type { Row } from "./session.ts";
 import { REDIS_COMMANDS } from "../keyspace/redis/table.ts";
 
-/** The commands that see the whole session, and not only a `CommandContext`. */
-const OF_SESSION = [
+/** The commands that the front end runs or prepares itself. Each family's file ends in its rows. */
+const LOCAL_COMMANDS = [
   ...SESSION_COMMANDS,
   ...TRANSACTION_COMMANDS,
   ...SUBSCRIPTION_COMMANDS,
@@ -28,11 +28,12 @@ const OF_SESSION = [
   SCRIPT_COMMAND,
   FUNCTION_COMMAND,
   ...INVOKING_ROWS,
+  ...DATABASE_COMMANDS,
 ];
 
 const ROWS: readonly Row[] = [
   ...REDIS_COMMANDS.values().map((command): Row => ({ where: "owner", command })),
-  ...[...OF_SESSION, ...LOCAL_COMMANDS.values()].map((command): Row =>
+  ...LOCAL_COMMANDS.map((command): Row =>
     "prepare" in command ? { where: "prepared", command } : { where: "here", command }
   ),
 ];

@@ -208,16 +208,16 @@ export class Connection implements ByteReceiver, ClientConnection {
 
   #isPausedFor({ command }: Row, args: Args): boolean {
     const { paused } = this.server;
-    if (paused === "none" || command.name === "client" && /^unpause$/i.test(args[1]!)) return false;
+    if (paused === "none" || command.ignoresPause?.(args)) return false;
     if (paused === "all" || mayWrite(command)) return true;
-    return command.name === "exec" &&
+    return command.runsTransaction === true &&
       this.session.transaction?.queued.some(({ row }) => mayWrite(row.command)) === true;
   }
 
   #refuse(row: Row | undefined, text: string): void {
     const { session, server: { stats } } = this;
     if (row !== undefined) stats.of(row.command.name).rejected++;
-    if (row?.command.name === "exec") {
+    if (row?.command.runsTransaction) {
       session.transaction = session.watches = undefined;
       text = `EXECABORT Transaction discarded because of: ${text.replace(/^ERR /, "")}`;
     }
@@ -261,8 +261,8 @@ export class Connection implements ByteReceiver, ClientConnection {
       if (stats.countError(reply)) counts.failed++;
       if (!mayBlock) stats.latency.observe(tookMs);
       // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
-      const isHeard = !isSilent || command.name.endsWith("subscribe") ||
-        wasOff && command.name !== "exec" && session.replies === "on";
+      const isHeard = !isSilent || command.subscriptions !== undefined ||
+        wasOff && !command.runsTransaction && session.replies === "on";
       this.#output.fill(slot, isHeard ? reply : NO_BYTES);
       if (this.isEnded) this.resume();
     };
@@ -296,7 +296,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (!(outcome instanceof Promise)) return reply(outcome);
     const finished = outcome.then(reply, fail);
     if (!isAlone) return;
-    if (command.name.endsWith("subscribe")) {
+    if (command.subscriptions !== undefined) {
       this.#subscribing++;
       const release = () => void this.#subscribing--;
       finished.then(release, release);
@@ -388,8 +388,8 @@ export class Connection implements ByteReceiver, ClientConnection {
  * without awaiting the reply, and would miss a result that came before its turn.
  */
 function joinsSubscribing({ subscriptions }: ClientSession, row: Row | undefined, args: Args): boolean {
-  const name = row?.command.name ?? "";
+  const change = row?.command.subscriptions;
   const isKnown = (word: string) => Object.values(subscriptions).some((names) => names.has(word));
-  if (name.endsWith("unsubscribe")) return args.length > 1;
-  return name.endsWith("subscribe") && !args.slice(1).some(isKnown);
+  if (change === "removes") return args.length > 1;
+  return change === "adds" && !args.slice(1).some(isKnown);
 }

@@ -19,8 +19,24 @@ export class Encoded {
 /** What a command of the front end returns. */
 export type Outcome = Reply | Encoded | Promise<Reply | Encoded>;
 
+/** How a command departs from what a connection does with all others. */
+export interface ConnectionRules {
+  /** It runs at once, also between MULTI and EXEC. */
+  readonly isNeverQueued?: true;
+  /** A subscriber may send it in RESP2, where replies cannot be told from messages. */
+  readonly isAllowedWhileSubscribed?: true;
+  /** What it does to the subscriptions that its arguments name. CLIENT REPLY never suppresses its replies. */
+  readonly subscriptions?: "adds" | "removes";
+  /** It runs the queued commands. Refusing it discards them. */
+  readonly runsTransaction?: true;
+  /** Whether the call runs during CLIENT PAUSE. */
+  readonly ignoresPause?: (args: Args) => boolean;
+}
+
 /** A command that sees the whole session. Every `RunsHere` is one. */
-export interface SessionCommand extends CommandSpec {
+export interface SessionCommand extends CommandSpec, ConnectionRules {
+  /** Replaces `run` within a transaction, where nothing waits. */
+  readonly runInMulti?: (session: ClientSession, args: Args) => Outcome;
   readonly run: (session: ClientSession, args: Args) => Outcome;
   /** If it says so, the command neither waits for earlier ones nor holds later ones back. */
   readonly isPipelined?: (session: ClientSession) => boolean;
@@ -28,8 +44,8 @@ export interface SessionCommand extends CommandSpec {
 
 /** A row of either command table. */
 export type Row =
-  | { readonly where: "owner"; readonly command: RedisCommand }
-  | { readonly where: "prepared"; readonly command: RunsAtOwner }
+  | { readonly where: "owner"; readonly command: RedisCommand & ConnectionRules }
+  | { readonly where: "prepared"; readonly command: RunsAtOwner & ConnectionRules }
   | { readonly where: "here"; readonly command: SessionCommand };
 
 /** What all connections of a front end share. */

@@ -3,6 +3,7 @@
 import { type AccountOptions, singleAccount, UserAccounts } from "./accounts.ts";
 import { FrontEnd, type FrontEndOptions } from "./front_end.ts";
 import { KeyspaceEvents } from "../router/keyspace_events.ts";
+import type { Order } from "../router/order.ts";
 import { createRouter } from "../router/router.ts";
 
 /** The ports and settings of a front end. */
@@ -13,7 +14,7 @@ export interface StartOptions
   /** For a cluster without users: the password that clients must send. */
   readonly password?: string | undefined;
   /** The setting `redisOrder`. */
-  readonly order?: "keys" | "strict";
+  readonly order?: Order | undefined;
 }
 
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */

@@ -156,17 +156,14 @@ export class Dispatcher {
     const earlier = count > 1 ? new Precedence<Batch>(this.order) : undefined;
     for (let i = 0; i < count && !earlier?.holdsAll; i++) {
       const job = jobs[i]!;
-      const isWide = earlier !== undefined && this.routes.isWide(job);
-      const batch = job.state === "queued"
-        ? this.#batchFor(line, job, earlier?.of(job, isWide), round)
-        : undefined;
+      const batch = job.state === "queued" ? this.#batchFor(line, job, earlier?.of(job), round) : undefined;
       if (batch !== undefined) {
         batch.entries.push({ job, line });
         batch.bytes += job.bytes;
         job.state = "sent";
       }
       if (job.state === "over") this.#wake(line);
-      else earlier?.add(job, isWide, batch ?? HELD);
+      else earlier?.add(job, batch ?? HELD);
     }
   }
 

@@ -12,16 +12,6 @@ import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 /** What a field adds to a message beside its content, at most. */
 const FIELD_BYTES = 6;
 const UNIT_BYTES = 64;
-/** Writes of these groups hand work to other clients. */
-const SIGNALING_GROUPS: ReadonlySet<string> = new Set([
-  "list",
-  "set",
-  "sorted-set",
-  "stream",
-  "pubsub",
-  "scripting",
-]);
-const DELETES: ReadonlySet<string> = new Set(["del", "unlink", "getdel", "hdel"]);
 /** Shared by all messages, and never changed. */
 const NONE: never[] = [];
 
@@ -35,12 +25,12 @@ export type OnResult = (result: Uint8Array | CommandError) => void;
  * - `unless-in-flight`: a pop's reply has the only copy of its element, so a write in flight is waited for.
  * - `unlimited`: never.
  */
-export type AdaptiveTimeout = "limited" | "unless-in-flight" | "unlimited";
+export type Patience = "limited" | "unless-in-flight" | "unlimited";
 
 /** `queued` and `sent` alternate until it is `over`. A write stays `sent` until its outcome is settled. */
 export class Job {
   state: "queued" | "sent" | "over" = "queued";
-  patience: AdaptiveTimeout = "limited";
+  patience: Patience = "limited";
   /** Its {@link keys} without their databases. One that a call repeats may be repeated. */
   readonly bareKeys: readonly string[];
   readonly writes: boolean;
@@ -50,8 +40,8 @@ export class Job {
   readonly name: string;
   /** It has a script, which may touch keys that it does not declare. */
   readonly isScripted: boolean;
-  /** See `CommandSpec.readsByPattern`. */
-  readonly readsByPattern: boolean;
+  /** It has several keys, none, or unknown ones. */
+  readonly isWide: boolean;
   /** Decides the slot of a job without keys: the channel, or the script. */
   readonly subject: string;
   /** By the monotonic clock. */
@@ -92,7 +82,7 @@ export class Job {
       const command = args === calls[0] ? first : commandNamed(args[0]);
       if (command === undefined) continue;
       writes ||= mayWrite(command);
-      isScripted ||= command.group === "scripting";
+      isScripted ||= command.isScripted === true;
       readsByPattern ||= command.readsByPattern?.(args) === true;
     }
     for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
@@ -101,8 +91,8 @@ export class Job {
     this.bareKeys = isSingle ? keysOfCall(calls[0]!) : this.keys.map((key) => key.slice(1));
     this.writes = writes;
     this.isScripted = isScripted;
-    this.readsByPattern = readsByPattern;
-    this.signals = writes && (multi || SIGNALING_GROUPS.has(first?.group ?? "") || DELETES.has(name));
+    this.isWide = this.bareKeys.length !== 1 || readsByPattern || isScripted;
+    this.signals = writes && (multi || !first?.onlyStores);
     this.subject = calls[0]?.[1] ?? name;
     this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;
   }

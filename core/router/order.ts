@@ -37,23 +37,23 @@ export class Precedence<B> {
   }
 
   /** Where the jobs are that this one must not overtake. */
-  of(job: Job, isWide: boolean): Place<B> {
-    if (this.order === "strict" || job.writes && isWide) return this.#all;
-    let place = job.writes ? this.#wide : isWide ? this.#writes : this.#wideWrites;
+  of(job: Job): Place<B> {
+    if (this.order === "strict" || job.writes && job.isWide) return this.#all;
+    let place = job.writes ? this.#wide : job.isWide ? this.#writes : this.#wideWrites;
     for (const key of job.bareKeys) place = join(place, this.#byKey.get(key));
     if (!job.signals) return place;
     for (const [name, other] of this.#writesByName) if (name !== job.name) place = join(place, other);
     return place;
   }
 
-  add(job: Job, isWide: boolean, place: B | typeof HELD): void {
+  add(job: Job, place: B | typeof HELD): void {
     this.#all = join(this.#all, place);
     for (const key of job.bareKeys) this.#byKey.set(key, join(this.#byKey.get(key), place));
-    if (isWide) this.#wide = join(this.#wide, place);
+    if (job.isWide) this.#wide = join(this.#wide, place);
     if (!job.writes) return;
     this.#writes = join(this.#writes, place);
     this.#writesByName.set(job.name, join(this.#writesByName.get(job.name), place));
-    if (isWide) this.#wideWrites = join(this.#wideWrites, place);
+    if (job.isWide) this.#wideWrites = join(this.#wideWrites, place);
   }
 }
 

@@ -127,7 +127,7 @@ class RouterLane implements Lane {
   }
 
   run(unit: Unit, done: Done<Completion>): void {
-    const { blocking, routes } = this.router;
+    const { blocking } = this.router;
     if (!unit.multi && commandNamed(unit.calls[0]![0])?.flags.includes("blocking")) {
       this.#blocker = blocking.start(this.#line, unit, done);
       return;
@@ -135,9 +135,8 @@ class RouterLane implements Lane {
     const job: Job = new Job(unit, (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
       const completion = decodeCompletion(result, unit.multi);
-      if (job.isScripted) routes.ran(job, completion.confined === true);
       // A script declares many keys that it does not write.
-      else if (job.writes) blocking.wrote(job);
+      if (job.writes && !job.isScripted) blocking.wrote(job);
       if (!this.#isClosed) done(completion);
     });
     blocking.add(this.#line, job);

@@ -10,11 +10,9 @@ const ROUTE_BYTES_MAX = 1024;
 /** After this many redirects a job runs where it is. */
 const REDIRECTS_MAX = 2;
 
-/** Remembers where owners have redirected jobs, and which scripts touch only their one declared key. */
+/** Remembers where owners have redirected jobs. */
 export class Routes {
   readonly #slots = new Map<string, number>();
-  /** By the job's name. Once false, it stays so. */
-  readonly #isConfined = new Map<string, boolean>();
 
   constructor(private readonly links: Pick<Links, "slotOf">) {}
 
@@ -36,17 +34,6 @@ export class Routes {
   lengthen(job: Job): void {
     job.isLong = job.goesAlone = true;
     if (job.keys.length === 1 && !job.isScripted) [job.slot, job.stay] = [undefined, true];
-  }
-
-  /** See order.ts. */
-  isWide({ bareKeys, isScripted, readsByPattern, name }: Job): boolean {
-    return bareKeys.length !== 1 || readsByPattern || isScripted && this.#isConfined.get(name) !== true;
-  }
-
-  /** A job with a script has run. */
-  ran({ name, unit }: Job, isConfined: boolean): void {
-    const known = this.#isConfined.get(name);
-    if (!unit.multi && known !== false && known !== isConfined) remember(this.#isConfined, name, isConfined);
   }
 
   /** The lowest slot of its keys, so that jobs on the same keys meet. */

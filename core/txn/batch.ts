@@ -22,13 +22,7 @@ export interface Atomic {
   /** If it is alone in its batch, it may pause between its steps. Otherwise a long command is not done. */
   readonly isLong?: boolean | undefined;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
-  run(context: Context, touched: Touched): Uint8Array | Steps<Uint8Array>;
-}
-
-/** The keys that the running command has accessed so far. */
-export interface Touched {
-  /** Whether there is no other one. */
-  isAtMost(key: RowName): boolean;
+  run(context: Context): Uint8Array | Steps<Uint8Array>;
 }
 
 /**

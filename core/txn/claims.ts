@@ -1,8 +1,6 @@
 /** The keys that the running command has touched. */
 
-import type { RowName } from "../keyspace/rows.ts";
 import type { Claim } from "./access.ts";
-import type { Touched } from "./batch.ts";
 
 /** Up to so many claims are searched one by one, which is faster than building a Map. */
 const UNINDEXED_MAX = 4;
@@ -17,7 +15,7 @@ export interface KeyClaim extends Claim {
 }
 
 /** Claims are found by the bare key, so that an access builds and hashes no name. */
-export class Claims implements Touched {
+export class Claims {
   /** In the order of their first accesses. */
   all: KeyClaim[] = [];
   /** By space and bare key: the place in `all`. Undefined while there are few. */
@@ -26,10 +24,6 @@ export class Claims implements Touched {
   clear(): void {
     if (this.all.length > 0) this.all = [];
     this.#places = undefined;
-  }
-
-  isAtMost(key: RowName): boolean {
-    return this.all.length === 0 || this.all.length === 1 && this.all[0]!.key === key;
   }
 
   find(space: number, key: string): KeyClaim | undefined {

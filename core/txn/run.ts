@@ -241,7 +241,7 @@ export class Run implements RunHooks {
     this.#draws = 0;
     this.#commandStart = this.#stepStart = this.#units;
     this.rows.next();
-    return command.run(this.#context, this.rows.claims);
+    return command.run(this.#context);
   }
 
   #savepoint(): void {

@@ -163,23 +163,26 @@ export function timeoutOf(word: string): number {
 }
 
 /** The row. */
-export const CLIENT_COMMAND: SessionCommand = withSubcommands(
-  { name: "client", arity: -2, flags: ["noscript"], group: "connection" },
-  {
-    "id": { arity: 2, run: ({ id }) => id },
-    "info": { arity: 2, run: (session) => verbatim(lineOf(session)) },
-    "list": { arity: -2, usage: "[TYPE NORMAL|PUBSUB] [ID <id> ...]", run: list },
-    "getname": { arity: 2, run: ({ name }) => name || null },
-    "setname": { arity: 3, usage: "<name>", run: setName },
-    "kill": { arity: -3, usage: "<ip:port> | (ID|ADDR|LADDR|TYPE|USER|SKIPME <value>) ...", run: kill },
-    "unblock": { arity: -3, usage: "<id> [TIMEOUT|ERROR]", run: unblock },
-    "reply": { arity: 3, usage: "ON|OFF|SKIP", run: reply },
-    "pause": { arity: -3, usage: "<ms> [WRITE|ALL]", run: pause },
-    "unpause": { arity: 2, run: unpause },
-    "no-evict": { arity: 3, usage: "ON|OFF", run: (_, args) => (choice(args[2]!, ["on", "off"]), OK) },
-    "tracking": { arity: -3, usage: "OFF", run: tracking },
-    "trackinginfo": { arity: 2, run: trackingInfo },
-    "caching": { arity: 3, usage: "YES|NO", run: caching },
-    "getredir": { arity: 2, run: () => -1 },
-  },
-);
+export const CLIENT_COMMAND: SessionCommand = {
+  ...withSubcommands(
+    { name: "client", arity: -2, flags: ["noscript"], group: "connection" },
+    {
+      "id": { arity: 2, run: ({ id }) => id },
+      "info": { arity: 2, run: (session) => verbatim(lineOf(session)) },
+      "list": { arity: -2, usage: "[TYPE NORMAL|PUBSUB] [ID <id> ...]", run: list },
+      "getname": { arity: 2, run: ({ name }) => name || null },
+      "setname": { arity: 3, usage: "<name>", run: setName },
+      "kill": { arity: -3, usage: "<ip:port> | (ID|ADDR|LADDR|TYPE|USER|SKIPME <value>) ...", run: kill },
+      "unblock": { arity: -3, usage: "<id> [TIMEOUT|ERROR]", run: unblock },
+      "reply": { arity: 3, usage: "ON|OFF|SKIP", run: reply },
+      "pause": { arity: -3, usage: "<ms> [WRITE|ALL]", run: pause },
+      "unpause": { arity: 2, run: unpause },
+      "no-evict": { arity: 3, usage: "ON|OFF", run: (_, args) => (choice(args[2]!, ["on", "off"]), OK) },
+      "tracking": { arity: -3, usage: "OFF", run: tracking },
+      "trackinginfo": { arity: 2, run: trackingInfo },
+      "caching": { arity: 3, usage: "YES|NO", run: caching },
+      "getredir": { arity: 2, run: () => -1 },
+    },
+  ),
+  ignoresPause: (args) => /^unpause$/i.test(args[1]!),
+};

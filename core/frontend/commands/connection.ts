@@ -92,14 +92,31 @@ function reset(session: ClientSession): Reply {
 
 const group = "connection";
 const BEFORE_AUTH = ["noscript", "fast", "no_auth"] as const;
+const IN_ANY_STATE = { flags: BEFORE_AUTH, isNeverQueued: true, isAllowedWhileSubscribed: true } as const;
 
 /** The rows of this family. */
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
   { name: "auth", arity: -2, flags: BEFORE_AUTH, group, run: auth },
   { name: "hello", arity: -1, flags: BEFORE_AUTH, group, run: hello },
-  { name: "quit", arity: -1, flags: BEFORE_AUTH, group, run: quit },
-  { name: "reset", arity: 1, flags: BEFORE_AUTH, group, run: reset },
-  { name: "select", arity: 2, flags: ["fast"], group, run: select, isPipelined: always },
-  { name: "ping", arity: -1, flags: ["fast"], group, run: ping, isPipelined: always },
+  { name: "quit", arity: -1, ...IN_ANY_STATE, group, run: quit },
+  { name: "reset", arity: 1, ...IN_ANY_STATE, group, run: reset },
+  {
+    name: "select",
+    arity: 2,
+    flags: ["fast"],
+    group,
+    selectsDatabase: true,
+    run: select,
+    isPipelined: always,
+  },
+  {
+    name: "ping",
+    arity: -1,
+    flags: ["fast"],
+    group,
+    isAllowedWhileSubscribed: true,
+    run: ping,
+    isPipelined: always,
+  },
   { name: "echo", arity: 2, flags: ["fast"], group, run: (_, args) => args[1]!, isPipelined: always },
 ];

@@ -113,7 +113,7 @@ function keysIn(session: ClientSession, args: Args): { command: CommandSpec; key
     throw new CommandError("ERR Invalid number of arguments specified for command");
   }
   const keys = keysOf(command, call);
-  if (keys.length > 0 || command.group === "scripting") return { command, keys };
+  if (keys.length > 0 || command.isScripted) return { command, keys };
   throw new CommandError("ERR Invalid arguments specified for command");
 }
 

@@ -38,6 +38,10 @@ async function wait(session: ClientSession, args: Args): Promise<Reply> {
   return count;
 }
 
+function waitInMulti(session: ClientSession, args: Args): Promise<Reply> {
+  return wait(session, /^\d+$/.test(args[2]!) ? args.with(2, "1") : args);
+}
+
 async function users(session: ClientSession): Promise<Reply> {
   requireAdmin(session, "acl|users");
   const { users = [] } = await session.account.client.ring();
@@ -69,7 +73,7 @@ const nothing = () => [];
 
 /** The rows of this family. */
 export const SERVER_COMMANDS: readonly SessionCommand[] = [
-  { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait },
+  { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait, runInMulti: waitInMulti },
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
   {

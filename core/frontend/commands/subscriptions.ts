@@ -83,13 +83,21 @@ export async function resubscribing(session: ClientSession, change: () => void):
 
 /** The rows of this family. */
 export const SUBSCRIPTION_COMMANDS: readonly SessionCommand[] = TOPICS.flatMap((topic): SessionCommand[] => {
-  const spec = { flags: ["pubsub", "noscript"], group: "pubsub" } as const, prefix = PREFIXES[topic];
+  const spec = { flags: ["pubsub", "noscript"], group: "pubsub", isAllowedWhileSubscribed: true } as const;
+  const prefix = PREFIXES[topic];
   return [
-    { ...spec, name: `${prefix}subscribe`, arity: -2, run: (s, args) => subscribe(s, topic, args.slice(1)) },
+    {
+      ...spec,
+      name: `${prefix}subscribe`,
+      arity: -2,
+      subscriptions: "adds",
+      run: (s, args) => subscribe(s, topic, args.slice(1)),
+    },
     {
       ...spec,
       name: `${prefix}unsubscribe`,
       arity: -1,
+      subscriptions: "removes",
       run: (s, args) => unsubscribe(s, topic, args.slice(1)),
     },
   ];

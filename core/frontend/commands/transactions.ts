@@ -116,7 +116,7 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
   for (const { row, args } of queued) {
     if (row.where !== "prepared") {
       // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
-      const isForOwner = row.where === "owner" || row.command.name === "select";
+      const isForOwner = row.where === "owner" || row.command.selectsDatabase;
       steps.push(isForOwner ? { row, args, call: { args } } : { row, args });
       continue;
     }
@@ -133,10 +133,8 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
 }
 
 async function runHere(session: ClientSession, command: SessionCommand, args: Args): Promise<Uint8Array> {
-  // Within a transaction nothing waits.
-  const call = command.name === "wait" && /^\d+$/.test(args[2]!) ? [args[0]!, args[1]!, "1"] : args;
   try {
-    const reply = await command.run(session, call);
+    const reply = await (command.runInMulti ?? command.run)(session, args);
     return reply instanceof Encoded ? reply.bytes : encodeReply(reply, session.protocol);
   } catch (error) {
     return encodeError(errorText(error, session.world.log));
@@ -150,12 +148,21 @@ function hasOnlyKeyCommands({ transaction }: ClientSession): boolean {
 
 const group = "transactions";
 const flags = ["noscript", "fast"] as const;
+const AT_ONCE = { flags, group, isNeverQueued: true } as const;
 
 /** The rows of this family. */
 export const TRANSACTION_COMMANDS: readonly SessionCommand[] = [
-  { name: "multi", arity: 1, flags, group, run: multi, isPipelined: always },
-  { name: "discard", arity: 1, flags, group, run: discard, isPipelined: always },
-  { name: "exec", arity: 1, flags: ["noscript"], group, run: exec, isPipelined: hasOnlyKeyCommands },
-  { name: "watch", arity: -2, flags, keys: [1, -1, 1], group, run: watch },
+  { name: "multi", arity: 1, ...AT_ONCE, run: multi, isPipelined: always },
+  { name: "discard", arity: 1, ...AT_ONCE, run: discard, isPipelined: always },
+  {
+    name: "exec",
+    arity: 1,
+    ...AT_ONCE,
+    flags: ["noscript"],
+    runsTransaction: true,
+    run: exec,
+    isPipelined: hasOnlyKeyCommands,
+  },
+  { name: "watch", arity: -2, ...AT_ONCE, keys: [1, -1, 1], run: watch },
   { name: "unwatch", arity: 1, flags, group, run: unwatch, isPipelined: always },
 ];

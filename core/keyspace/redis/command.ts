@@ -55,13 +55,24 @@ export interface CommandSpec {
    * command but a script touches only keys of the names that it declares.
    */
   readonly readsByPattern?: (args: Args) => boolean;
-  /** Its section in Redis' documentation, such as `string`. */
+  /** It runs Lua code, or manages it. So it may touch any keys, and may declare none. */
+  readonly isScripted?: true;
+  /**
+   * It stores a value or a TTL: it neither deletes, nor hands work to other clients. Under the order `keys`
+   * only such a write may overtake writes of other commands. Leaving this out is always safe.
+   */
+  readonly onlyStores?: true;
+  /** Its first argument is the database of the calls behind it. */
+  readonly selectsDatabase?: true;
+  /** Its section in Redis' documentation, such as `string`. No behaviour may depend on it. */
   readonly group: string;
   /** The error for a call that is refused even before it is queued in a MULTI. */
   readonly refusal?: (args: Args) => string | undefined;
 }
 
 export interface RedisCommand extends CommandSpec {
+  /** The error for a call that a script may not make. */
+  readonly refusalInScript?: (args: Args) => string | undefined;
   /** The arity has been checked. Throws `CommandError` for an error reply. One that may take long returns steps. */
   readonly run: (session: Session, args: Args) => Reply | Blocked | Steps<Reply | Blocked>;
   /** Defined exactly if it has the flag `blocking`. */

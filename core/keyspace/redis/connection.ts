@@ -33,7 +33,7 @@ const flags = ["fast"] as const;
 
 /** The rows of this family. */
 export const CONNECTION_COMMANDS: readonly RedisCommand[] = [
-  { name: "select", arity: 2, flags, group: "connection", run: select },
+  { name: "select", arity: 2, flags, group: "connection", selectsDatabase: true, run: select },
   { name: "ping", arity: -1, flags, group: "connection", run: (_, args) => pong(args) },
   { name: "echo", arity: 2, flags, group: "connection", run: (_, args) => args[1]! },
   { name: "time", arity: 1, flags, group: "server", run: ({ nowMs }) => timeReply(nowMs) },

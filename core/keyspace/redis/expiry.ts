@@ -102,15 +102,15 @@ function report({ rows, db }: Session, key: string, { unitMs, isRelative }: Time
   return Math.round(Math.max(0, row.expiresAtMs - (isRelative ? rows.clock(db, key).latestMs : 0)) / unitMs);
 }
 
-const WRITE = { flags: ["write", "fast"], keys: [1, 1, 1], group: "generic" } as const;
-const READ = { ...WRITE, flags: ["readonly", "fast"] } as const;
+const STORE = { flags: ["write", "fast"], keys: [1, 1, 1], group: "generic", onlyStores: true } as const;
+const READ = { ...STORE, flags: ["readonly", "fast"] } as const;
 const { ex, px, exat, pxat } = TIME_FORMS;
 
 export const EXPIRY_COMMANDS: readonly RedisCommand[] = [
-  { name: "expire", arity: -3, ...WRITE, run: (session, args) => expire(session, args, ex) },
-  { name: "pexpire", arity: -3, ...WRITE, run: (session, args) => expire(session, args, px) },
-  { name: "expireat", arity: -3, ...WRITE, run: (session, args) => expire(session, args, exat) },
-  { name: "pexpireat", arity: -3, ...WRITE, run: (session, args) => expire(session, args, pxat) },
+  { name: "expire", arity: -3, ...STORE, run: (session, args) => expire(session, args, ex) },
+  { name: "pexpire", arity: -3, ...STORE, run: (session, args) => expire(session, args, px) },
+  { name: "expireat", arity: -3, ...STORE, run: (session, args) => expire(session, args, exat) },
+  { name: "pexpireat", arity: -3, ...STORE, run: (session, args) => expire(session, args, pxat) },
   { name: "ttl", arity: 2, ...READ, run: (session, args) => report(session, args[1]!, ex) },
   { name: "pttl", arity: 2, ...READ, run: (session, args) => report(session, args[1]!, px) },
   { name: "expiretime", arity: 2, ...READ, run: (session, args) => report(session, args[1]!, exat) },
@@ -118,7 +118,7 @@ export const EXPIRY_COMMANDS: readonly RedisCommand[] = [
   {
     name: "persist",
     arity: 2,
-    ...WRITE,
+    ...STORE,
     run: (session, args) => Number(persist(session, args[1]!, session.rows.read(session.db, args[1]!))),
   },
 ];

@@ -96,16 +96,16 @@ function hscan(session: Session, args: Args): Reply {
 }
 
 const HASH = { keys: [1, 1, 1], group: "hash" } as const;
-const WRITE = { ...HASH, flags: ["write", "denyoom", "fast"] } as const;
+const STORE = { ...HASH, flags: ["write", "denyoom", "fast"], onlyStores: true } as const;
 const READ = { ...HASH, flags: ["readonly", "fast"] } as const;
 const READ_MANY = { ...HASH, flags: ["readonly"] } as const;
 
 export const HASH_COMMANDS: readonly RedisCommand[] = [
-  { name: "hset", arity: -4, ...WRITE, run: setFields },
-  { name: "hmset", arity: -4, ...WRITE, run: hmset },
-  { name: "hsetnx", arity: 4, ...WRITE, run: hsetnx },
-  { name: "hincrby", arity: 4, ...WRITE, run: hincrby },
-  { name: "hincrbyfloat", arity: 4, ...WRITE, run: hincrbyfloat },
+  { name: "hset", arity: -4, ...STORE, run: setFields },
+  { name: "hmset", arity: -4, ...STORE, run: hmset },
+  { name: "hsetnx", arity: 4, ...STORE, run: hsetnx },
+  { name: "hincrby", arity: 4, ...STORE, run: hincrby },
+  { name: "hincrbyfloat", arity: 4, ...STORE, run: hincrbyfloat },
   { name: "hdel", arity: -3, ...HASH, flags: ["write", "fast"], run: hdel },
   { name: "hget", arity: 3, ...READ, run: (session, args) => open(session, args).get(args[2]!) ?? null },
   { name: "hmget", arity: -3, ...READ, run: hmget },

@@ -95,7 +95,7 @@ export function runUnit(
 }
 
 function completionOf(replies: Uint8Array[], aborted = false): Completion {
-  return { replies, aborted, blocked: undefined, confined: undefined };
+  return { replies, aborted, blocked: undefined };
 }
 
 /** All are read, so that one trial run finds all that are missing. */

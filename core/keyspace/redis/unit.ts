@@ -34,7 +34,7 @@ export function declaredKeys(db: number, calls: readonly Args[], watched: readon
   const keys: RowName[] = [];
   for (const args of calls) {
     if (
-      commandNamed(args[0])?.name === "select" && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES
+      commandNamed(args[0])?.selectsDatabase && /^\d\d?$/.test(args[1] ?? "") && Number(args[1]) < DATABASES
     ) {
       db = Number(args[1]);
     }

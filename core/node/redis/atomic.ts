@@ -9,7 +9,7 @@ import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Atomic, Touched } from "../../txn/batch.ts";
+import type { Atomic } from "../../txn/batch.ts";
 import {
   type BlockedOn,
   type Completion,
@@ -43,21 +43,16 @@ export class UnitCommand implements Atomic {
     this.isLong = unit.isLong ?? false;
   }
 
-  run(context: Context, touched: Touched): Uint8Array | Steps<Uint8Array> {
+  run(context: Context): Uint8Array | Steps<Uint8Array> {
     const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);
     const rows = unit.awaited && withoutOtherTypes(context.rows, calls[0] ?? [], unit.awaited);
     const result = runUnit(rows === undefined ? context : { ...context, rows }, unit, calls);
-    return isSteps(result) ? this.#encodeAfter(result, touched) : this.#encode(result, touched);
+    return isSteps(result) ? this.#encodeAfter(result) : encodeCompletion(result, unit.multi);
   }
 
-  *#encodeAfter(steps: Steps<Completion>, touched: Touched): Steps<Uint8Array> {
-    return this.#encode(yield* steps, touched);
-  }
-
-  #encode(completion: Completion, touched: Touched): Uint8Array {
-    if (this.keys.length === 1 && touched.isAtMost(this.keys[0]!)) completion.confined = true;
-    return encodeCompletion(completion, this.unit.multi);
+  *#encodeAfter(steps: Steps<Completion>): Steps<Uint8Array> {
+    return encodeCompletion(yield* steps, this.unit.multi);
   }
 }
 

@@ -43,8 +43,8 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "a push overtakes an HSET",
     "router/job.ts",
-    '  "list",\n',
-    "",
+    "multi || !first?.onlyStores",
+    "multi",
     "a worker gets a job that has no data yet",
   ],
   [
@@ -57,7 +57,7 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "a read overtakes a write of several keys",
     "router/order.ts",
-    "if (isWide) this.#wideWrites = join(this.#wideWrites, place);",
+    "if (job.isWide) this.#wideWrites = join(this.#wideWrites, place);",
     "",
     "a connection does not see what its script has written",
   ],

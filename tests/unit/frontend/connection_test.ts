@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { FrontWorld, settled, wire } from "./front_world.ts";
 import { fuzz } from "../fuzz.ts";
 import { textOf } from "../../../core/platform/metrics.ts";
-import { LOCAL_COMMANDS } from "../../../core/frontend/commands/table.ts";
+import { DATABASE_COMMANDS } from "../../../core/frontend/commands/databases.ts";
 
 Deno.test("replies keep the order of the requests, whichever completes first", async () => {
   const world = await FrontWorld.start(), client = world.connect();
@@ -262,7 +262,8 @@ Deno.test("fuzz: no sequence of the front end's commands fails unexpectedly, or 
   await fuzz(150, async (random) => {
     const world = await FrontWorld.start({}, random.chance(0.2)), client = world.connect();
     const names = [...world.frontEnd.commands].filter(([name, { where }]) =>
-      where === "here" && !LOCAL_COMMANDS.has(name) && !["quit", "wait", "info"].includes(name)
+      where === "here" && !DATABASE_COMMANDS.some((each) => each.name === name) &&
+      !["quit", "wait", "info"].includes(name)
     ).map(([name]) => name).concat("client", "command", "config", "multi", "exec", "incr");
     const command = () =>
       wire(random.pick(names), ...Array.from({ length: random.below(4) }, () => random.pick(words)));

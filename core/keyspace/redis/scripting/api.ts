@@ -137,20 +137,7 @@ function refusalOf(session: Session, args: Args, isReadOnly: boolean): string | 
   if (!hasArity(command, args)) return "ERR Wrong number of args calling Redis command from script";
   if (command.flags.includes("noscript")) return "ERR This Redis command is not allowed from script";
   if (isReadOnly && mayWrite(command)) return "ERR Write commands are not allowed from read-only scripts.";
-  if (command.name.startsWith("xread") && hasBlockOption(args)) {
-    return `ERR ${args[0]} command is not allowed with BLOCK option from scripts`;
-  }
-  return undefined;
-}
-
-/** For XREAD and XREADGROUP. A group, a consumer or a key may be named "block" too. */
-function hasBlockOption(args: Args): boolean {
-  for (let i = 1; i < args.length; i++) {
-    const option = args[i]!.toLowerCase();
-    if (option === "streams" || option === "block") return option === "block";
-    if (option === "group") i += 2;
-  }
-  return false;
+  return command.refusalInScript?.(args);
 }
 
 /** An error of `redis.call` is a table. For scripts that predate Redis 7, `pcall` returns its text. */

@@ -104,7 +104,7 @@ function change(session: Session, [, , action = "", ...rest]: Args): Reply {
 }
 
 function withReadOnlyForm(name: string, run: Run): RedisCommand[] {
-  const spec = { arity: -3, findKeys, group: "scripting" };
+  const spec = { arity: -3, findKeys, group: "scripting", isScripted: true } as const;
   return [
     {
       ...spec,
@@ -133,6 +133,20 @@ export const INVOKING_COMMANDS: readonly RedisCommand[] = [
 
 export const SCRIPTING_COMMANDS: readonly RedisCommand[] = [
   ...INVOKING_COMMANDS,
-  { name: "script", arity: -2, flags: ["noscript", "readonly"], group: "scripting", run: read },
-  { name: "function", arity: -2, flags: ["noscript", "write"], group: "scripting", run: change },
+  {
+    name: "script",
+    arity: -2,
+    flags: ["noscript", "readonly"],
+    group: "scripting",
+    isScripted: true,
+    run: read,
+  },
+  {
+    name: "function",
+    arity: -2,
+    flags: ["noscript", "write"],
+    group: "scripting",
+    isScripted: true,
+    run: change,
+  },
 ];

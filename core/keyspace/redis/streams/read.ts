@@ -217,6 +217,17 @@ function* deliverAgain(
   return replies;
 }
 
+/** A group, a consumer or a key may be named "block" too. */
+function refusalInScript(args: Args): string | undefined {
+  for (let i = 1; i < args.length; i++) {
+    const option = args[i]!.toLowerCase();
+    if (option === "streams") break;
+    if (option === "block") return `ERR ${args[0]} command is not allowed with BLOCK option from scripts`;
+    if (option === "group") i += 2;
+  }
+  return undefined;
+}
+
 export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
   {
     name: "xread",
@@ -224,6 +235,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["readonly", "blocking"],
     findKeys,
     group: "stream",
+    refusalInScript,
     run: xread,
     blocking: { awaits: RowType.Stream, kind: (args) => JSON.stringify(args) },
   },
@@ -233,6 +245,7 @@ export const STREAM_READ_COMMANDS: readonly RedisCommand[] = [
     flags: ["write", "blocking"],
     findKeys,
     group: "stream",
+    refusalInScript,
     run: xreadgroup,
     blocking: { kind: ([, , group]) => `group ${group}` },
   },

@@ -116,6 +116,7 @@ export const BITFIELD_COMMANDS: readonly RedisCommand[] = [
   {
     name: "bitfield",
     flags: ["write", "denyoom"],
+    onlyStores: true,
     ...KEY,
     run: (session, args) => bitfield(session, args, true),
   },

@@ -135,7 +135,7 @@ const KEY = { keys: [1, 1, 1], group: "bitmap" } as const;
 
 export const BITMAP_COMMANDS: readonly RedisCommand[] = [
   { name: "getbit", arity: 3, flags: ["readonly", "fast"], ...KEY, run: getbit },
-  { name: "setbit", arity: 4, flags: ["write", "denyoom"], ...KEY, run: setbit },
+  { name: "setbit", arity: 4, flags: ["write", "denyoom"], ...KEY, onlyStores: true, run: setbit },
   { name: "bitcount", arity: -2, flags: ["readonly"], ...KEY, run: bitcount },
   { name: "bitpos", arity: -3, flags: ["readonly"], ...KEY, run: bitpos },
   { name: "bitop", arity: -4, flags: ["write", "denyoom"], keys: [2, -1, 1], group: "bitmap", run: bitop },

@@ -35,17 +35,22 @@ function incrbyfloat(session: Session, args: Args): Reply {
   return sum;
 }
 
-const WRITE = { flags: ["write", "denyoom", "fast"], keys: [1, 1, 1], group: "string" } as const;
+const STORE = {
+  flags: ["write", "denyoom", "fast"],
+  keys: [1, 1, 1],
+  group: "string",
+  onlyStores: true,
+} as const;
 
 export const COUNTER_COMMANDS: readonly RedisCommand[] = [
-  { name: "incr", arity: 2, ...WRITE, run: (session, args) => add(session, args[1]!, 1n) },
-  { name: "decr", arity: 2, ...WRITE, run: (session, args) => add(session, args[1]!, -1n) },
+  { name: "incr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, 1n) },
+  { name: "decr", arity: 2, ...STORE, run: (session, args) => add(session, args[1]!, -1n) },
   {
     name: "incrby",
     arity: 3,
-    ...WRITE,
+    ...STORE,
     run: (session, args) => add(session, args[1]!, parseInt64(args[2]!)),
   },
-  { name: "decrby", arity: 3, ...WRITE, run: decrby },
-  { name: "incrbyfloat", arity: 3, ...WRITE, run: incrbyfloat },
+  { name: "decrby", arity: 3, ...STORE, run: decrby },
+  { name: "incrbyfloat", arity: 3, ...STORE, run: incrbyfloat },
 ];

@@ -54,7 +54,15 @@ function pfmerge(session: Session, args: Args): Reply {
 const group = "hyperloglog";
 
 export const HYPERLOGLOG_COMMANDS: readonly RedisCommand[] = [
-  { name: "pfadd", arity: -2, flags: ["write", "denyoom", "fast"], keys: [1, 1, 1], group, run: pfadd },
+  {
+    name: "pfadd",
+    arity: -2,
+    flags: ["write", "denyoom", "fast"],
+    keys: [1, 1, 1],
+    group,
+    onlyStores: true,
+    run: pfadd,
+  },
   { name: "pfcount", arity: -2, flags: ["readonly"], keys: [1, -1, 1], group, run: pfcount },
   { name: "pfmerge", arity: -2, flags: ["write", "denyoom"], keys: [1, -1, 1], group, run: pfmerge },
 ];

@@ -147,8 +147,8 @@ function getrange(session: Session, args: Args): Reply {
 const KEY = { keys: [1, 1, 1], group: "string" } as const;
 const READ = { ...KEY, flags: ["readonly"] } as const;
 const FAST_READ = { ...KEY, flags: ["readonly", "fast"] } as const;
-const WRITE = { ...KEY, flags: ["write", "denyoom"] } as const;
-const FAST_WRITE = { ...KEY, flags: ["write", "denyoom", "fast"] } as const;
+const STORE = { ...KEY, flags: ["write", "denyoom"], onlyStores: true } as const;
+const FAST_STORE = { ...KEY, flags: ["write", "denyoom", "fast"], onlyStores: true } as const;
 
 export const STRING_COMMANDS: readonly RedisCommand[] = [
   { name: "get", arity: 2, ...FAST_READ, run: (session, args) => readString(session, args[1]!) ?? null },
@@ -161,30 +161,30 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
   { name: "mget", arity: -2, ...FAST_READ, keys: [1, -1, 1], run: mget },
   { name: "getrange", arity: 4, ...READ, run: getrange },
   { name: "substr", arity: 4, ...READ, run: getrange },
-  { name: "getex", arity: -2, ...KEY, flags: ["write", "fast"], run: getex },
+  { name: "getex", arity: -2, ...KEY, flags: ["write", "fast"], onlyStores: true, run: getex },
   { name: "getdel", arity: 2, ...KEY, flags: ["write", "fast"], run: getdel },
   {
     name: "set",
     arity: -3,
-    ...WRITE,
+    ...STORE,
     run: (session, args) => set(session, args, args[2]!, parseOptions(args, 3, SET_OPTIONS)),
   },
   {
     name: "setnx",
     arity: 3,
-    ...FAST_WRITE,
+    ...FAST_STORE,
     run: (session, args) => Number(set(session, args, args[2]!, { condition: "nx" }) !== null),
   },
   {
     name: "getset",
     arity: 3,
-    ...FAST_WRITE,
+    ...FAST_STORE,
     run: (session, args) => set(session, args, args[2]!, { get: "get" }),
   },
-  { name: "setex", arity: 4, ...WRITE, run: setWithTtl(TIME_FORMS.ex) },
-  { name: "psetex", arity: 4, ...WRITE, run: setWithTtl(TIME_FORMS.px) },
-  { name: "mset", arity: -3, ...WRITE, keys: [1, -1, 2], run: mset },
-  { name: "msetnx", arity: -3, ...WRITE, keys: [1, -1, 2], run: msetnx },
-  { name: "append", arity: 3, ...FAST_WRITE, run: append },
-  { name: "setrange", arity: 4, ...WRITE, run: setrange },
+  { name: "setex", arity: 4, ...STORE, run: setWithTtl(TIME_FORMS.ex) },
+  { name: "psetex", arity: 4, ...STORE, run: setWithTtl(TIME_FORMS.px) },
+  { name: "mset", arity: -3, ...STORE, keys: [1, -1, 2], run: mset },
+  { name: "msetnx", arity: -3, ...STORE, keys: [1, -1, 2], run: msetnx },
+  { name: "append", arity: 3, ...FAST_STORE, run: append },
+  { name: "setrange", arity: 4, ...STORE, run: setrange },
 ];

@@ -204,11 +204,7 @@ export interface Completion {
   /** A watched key has changed, and no call has run. */
   aborted: boolean;
   /** The command has found nothing, and `replies` has its reply for a timeout. */
-  blocked:
-    | BlockedOn
-    | undefined;
-  /** The unit declares one key, and has touched no other. */
-  confined?: boolean | undefined;
+  blocked: BlockedOn | undefined;
 }
 
 export interface BlockedOn {
@@ -1422,7 +1418,7 @@ export const KeyPositions = {
 };
 
 function createBaseCompletion(): Completion {
-  return { replies: [], aborted: false, blocked: undefined, confined: undefined };
+  return { replies: [], aborted: false, blocked: undefined };
 }
 
 export const Completion = {
@@ -1435,9 +1431,6 @@ export const Completion = {
     }
     if (message.blocked !== undefined) {
       BlockedOn.encode(message.blocked, writer.uint32(26).fork()).ldelim();
-    }
-    if (message.confined !== undefined) {
-      writer.uint32(32).bool(message.confined);
     }
     return writer;
   },
@@ -1470,13 +1463,6 @@ export const Completion = {
           }
 
           message.blocked = BlockedOn.decode(reader, reader.uint32(), message.blocked);
-          continue;
-        case 4:
-          if (tag !== 32) {
-            break;
-          }
-
-          message.confined = reader.bool();
           continue;
       }
       reader.skip(tag);
