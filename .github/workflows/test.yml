@@ -1,0 +1,34 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+    inputs:
+      long:
+        description: Also run the long tier
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.long && 350 || 60 }}
+    container:
+      # Debian 12 packages every tool of the tests, and its Redis is the reference, 7.0.
+      image: node:20-bookworm
+      # The tests make network namespaces, mount small disks, listen on ::1, and leave orphans to reap.
+      options: --privileged --init --sysctl net.ipv6.conf.lo.disable_ipv6=0
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests take earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let root read the runner's checkout with git
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run ${{ inputs.long && '--long' || '' }}
