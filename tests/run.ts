@@ -1,20 +1,23 @@
 /**
- * The test runner, which scripts/test starts once the prerequisites are installed. It runs the jobs of all stages from
- * one pool, longest first, and ends with the line `N passed, N failed`.
+ * The test runner, which scripts/test starts. It installs what the chosen jobs need, runs them from one
+ * pool, longest first, and ends with the line `N passed, N failed`.
  */
 
 import { parseArgs } from "@std/cli";
 import { availableParallelism } from "node:os";
 import { relative, resolve } from "node:path";
-import { removeAbandonedNetworks, whyNoNetwork } from "./e2e/harness/network.ts";
+import { removeAbandonedNetworks } from "./e2e/harness/network.ts";
 import { execute, type Result } from "./runner/execute.ts";
 import { BUILD, type Job, PROJECT, type Stage, stages } from "./runner/jobs.ts";
 import { runPool } from "./runner/pool.ts";
+import { explainSkips, provision, toolsOf } from "./runner/provision.ts";
+import { isAvailable } from "./runner/tools.ts";
 
 const USAGE = `Usage: scripts/test [--long | --long-only] [--only STAGE]... [FILE | DIRECTORY]...
   --long         both tiers
   --long-only    only what the long tier adds
   --only STAGE   only this stage, of either tier
+  --no-skips     count a test that is skipped for a missing tool as failed
   --cores N      size the pool for N cores (default: all, at most 8)
   --list         list the jobs in the order of their start, and run nothing
   --verbose      also print the output of jobs that pass
@@ -89,7 +92,7 @@ async function runAll(jobs: readonly Job[], cores: number, isVerbose: boolean): 
   for (const name of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     Deno.addSignalListener(name, () => interrupt.abort());
   }
-  const hasNetworks = whyNoNetwork() === undefined;
+  const hasNetworks = toolsOf(jobs).includes("network") && isAvailable("network");
   if (hasNetworks) removeAbandonedNetworks();
   const shared = await Deno.makeTempDir({ prefix: "kv-test-" });
   const results: Result[] = [];
@@ -129,7 +132,7 @@ function report(results: readonly Result[]): void {
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "cores"],
-  boolean: ["long", "long-only", "list", "verbose", "record", "help"],
+  boolean: ["long", "long-only", "no-skips", "list", "verbose", "record", "help"],
   collect: ["only"],
   unknown: (argument) => !argument.startsWith("-") || usage(`there is no flag ${argument}`),
 });
@@ -143,14 +146,19 @@ if (flags.list) {
   Deno.exit(0);
 }
 
+const missing = provision(jobs);
 const results = await runAll(jobs, cores, flags.verbose === true);
 if (flags.record) record(results);
 report(results);
 const total = (kind: "passed" | "failed" | "skipped") => results.reduce((sum, each) => sum + each[kind], 0);
+if (total("skipped") > 0) {
+  console.log(flags["no-skips"] ? "\nSkipped, and so FAILED with --no-skips:" : "\nSkipped:");
+  console.log(explainSkips(results, missing).join("\n"));
+}
 // A job that never started has not passed.
-const failed = total("failed") + jobs.length - results.length;
+const failed = total("failed") + jobs.length - results.length + (flags["no-skips"] ? total("skipped") : 0);
 console.log(
   `\n${(performance.now() / 1000).toFixed()} s on ${cores} cores, ${total("skipped")} tests skipped`,
 );
 console.log(`${total("passed")} passed, ${failed} failed`);
-Deno.exit(failed > 0 || total("passed") === 0 ? 1 : 0);
+Deno.exit(failed > 0 || total("passed") + total("skipped") === 0 ? 1 : 0);

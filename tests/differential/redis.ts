@@ -5,12 +5,6 @@ import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts"
 import { Connection } from "./resp.ts";
 import type { Target } from "./run.ts";
 
-/** Whether Redis 7.0 is installed. Other versions differ from it in error texts and in how they print doubles. */
-export function hasReferenceRedis(): boolean {
-  const { stdout } = new Deno.Command("sh", { args: ["-c", "redis-server --version"] }).outputSync();
-  return new TextDecoder().decode(stdout).includes(" v=7.0.");
-}
-
 /** The classes of notifications that are compared. When a key expires depends on the clock, so `x` is not among them. */
 export const EVENT_KINDS = "g$lshzt";
 

@@ -2,10 +2,11 @@
 
 import { assertSucceeds, killInTurn, startStage } from "./redis/failovers.ts";
 import { portOf, startLibraries } from "./redis/programs.ts";
+import { needs } from "../runner/tools.ts";
 
 const WORKLOADS = ["jobs, delays and retries", "priorities", "flows across queues"];
 
-Deno.test("BullMQ while data nodes are killed", async (t) => {
+Deno.test("BullMQ while data nodes are killed", needs("zookeeper"), async (t) => {
   await using stack = new AsyncDisposableStack();
   const stage = await startStage(stack);
   // The last data node is not killed.

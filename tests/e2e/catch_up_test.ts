@@ -10,6 +10,7 @@ import { lackOfSync, type Observer, statusOf } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { eventually, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const KEYS = 100_000;
 const AT_ONCE = 2000;
@@ -42,77 +43,81 @@ async function bytesFetched(server: Server): Promise<number> {
   return await eventually("it logs that it has caught up", () => told(server, "caught up", "bytes").at(-1));
 }
 
-Deno.test("a standby reports its catch-up, resumes it, and fetches only what it lacks", async (t) => {
-  await using directory = await TempDirectory.make();
-  await using ensemble = await Ensemble.start(directory.path, 1);
-  const nodeFlags = ["--transfer-bytes-per-second", String(TRANSFER_BYTES_PER_SECOND)];
-  const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, nodeFlags };
-  await using cluster = await Cluster.start(options);
-  using observer = openObserver(cluster.masterAddresses);
-  await putKeys(observer.client, KEYS);
-  const standby = await cluster.addStandby();
-  const [owner] = cluster.dataNodes;
-  let whole = 0;
+Deno.test(
+  "a standby reports its catch-up, resumes it, and fetches only what it lacks",
+  needs("zookeeper"),
+  async (t) => {
+    await using directory = await TempDirectory.make();
+    await using ensemble = await Ensemble.start(directory.path, 1);
+    const nodeFlags = ["--transfer-bytes-per-second", String(TRANSFER_BYTES_PER_SECOND)];
+    const options = { zk: ensemble.addresses, directory: directory.path, masters: 1, data: 1, nodeFlags };
+    await using cluster = await Cluster.start(options);
+    using observer = openObserver(cluster.masterAddresses);
+    await putKeys(observer.client, KEYS);
+    const standby = await cluster.addStandby();
+    const [owner] = cluster.dataNodes;
+    let whole = 0;
 
-  await t.step("bytes, slots and remaining time, on standard error and in kv status", async () => {
-    const transfer = await eventually("a transfer is in progress", async () => {
-      const status = await statusOf(observer, owner!);
-      const transfer = status?.followers[0]?.transfer;
-      return (transfer?.bytesSent ?? 0) > 2 << 20 ? transfer : undefined;
+    await t.step("bytes, slots and remaining time, on standard error and in kv status", async () => {
+      const transfer = await eventually("a transfer is in progress", async () => {
+        const status = await statusOf(observer, owner!);
+        const transfer = status?.followers[0]?.transfer;
+        return (transfer?.bytesSent ?? 0) > 2 << 20 ? transfer : undefined;
+      });
+      assert(transfer.slots > 0 && transfer.bytesLeft > 0 && transfer.bytesPerSecond > 0);
+      const { out } = await runKv(["status", "--verbose", "--addr", cluster.masterAddresses.join()]);
+      assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
+      await inSync(observer, cluster.nodes);
+      whole = await bytesFetched(standby);
+      assert(whole > KEYS * VALUE.length, `${whole}`);
+      const left = told(standby, "catching up", "bytesLeft");
+      // Many slots arrive together, so two lines may show the same figures.
+      assert(left.length >= 3 && left.every((bytes, i) => i === 0 || bytes <= left[i - 1]!), `${left}`);
+      assert(left.at(-1)! < left[0]!, `${left}`);
+      const slots = told(standby, "catching up", "slotsLeft");
+      assert(slots[0]! > slots.at(-1)!, `${slots}`);
+      assert(told(standby, "catching up", "secondsToGo").length > 0);
+      console.log(`all: ${whole} bytes; left ${left}; slots ${slots}`);
     });
-    assert(transfer.slots > 0 && transfer.bytesLeft > 0 && transfer.bytesPerSecond > 0);
-    const { out } = await runKv(["status", "--verbose", "--addr", cluster.masterAddresses.join()]);
-    assert(/in transfer: .* sent, .* left, .*\/s, .* to go/.test(out), out);
-    await inSync(observer, cluster.nodes);
-    whole = await bytesFetched(standby);
-    assert(whole > KEYS * VALUE.length, `${whole}`);
-    const left = told(standby, "catching up", "bytesLeft");
-    // Many slots arrive together, so two lines may show the same figures.
-    assert(left.length >= 3 && left.every((bytes, i) => i === 0 || bytes <= left[i - 1]!), `${left}`);
-    assert(left.at(-1)! < left[0]!, `${left}`);
-    const slots = told(standby, "catching up", "slotsLeft");
-    assert(slots[0]! > slots.at(-1)!, `${slots}`);
-    assert(told(standby, "catching up", "secondsToGo").length > 0);
-    console.log(`all: ${whole} bytes; left ${left}; slots ${slots}`);
-  });
 
-  await t.step("after a restart it gets only the records that it lacks", async () => {
-    await standby.process.kill();
-    await putKeys(observer.client, AT_ONCE, "short");
-    standby.startAgain();
-    await standby.serving();
-    await inSync(observer, cluster.nodes);
-    assertEquals(told(standby, "catching up", "bytes"), [], standby.process.err);
-  });
+    await t.step("after a restart it gets only the records that it lacks", async () => {
+      await standby.process.kill();
+      await putKeys(observer.client, AT_ONCE, "short");
+      standby.startAgain();
+      await standby.serving();
+      await inSync(observer, cluster.nodes);
+      assertEquals(told(standby, "catching up", "bytes"), [], standby.process.err);
+    });
 
-  await t.step("after the owner has restarted too, it gets no value twice", async () => {
-    await standby.process.kill();
-    await putKeys(observer.client, AT_ONCE, "other");
-    owner!.process.signal("SIGTERM");
-    await owner!.process.ended();
-    owner!.startAgain();
-    await owner!.serving();
-    standby.startAgain();
-    await standby.serving();
-    await inSync(observer, cluster.nodes);
-    const bytes = await bytesFetched(standby);
-    console.log(`after both: ${bytes} bytes`);
-    assert(bytes < whole - KEYS * VALUE.length * 0.9, `${bytes} of ${whole}`);
-  });
+    await t.step("after the owner has restarted too, it gets no value twice", async () => {
+      await standby.process.kill();
+      await putKeys(observer.client, AT_ONCE, "other");
+      owner!.process.signal("SIGTERM");
+      await owner!.process.ended();
+      owner!.startAgain();
+      await owner!.serving();
+      standby.startAgain();
+      await standby.serving();
+      await inSync(observer, cluster.nodes);
+      const bytes = await bytesFetched(standby);
+      console.log(`after both: ${bytes} bytes`);
+      assert(bytes < whole - KEYS * VALUE.length * 0.9, `${bytes} of ${whole}`);
+    });
 
-  await t.step("killed halfway, it resumes with the slots that it lacks", async () => {
-    await standby.process.kill();
-    const second = await cluster.addStandby();
-    await eventually(
-      "half of it has come",
-      () => told(second, "catching up", "slotsLeft").some((n) => n < 69),
-    );
-    await second.process.kill();
-    second.startAgain();
-    await second.serving();
-    await inSync(observer, [owner!, second]);
-    const bytes = await bytesFetched(second);
-    console.log(`after half: ${bytes} bytes`);
-    assert(bytes < 0.6 * whole, `${bytes} of ${whole}`);
-  });
-});
+    await t.step("killed halfway, it resumes with the slots that it lacks", async () => {
+      await standby.process.kill();
+      const second = await cluster.addStandby();
+      await eventually(
+        "half of it has come",
+        () => told(second, "catching up", "slotsLeft").some((n) => n < 69),
+      );
+      await second.process.kill();
+      second.startAgain();
+      await second.serving();
+      await inSync(observer, [owner!, second]);
+      const bytes = await bytesFetched(second);
+      console.log(`after half: ${bytes} bytes`);
+      assert(bytes < 0.6 * whole, `${bytes} of ${whole}`);
+    });
+  },
+);

@@ -8,6 +8,7 @@ import { NumberedKeys, openObserver } from "./harness/load.ts";
 import { freePort } from "./harness/ports.ts";
 import { KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const KEYS = 100_000;
 const LABELS = [0, 68, 102];
@@ -20,7 +21,7 @@ function ownerLabel(slot: number): number {
   return LABELS.toSorted((a, b) => distance(a) - distance(b) || a - b)[0]!;
 }
 
-Deno.test("two masters and three data nodes on ZooKeeper", async (t) => {
+Deno.test("two masters and three data nodes on ZooKeeper", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path });

@@ -8,9 +8,10 @@ import { bytesFromText } from "../../core/platform/bytes.ts";
 import { hashOfToken } from "../../core/platform/certificates.ts";
 import { KeyAccess } from "../../proto/gen/kv/v1/ring.ts";
 import { Connection } from "../differential/resp.ts";
-import { Browser, hasChromium } from "./harness/browser.ts";
+import { Browser } from "./harness/browser.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)><script>alert(2)</script>";
 const MANY = Array.from({ length: 230 }, (_, i) => String(i).padStart(3, "0"));
@@ -74,7 +75,7 @@ async function clusterWithPast(stack: AsyncDisposableStack) {
   return { url, doomedAddress, send, token: tokens.ann };
 }
 
-Deno.test({ name: "console", ignore: !hasChromium }, async (t) => {
+Deno.test("console", needs("chromium", "zookeeper"), async (t) => {
   await using stack = new AsyncDisposableStack();
   const { url, doomedAddress, send, token } = await clusterWithPast(stack);
   await send(

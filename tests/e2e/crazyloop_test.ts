@@ -6,6 +6,7 @@ import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { eventually, KvProcess, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const STANDBYS = 2;
 /** The loop's key bench:os lies at label 0, the others at 68 and 102. */
@@ -46,7 +47,7 @@ function wrongGets(operations: readonly Operation[]): string[] {
   return wrong;
 }
 
-Deno.test("crazyloop over two masters, three data nodes and two standbys", async (t) => {
+Deno.test("crazyloop over two masters, three data nodes and two standbys", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({

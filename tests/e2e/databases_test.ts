@@ -3,10 +3,10 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePort } from "./harness/ports.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
-import { hasReferenceRedis } from "../differential/redis.ts";
 import { Connection, type Resp } from "../differential/resp.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { contentOf, drawKeys, readsOf } from "../unit/commands/typed_keys.ts";
+import { needs } from "../runner/tools.ts";
 
 const KEYS = 200;
 const LIBRARY = String.raw`"#!lua name=lib\nredis.register_function('hello', function() return 'hi' end)"`;
@@ -100,7 +100,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
 });
 
 Deno.test("all types go from Redis through import, backup, restore and export unchanged", {
-  ignore: !hasReferenceRedis(),
+  ...needs("redis-7.0"),
 }, async () => {
   await using directory = await TempDirectory.make();
   const [port, file, lines] = [freePort(), `${directory.path}/all.kv`, `${directory.path}/all.jsonl`];

@@ -5,13 +5,14 @@ import { Cluster } from "./harness/cluster.ts";
 import { Load, openClient } from "./harness/load.ts";
 import { eventually, KvProcess, pause, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const OUTAGE_MS = 20_000;
 const SOME = 500;
 /** So that a busy machine does not cause a change of masters. */
 const LONG_SESSION = ["--session-timeout-ms", "6000"];
 
-Deno.test("under load", async (t) => {
+Deno.test("under load", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path);
   await using cluster = await Cluster.start({

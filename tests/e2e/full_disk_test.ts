@@ -2,8 +2,8 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
+import { needs } from "../runner/tools.ts";
 
-const isRoot = Deno.uid() === 0;
 const VALUE = new Uint8Array(512 * 1024).fill(0x76);
 
 /** A file system in memory, mounted below a temporary directory. */
@@ -46,7 +46,7 @@ for (const toTheLastByte of [false, true]) {
   const how = toTheLastByte ? "filled to the last byte by others" : "filled by writes, down to the reserve";
   Deno.test({
     name: `full disk, ${how}: writes are refused, reads continue, nothing is lost, and free space ends it`,
-    ignore: !isRoot,
+    ...needs("mount"),
     fn: () => fillAndMakeRoom(toTheLastByte),
   });
 }

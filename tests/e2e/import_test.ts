@@ -8,17 +8,12 @@ import { freePort } from "./harness/ports.ts";
 import { eventually, TempDirectory } from "./harness/process.ts";
 import { MemoryCluster } from "../unit/commands/bulk_world.ts";
 import { TestAuthority } from "../unit/rpc/certificates.ts";
+import { type Needs, needs } from "../runner/tools.ts";
 
 /** For a busy machine. */
 const PATIENT = ["--timeout-ms", "60000"];
 /** Tests wait for this one to elapse, but only a frozen source may exceed it. */
 const FREEZE_TIMEOUT = ["--timeout-ms", "6000"];
-
-function isInstalled(...programs: string[]): boolean {
-  return programs.every((name) =>
-    new Deno.Command("sh", { args: ["-c", `command -v ${name}`] }).outputSync().success
-  );
-}
 
 /** The output of a program that must succeed. */
 async function output(program: string, args: readonly string[]): Promise<string> {
@@ -71,10 +66,10 @@ async function imported(words: readonly string[], atFirstPut: () => unknown = ()
   return { ...await cluster.kv(["import", ...words, ...timeout]), cluster, keys: cluster.stored.size };
 }
 
-function test(name: string, programs: string[], body: (stack: AsyncDisposableStack) => Promise<void>): void {
+function test(name: string, tools: Needs, body: (stack: AsyncDisposableStack) => Promise<void>): void {
   // The gRPC library closes its sockets and timers after the test has returned.
   Deno.test(
-    { name, ignore: !isInstalled(...programs), sanitizeOps: false, sanitizeResources: false },
+    { name, ...tools, sanitizeOps: false, sanitizeResources: false },
     async () => {
       await using stack = new AsyncDisposableStack();
       await body(stack);
@@ -82,7 +77,7 @@ function test(name: string, programs: string[], body: (stack: AsyncDisposableSta
   );
 }
 
-const REDIS = ["redis-server", "redis-cli"];
+const REDIS = needs("redis");
 
 test(
   "Redis: every database, with TTLs; what cannot be stored is listed before the first put",
@@ -227,69 +222,73 @@ test("Redis Cluster: every shard, and no success while slots move", REDIS, async
   assertStringIncludes(moving.err, "is moving slots");
 });
 
-test("etcd: TLS and login, leases, a compaction during the import, and a freeze", ["etcd"], async (stack) => {
-  const { directory } = stack.use(await TestAuthority.make());
-  const [address, gateway] = [`127.0.0.1:${freePort()}`, `http://127.0.0.1:${freePort()}`];
-  const unnamed = `127.0.0.2:${freePort()}`; // not in the certificate
-  const child = await serve(stack, "etcd", [
-    `--listen-peer-urls=http://127.0.0.1:${freePort()}`,
-    `--listen-client-urls=https://${address},https://${unnamed},${gateway}`,
-    `--advertise-client-urls=https://${address}`,
-    `--cert-file=${directory}/node/tls.crt`,
-    `--key-file=${directory}/node/tls.key`,
-    "--bcrypt-cost=4",
-  ]);
-  const headers = new Headers();
-  const call = async (path: string, request: object) => {
-    const response = await fetch(`${gateway}/v3/${path}`, {
-      method: "POST",
-      headers,
-      body: JSON.stringify(request),
-    });
-    const reply = await response.json();
-    assert(response.ok, JSON.stringify(reply));
-    return reply;
-  };
-  await eventually("etcd replies", () => call("kv/put", { key: btoa("a"), value: btoa("1") }));
-  // Enough for a third page, which the import reads only after its first puts.
-  for (let from = 0; from < 1200; from += 100) {
-    await call("kv/txn", {
-      success: Array.from({ length: 100 }, (_, i) => ({ requestPut: { key: btoa(`k${from + i}`) } })),
-    });
-  }
-  await call("kv/put", { key: btoa("leased"), lease: (await call("lease/grant", { TTL: 600 })).ID });
-  const login = { name: "root", password: "open-sesame" };
-  await call("auth/user/add", login);
-  await call("auth/role/add", { name: "root" });
-  await call("auth/user/grant", { user: "root", role: "root" });
-  await call("auth/enable", {});
-  headers.set("Authorization", (await call("auth/authenticate", login)).token);
+test(
+  "etcd: TLS and login, leases, a compaction during the import, a freeze",
+  needs("etcd"),
+  async (stack) => {
+    const { directory } = stack.use(await TestAuthority.make());
+    const [address, gateway] = [`127.0.0.1:${freePort()}`, `http://127.0.0.1:${freePort()}`];
+    const unnamed = `127.0.0.2:${freePort()}`; // not in the certificate
+    const child = await serve(stack, "etcd", [
+      `--listen-peer-urls=http://127.0.0.1:${freePort()}`,
+      `--listen-client-urls=https://${address},https://${unnamed},${gateway}`,
+      `--advertise-client-urls=https://${address}`,
+      `--cert-file=${directory}/node/tls.crt`,
+      `--key-file=${directory}/node/tls.key`,
+      "--bcrypt-cost=4",
+    ]);
+    const headers = new Headers();
+    const call = async (path: string, request: object) => {
+      const response = await fetch(`${gateway}/v3/${path}`, {
+        method: "POST",
+        headers,
+        body: JSON.stringify(request),
+      });
+      const reply = await response.json();
+      assert(response.ok, JSON.stringify(reply));
+      return reply;
+    };
+    await eventually("etcd replies", () => call("kv/put", { key: btoa("a"), value: btoa("1") }));
+    // Enough for a third page, which the import reads only after its first puts.
+    for (let from = 0; from < 1200; from += 100) {
+      await call("kv/txn", {
+        success: Array.from({ length: 100 }, (_, i) => ({ requestPut: { key: btoa(`k${from + i}`) } })),
+      });
+    }
+    await call("kv/put", { key: btoa("leased"), lease: (await call("lease/grant", { TTL: 600 })).ID });
+    const login = { name: "root", password: "open-sesame" };
+    await call("auth/user/add", login);
+    await call("auth/role/add", { name: "root" });
+    await call("auth/user/grant", { user: "root", role: "root" });
+    await call("auth/enable", {});
+    headers.set("Authorization", (await call("auth/authenticate", login)).token);
 
-  const source = (login: string) => [`etcds://${login}${address}`, "--source-ca", `${directory}/ca.crt`];
-  assertMatch((await imported(source(""))).err, /requires a login/);
-  assertMatch((await imported([`etcds://${address}`])).err, /--source-ca/);
-  assertMatch(
-    (await imported([`etcds://${unnamed}`, "--source-ca", `${directory}/ca.crt`])).err,
-    /127.0.0.2 is not in/,
-  );
-  const wrong = await imported(source("root:shut-sesame@"));
-  assertMatch(wrong.err, /refused the login/);
-  assertEquals(wrong.err.includes("sesame"), false);
-  const root = source("root:open-sesame@");
-  assertMatch((await imported(root)).err, /^leased: .* lease.*\n.*cannot store 1 of 1202 keys/);
+    const source = (login: string) => [`etcds://${login}${address}`, "--source-ca", `${directory}/ca.crt`];
+    assertMatch((await imported(source(""))).err, /requires a login/);
+    assertMatch((await imported([`etcds://${address}`])).err, /--source-ca/);
+    assertMatch(
+      (await imported([`etcds://${unnamed}`, "--source-ca", `${directory}/ca.crt`])).err,
+      /127.0.0.2 is not in/,
+    );
+    const wrong = await imported(source("root:shut-sesame@"));
+    assertMatch(wrong.err, /refused the login/);
+    assertEquals(wrong.err.includes("sesame"), false);
+    const root = source("root:open-sesame@");
+    assertMatch((await imported(root)).err, /^leased: .* lease.*\n.*cannot store 1 of 1202 keys/);
 
-  const compacted = await imported([...root, "--skip"], async () => {
-    const { header: { revision } } = await call("kv/put", { key: btoa("a"), value: btoa("2") });
-    await call("kv/compaction", { revision });
-    // This also ends the import's token.
-    await call("auth/user/changepw", login);
-  });
-  assertEquals(
-    [compacted.code, compacted.keys, compacted.cluster.texts()["a"]],
-    [0, 1201, "1"],
-    compacted.err,
-  );
-  assertStringIncludes(compacted.err, "etcd was compacted");
-  const frozen = await imported([...root, "--skip", ...FREEZE_TIMEOUT], () => child.kill("SIGSTOP"));
-  assertEquals(frozen.code, 5, frozen.err);
-});
+    const compacted = await imported([...root, "--skip"], async () => {
+      const { header: { revision } } = await call("kv/put", { key: btoa("a"), value: btoa("2") });
+      await call("kv/compaction", { revision });
+      // This also ends the import's token.
+      await call("auth/user/changepw", login);
+    });
+    assertEquals(
+      [compacted.code, compacted.keys, compacted.cluster.texts()["a"]],
+      [0, 1201, "1"],
+      compacted.err,
+    );
+    assertStringIncludes(compacted.err, "etcd was compacted");
+    const frozen = await imported([...root, "--skip", ...FREEZE_TIMEOUT], () => child.kill("SIGSTOP"));
+    assertEquals(frozen.code, 5, frozen.err);
+  },
+);

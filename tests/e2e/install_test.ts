@@ -8,6 +8,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { Connection } from "../differential/resp.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
 import { KvProcess, patient, TempDirectory } from "./harness/process.ts";
+import { needs } from "../runner/tools.ts";
 
 const BUN = `@oven/bun-linux-${Deno.build.arch === "x86_64" ? "x64" : "aarch64"}`;
 const TOOLS = [`${BUN}@1.5.0`, "typescript@7.1.2", "esbuild@0.25.5"];
@@ -133,7 +134,7 @@ Deno.test("the package's README is the client reference", async () => {
   assertEquals(readme, Deno.readTextFileSync(join(PROJECT, "core/client", "README.md")));
 });
 
-Deno.test("installation", async (t) => {
+Deno.test("installation", needs("node", "git"), async (t) => {
   await using temp = await TempDirectory.make();
   const { path } = temp;
   Deno.chmodSync(path, 0o755);

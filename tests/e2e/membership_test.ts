@@ -9,6 +9,7 @@ import { inSync } from "./harness/health.ts";
 import { NumberedKeys, openObserver, readsOf, SteadyLoad } from "./harness/load.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 /** More of them, as in KV_TEST_KEYS=200000, are for measuring. */
 const KEYS = Number(Deno.env.get("KV_TEST_KEYS") ?? 20_000);
@@ -16,7 +17,7 @@ const CHECKED_PER_SECOND = 200;
 const READ_PER_SECOND = 100;
 const LOOK_MS = 2;
 
-Deno.test("data nodes come and go under load", async (t) => {
+Deno.test("data nodes come and go under load", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   const options = { zk: ensemble.addresses, directory: directory.path, data: 2, standbys: 2 };

@@ -6,28 +6,21 @@ import { text } from "node:stream/consumers";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { History } from "../../core/console/api.ts";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
+import { needs } from "../runner/tools.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
 
-/** Undefined: the program is not installed. */
-async function output(program: string, args: string[], input = ""): Promise<string | undefined> {
-  try {
-    const child = new Deno.Command(program, { args, stdin: "piped", stdout: "piped", stderr: "piped" })
-      .spawn();
-    const writer = child.stdin.getWriter();
-    await writer.write(new TextEncoder().encode(input));
-    await writer.close();
-    const { success, stdout, stderr } = await child.output();
-    const printed = new TextDecoder().decode(stdout);
-    assert(success, `${program} ${args.join(" ")}\n${printed}${new TextDecoder().decode(stderr)}`);
-    return printed;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+async function output(program: string, args: string[], input = ""): Promise<string> {
+  const child = new Deno.Command(program, { args, stdin: "piped", stdout: "piped", stderr: "piped" })
+    .spawn();
+  const writer = child.stdin.getWriter();
+  await writer.write(new TextEncoder().encode(input));
+  await writer.close();
+  const { success, stdout, stderr } = await child.output();
+  const printed = new TextDecoder().decode(stdout);
+  assert(success, `${program} ${args.join(" ")}\n${printed}${new TextDecoder().decode(stderr)}`);
+  return printed;
 }
-
-const hasPromtool = await output("promtool", ["--version"]) !== undefined;
 
 async function withCluster(
   flags: string[],
@@ -75,7 +68,7 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
     assertMatch(metrics, /^kv_operations_total\{server="\S+",operation="put",outcome="created"\} 1$/m);
     await t.step({
       name: "Prometheus reads the metrics, and the dashboard asks for no others",
-      ignore: !hasPromtool,
+      ...needs("promtool"),
       fn: async () => {
         await output("promtool", ["check", "metrics"], metrics);
         await output("promtool", ["test", "rules", `${PROJECT}scripts/monitoring/alerts_test.yaml`]);

@@ -2,16 +2,9 @@
 
 import { TempDirectory } from "./harness/process.ts";
 import { assertEquals, assertMatch } from "@std/assert";
+import { needs } from "../runner/tools.ts";
 
 const binary = Deno.env.get("KV_BIN");
-const packed = binary !== undefined && (await firstBytes(binary, 2)) === "#!";
-
-async function firstBytes(path: string, length: number): Promise<string> {
-  using file = await Deno.open(path);
-  const bytes = new Uint8Array(length);
-  await file.read(bytes);
-  return new TextDecoder().decode(bytes);
-}
 
 /** Runs it with nothing in its environment but a cache directory. */
 async function version(program: string, cache: string) {
@@ -26,7 +19,7 @@ async function version(program: string, cache: string) {
 
 Deno.test({
   name: "packed: starts in an empty environment, also twice at once, and keeps one private directory",
-  ignore: !packed,
+  ...needs("packed"),
   async fn() {
     await using directory = await TempDirectory.make();
     const runs = await Promise.all([version(binary!, directory.path), version(binary!, directory.path)]);
@@ -43,7 +36,7 @@ Deno.test({
 
 Deno.test({
   name: "packed: a corrupt file is refused and leaves nothing that would be run",
-  ignore: !packed,
+  ...needs("packed"),
   async fn() {
     await using directory = await TempDirectory.make();
     const copy = `${directory.path}/kv`;
@@ -111,7 +104,7 @@ Deno.test("packed: what is missing from the cache directory is put there again",
 Deno.test({
   name:
     "packed: any user runs what root has unpacked for all, as in the container image; no user runs another user's",
-  ignore: Deno.uid() !== 0,
+  ...needs("root"),
   async fn() {
     await using directory = await TempDirectory.make();
     const program = await packLittle(directory.path);

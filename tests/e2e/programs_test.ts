@@ -8,6 +8,7 @@ import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output } from "./harness/package.ts";
 import { eventually, pause, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
 const PROGRAMS = `${import.meta.dirname}/programs`;
@@ -26,7 +27,7 @@ async function install(directory: string): Promise<void> {
   await output([...NPM_INSTALL, await builtPackage()], directory);
 }
 
-Deno.test("programs", async (t) => {
+Deno.test("programs", needs("zookeeper", "node"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({

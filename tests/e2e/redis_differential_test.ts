@@ -1,13 +1,15 @@
 /** Random commands of all families, to a cluster of three data nodes and to the installed Redis. */
 
 import { assert } from "@std/assert";
-import { hasReferenceRedis, startReferenceRedis } from "../differential/redis.ts";
+import { startReferenceRedis } from "../differential/redis.ts";
 import { Connection } from "../differential/resp.ts";
 import { compareWithRedis } from "../differential/run.ts";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { needs } from "../runner/tools.ts";
 
 Deno.test(
-  { name: "Redis: random commands get the same replies from a cluster", ignore: !hasReferenceRedis() },
+  "Redis: random commands get the same replies from a cluster",
+  needs("redis-7.0"),
   async () => {
     await using stack = new AsyncDisposableStack();
     const { path } = stack.use(await TempDirectory.make());

@@ -3,7 +3,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvProcess } from "./harness/process.ts";
 import { assertSucceeds, killInTurn, startStage } from "./redis/failovers.ts";
-import { hasRedisCli, hasRedisPy, portOf, PYTHON, redisCli, startLibraries } from "./redis/programs.ts";
+import { portOf, redisCli, startLibraries } from "./redis/programs.ts";
+import { isAvailable, needs, PYTHON } from "../runner/tools.ts";
 
 const OF_NPM = [
   "ioredis",
@@ -14,31 +15,33 @@ const OF_NPM = [
   "@socket.io/redis-adapter",
 ];
 
-Deno.test("Redis libraries while data nodes are killed", async (t) => {
+Deno.test("Redis libraries while data nodes are killed", needs("zookeeper"), async (t) => {
   await using stack = new AsyncDisposableStack();
   const stage = await startStage(stack);
   const { cluster, frontEnd, port } = stage;
 
   const npm = stack.use(startLibraries("libraries.mjs", port));
   const workloads = new Map(OF_NPM.map((name) => [name, npm]));
-  if (hasRedisPy) {
+  if (isAvailable("redis-py")) {
     const args = ["-B", `${import.meta.dirname}/redis/redis_py.py`, port];
     workloads.set("redis-py", stack.use(new KvProcess(args, { program: PYTHON })));
   }
   const counting = ["-p", port, "-r", "-1", "-i", "0.05", "incr", "cli"];
-  const cli = hasRedisCli ? stack.use(new KvProcess(counting, { program: "redis-cli" })) : undefined;
+  const cli = isAvailable("redis") ? stack.use(new KvProcess(counting, { program: "redis-cli" })) : undefined;
 
   await killInTurn(stage, workloads, { kills: 2, rounds: 4 });
   for (const program of new Set(workloads.values())) program.signal("SIGTERM");
   await cli?.kill();
 
-  for (const name of [...OF_NPM, "redis-py"]) {
-    const program = workloads.get(name);
-    await t.step({ name, ignore: program === undefined, fn: () => assertSucceeds(name, program!) });
-  }
+  for (const name of OF_NPM) await t.step(name, () => assertSucceeds(name, npm));
+  await t.step({
+    name: "redis-py",
+    ...needs("redis-py"),
+    fn: () => assertSucceeds("redis-py", workloads.get("redis-py")!),
+  });
   await t.step({
     name: "redis-cli, also at the ports of the data nodes",
-    ignore: cli === undefined,
+    ...needs("redis"),
     async fn() {
       const counts = cli!.out.trim().split("\n");
       assertEquals(counts, counts.map((_, i) => `${i + 1}`));

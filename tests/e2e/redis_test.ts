@@ -1,44 +1,9 @@
-/** The Redis port of `kv up` and `kv redis`: its address, TLS and users, and the recorded replies of Redis. */
+/** The Redis port of `kv up` and `kv redis`: its address, TLS and users. */
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
-import { hasRedisCli, portOf, PYTHON, redisCli } from "./redis/programs.ts";
-import { ALL_COMMANDS } from "../../core/frontend/catalog.ts";
-
-/** A directory with replies of redis-server 7.0.15, and their player. They are no part of the project. */
-const RECORDINGS = Deno.env.get("KV_REDIS_RECORDINGS");
-
-/** The recordings that kv answers differently. The manual's page for Redis users gives the reasons. */
-const DIFFERENT = [
-  /^server\.command-info-(set|mset|ping|del|multi)$/,
-  /^server\.(config-get-appendonly|swapdb)$/,
-  /^server\.wait-(0|0-after-write|1-no-replica|negative-copies|in-multi)$/,
-  /^(set\.empty-key|set\.pxat-max|multi\.flushall-inside|object\.encoding-after-append)$/,
-];
-
-const USES_COLLECTION = /\b([LR]PUSH|H[GS]ET|[SZX]ADD) /;
-
-/** Plays the recordings. The player waits only 80 ms for some replies, so one that differs is played again. */
-async function unlistedDifferences(port: string, portWithPassword: string): Promise<string[]> {
-  const rows = Deno.readTextFileSync(`${RECORDINGS}/golden.tsv`).trim().split("\n").slice(1);
-  const nameOf = (text: string) => text.split(/\s/)[0]!;
-  const excused = ALL_COMMANDS.has("lpush")
-    ? []
-    : rows.filter((row) => USES_COLLECTION.test(row)).map(nameOf);
-  const isListed = (name: string) => excused.includes(name) || DIFFERENT.some((each) => each.test(name));
-  const play = async (prefixes: readonly string[]) => {
-    const args = [`${RECORDINGS}/play.py`, `${RECORDINGS}/golden.tsv`, port, portWithPassword, ...prefixes];
-    const { out, err } = await runKv(args, { program: PYTHON });
-    const reports = out.split(/^(?=\S)/m);
-    assertMatch(reports.pop()!, /^\d+ as recorded/, err);
-    return reports.filter((report) => !isListed(nameOf(report)));
-  };
-  let unlisted: string[] = [];
-  // One run for each first letter, so that none is long.
-  for (const letter of new Set(rows.map((row) => row[0]!))) unlisted.push(...await play([letter]));
-  for (let i = 0; i < 3 && unlisted.length > 0; i++) unlisted = await play(unlisted.map(nameOf));
-  return unlisted;
-}
+import { portOf, redisCli } from "./redis/programs.ts";
+import { needs } from "../runner/tools.ts";
 
 async function startUp(stack: AsyncDisposableStack, ...flags: string[]) {
   const { path } = stack.use(await TempDirectory.make());
@@ -60,7 +25,7 @@ async function startUp(stack: AsyncDisposableStack, ...flags: string[]) {
   return { up, path, addr, port };
 }
 
-Deno.test({ name: "kv up and kv redis without TLS", ignore: !hasRedisCli }, async (t) => {
+Deno.test("kv up and kv redis without TLS", needs("redis"), async (t) => {
   await using stack = new AsyncDisposableStack();
   try {
     stack.use(Deno.listen({ hostname: "127.0.0.1", port: 6379 }));
@@ -103,18 +68,11 @@ Deno.test({ name: "kv up and kv redis without TLS", ignore: !hasRedisCli }, asyn
     const replies = await redisCli(["-p", guarded], "get b\nauth wrong\nauth secret\nget b\n");
     assertMatch(replies, /^NOAUTH .*\s+WRONGPASS .*\s+OK\nfrom kv$/);
   });
-
-  await t.step({
-    name: "the recorded replies of Redis (skipped without KV_REDIS_RECORDINGS)",
-    ignore: RECORDINGS === undefined,
-    async fn() {
-      assertEquals(await unlistedDifferences(port, guarded), []);
-    },
-  });
 });
 
 Deno.test(
-  { name: "kv up with TLS: clients have the rights of their users", ignore: !hasRedisCli },
+  "kv up with TLS: clients have the rights of their users",
+  needs("redis"),
   async (t) => {
     await using stack = new AsyncDisposableStack();
     const { path, addr, port } = await startUp(stack, "--tls", "--redis", "127.0.0.1:");

@@ -12,6 +12,7 @@ import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const upOn = (directory: string, ...flags: readonly string[]): string[] => {
   return ["up", "--addr", "127.0.0.1:", "--http", "127.0.0.1:", "--dir", directory, ...flags];
@@ -87,7 +88,7 @@ Deno.test("kv up of 0fc5017", async (t) => {
   });
 });
 
-Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", async (t) => {
+Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", needs("zookeeper"), async (t) => {
   const fixture = loadFixture("0fc5017-servers");
   await using temp = await TempDirectory.make();
   const nodes = `${temp.path}/nodes`;
@@ -135,7 +136,7 @@ Deno.test("servers of 0fc5017 on ZooKeeper, after a failover", async (t) => {
   });
 });
 
-Deno.test("kv up, backup and client program of 5211838", async (t) => {
+Deno.test("kv up, backup and client program of 5211838", needs("node"), async (t) => {
   const fixture = loadFixture("5211838-up");
   await using temp = await TempDirectory.make();
   unpack(fixture, systemDisk, `${temp.path}/cluster`);

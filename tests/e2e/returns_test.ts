@@ -7,6 +7,7 @@ import { inSync, refKey } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { eventually, PATIENCE_MS, runKv, type Server, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const KEYS = Array.from({ length: 4000 }, (_, i) => `key-${i}`);
 /** Less than what that many keys take. */
@@ -58,59 +59,71 @@ async function loseNewest(
   cpSync(copy, node.directory!, { recursive: true });
 }
 
-Deno.test("power fails, and the log of the data node has lost its end: its standby has the keys, and leads", async () => {
-  await using pair = await startPair();
-  const { client, owner, standby, untilInSync } = pair;
-  await untilInSync();
-  await client.putMany(KEYS.map((key) => [key, "value"]));
-  await untilInSync();
+Deno.test(
+  "power fails, and the log of the data node has lost its end: its standby has the keys, and leads",
+  needs("zookeeper"),
+  async () => {
+    await using pair = await startPair();
+    const { client, owner, standby, untilInSync } = pair;
+    await untilInSync();
+    await client.putMany(KEYS.map((key) => [key, "value"]));
+    await untilInSync();
 
-  await Promise.all([owner, standby].map(({ process }) => process.kill()));
-  const [log] = [...Deno.readDirSync(`${owner.directory}/log`)];
-  Deno.truncateSync(`${owner.directory}/log/${log!.name}`, LOG_BYTES_LEFT);
-  const processes = async () => (await client.ring()).nodes.map(({ ref }) => refKey(ref)).join();
-  const before = await processes();
-  owner.startAgain();
-  await eventually("the owner is listed again", async () => await processes() !== before || undefined);
-  standby.startAgain();
+    await Promise.all([owner, standby].map(({ process }) => process.kill()));
+    const [log] = [...Deno.readDirSync(`${owner.directory}/log`)];
+    Deno.truncateSync(`${owner.directory}/log/${log!.name}`, LOG_BYTES_LEFT);
+    const processes = async () => (await client.ring()).nodes.map(({ ref }) => refKey(ref)).join();
+    const before = await processes();
+    owner.startAgain();
+    await eventually("the owner is listed again", async () => await processes() !== before || undefined);
+    standby.startAgain();
 
-  const found = await eventually("every key is answered", () => client.getMany(KEYS));
-  assertEquals(KEYS.filter((_, i) => found[i] === undefined), []);
-});
+    const found = await eventually("every key is answered", () => client.getMany(KEYS));
+    assertEquals(KEYS.filter((_, i) => found[i] === undefined), []);
+  },
+);
 
-Deno.test("power fails, and the standby comes back first, on an older directory: it waits for the data node", async () => {
-  await using pair = await startPair();
-  const { client, owner, standby } = pair;
-  await loseNewest(pair, standby);
-  const { nodes: [former] } = await client.ring();
-  standby.startAgain();
-  await eventually("the slots are the standby's", async () => {
-    const { slots } = await client.ring();
-    return slots.every((slot) => slot.owner?.id !== former!.ref.id) || undefined;
-  });
-  owner.startAgain();
+Deno.test(
+  "power fails, and the standby comes back first, on an older directory: it waits for the data node",
+  needs("zookeeper"),
+  async () => {
+    await using pair = await startPair();
+    const { client, owner, standby } = pair;
+    await loseNewest(pair, standby);
+    const { nodes: [former] } = await client.ring();
+    standby.startAgain();
+    await eventually("the slots are the standby's", async () => {
+      const { slots } = await client.ring();
+      return slots.every((slot) => slot.owner?.id !== former!.ref.id) || undefined;
+    });
+    owner.startAgain();
 
-  const found = await eventually("every key is answered", () => client.getMany(KEYS));
-  const text = new TextDecoder();
-  assertEquals(KEYS.filter((_, i) => text.decode(found[i]?.value) !== "after"), []);
-});
+    const found = await eventually("every key is answered", () => client.getMany(KEYS));
+    const text = new TextDecoder();
+    assertEquals(KEYS.filter((_, i) => text.decode(found[i]?.value) !== "after"), []);
+  },
+);
 
-Deno.test("the only replica that returns in time is stale: the other's writes are quarantined, and brought back", async () => {
-  await using pair = await startPair(1000);
-  const { cluster, client, owner, standby, untilInSync } = pair;
-  await loseNewest(pair, owner);
-  owner.startAgain();
-  const text = new TextDecoder();
-  const valueOf = async (key: string) => text.decode((await client.get(key))?.value);
-  assertEquals(await eventually("it serves alone", () => valueOf(KEYS[0]!)), "before");
-  await client.put(KEYS[0]!, "since");
-  standby.startAgain();
-  await untilInSync();
+Deno.test(
+  "the only replica that returns in time is stale: the other's writes are quarantined, and brought back",
+  needs("zookeeper"),
+  async () => {
+    await using pair = await startPair(1000);
+    const { cluster, client, owner, standby, untilInSync } = pair;
+    await loseNewest(pair, owner);
+    owner.startAgain();
+    const text = new TextDecoder();
+    const valueOf = async (key: string) => text.decode((await client.get(key))?.value);
+    assertEquals(await eventually("it serves alone", () => valueOf(KEYS[0]!)), "before");
+    await client.put(KEYS[0]!, "since");
+    standby.startAgain();
+    await untilInSync();
 
-  const flags = ["--yes", "--addr", cluster.masterAddresses.join()];
-  const { code, err } = await runKv(["admin", "bring-back", `${standby.directory}/aside`, ...flags]);
-  assertEquals(code, 0, err);
-  const found = await client.getMany(KEYS);
-  const values = found.map((each) => text.decode(each?.value));
-  assertEquals(values, ["since", ...KEYS.slice(1).map(() => "after")]);
-});
+    const flags = ["--yes", "--addr", cluster.masterAddresses.join()];
+    const { code, err } = await runKv(["admin", "bring-back", `${standby.directory}/aside`, ...flags]);
+    assertEquals(code, 0, err);
+    const found = await client.getMany(KEYS);
+    const values = found.map((each) => text.decode(each?.value));
+    assertEquals(values, ["since", ...KEYS.slice(1).map(() => "after")]);
+  },
+);

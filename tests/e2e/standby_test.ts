@@ -6,12 +6,13 @@ import { Cluster } from "./harness/cluster.ts";
 import { inSync } from "./harness/health.ts";
 import { NumberedKeys, openObserver, SteadyLoad, writesTo } from "./harness/load.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const KEYS = 100_000;
 const PER_SECOND = 500;
 const SOME = 300;
 
-Deno.test("a standby added to a cluster with data", async (t) => {
+Deno.test("a standby added to a cluster with data", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 2 });

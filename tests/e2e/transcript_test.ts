@@ -6,6 +6,7 @@ import { inSync } from "./harness/health.ts";
 import { openObserver } from "./harness/load.ts";
 import { runKv, shellAtTerminal, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 const SHELL_IN = `get a
 put a 1
@@ -77,7 +78,7 @@ function withoutAddresses(text: string): string {
   return text.replaceAll(/127\.0\.0\.1:\d+/g, "ADDRESS");
 }
 
-Deno.test("transcripts of shell and bench over two data nodes", async (t) => {
+Deno.test("transcripts of shell and bench over two data nodes", needs("zookeeper", "script"), async (t) => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   await using cluster = await Cluster.start({ zk: ensemble.addresses, directory: directory.path, data: 2 });

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { Ensemble } from "./harness/zookeepers.ts";
+import { needs } from "../runner/tools.ts";
 
 /** Waits until the cluster serves; returns the address of its active master. */
 async function serving(up: KvProcess, dataNodes = 2): Promise<string> {
@@ -119,7 +120,7 @@ Deno.test("kv up: ports taken are an error, or the next free with --auto-port", 
   assert(await serving(up) !== addr);
 });
 
-Deno.test("kv up --zookeeper: a process for each role, all ended with it", async () => {
+Deno.test("kv up --zookeeper: a process for each role, all ended with it", needs("zookeeper"), async () => {
   await using directory = await TempDirectory.make();
   await using ensemble = await Ensemble.start(directory.path, 1);
   const args = [
@@ -154,58 +155,66 @@ Deno.test("kv up --zookeeper: a process for each role, all ended with it", async
   assertEquals((await runKv(["get", "a", "--addr", addr, "--timeout-ms", "600"])).code, 3);
 });
 
-Deno.test("kv up: its cluster moves to ZooKeeper, which knows nothing of it, with all that it has", async () => {
-  await using directory = await TempDirectory.make();
-  const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
-  {
-    await using up = new KvProcess(args);
-    const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
+Deno.test(
+  "kv up: its cluster moves to ZooKeeper, which knows nothing of it, with all that it has",
+  needs("zookeeper"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    const args = ["up", "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
+    {
+      await using up = new KvProcess(args);
+      const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
+      assertEquals(code, 0, err);
+      up.signal("SIGTERM");
+      assertEquals(await up.ended(), 0, up.err);
+    }
+    await using ensemble = await Ensemble.start(directory.path, 1);
+    await using up = new KvProcess([...args, "--zookeeper", "--zk", ensemble.addresses]);
+    const addr = await up.ready("master");
+    await up.errorLine(/writes nothing until kv admin accept-ring.* has ring \d+ of cluster/);
+    await settles("the status says why", async () => {
+      const stopped = await runKv(["status", "--addr", addr]);
+      assertMatch(
+        stopped.out,
+        /^verdict: unavailable\n {2}master .* has stopped its work.*\n.*kv admin accept-ring/m,
+      );
+    });
+    const { code, out, err } = await runKv(["admin", "accept-ring", "--yes", "--addr", addr]);
     assertEquals(code, 0, err);
-    up.signal("SIGTERM");
-    assertEquals(await up.ended(), 0, up.err);
-  }
-  await using ensemble = await Ensemble.start(directory.path, 1);
-  await using up = new KvProcess([...args, "--zookeeper", "--zk", ensemble.addresses]);
-  const addr = await up.ready("master");
-  await up.errorLine(/writes nothing until kv admin accept-ring.* has ring \d+ of cluster/);
-  await settles("the status says why", async () => {
-    const stopped = await runKv(["status", "--addr", addr]);
-    assertMatch(
-      stopped.out,
-      /^verdict: unavailable\n {2}master .* has stopped its work.*\n.*kv admin accept-ring/m,
-    );
-  });
-  const { code, out, err } = await runKv(["admin", "accept-ring", "--yes", "--addr", addr]);
-  assertEquals(code, 0, err);
-  assertMatch(out, /^accepted, as ring \d+$/m);
-  await serving(up);
-  assertEquals((await runKv(["get", "a", "--addr", addr])).out, "1\n");
-});
+    assertMatch(out, /^accepted, as ring \d+$/m);
+    await serving(up);
+    assertEquals((await runKv(["get", "a", "--addr", addr])).out, "1\n");
+  },
+);
 
-Deno.test("kv up --zookeeper: killed, its processes end by themselves and keep their slots", async () => {
-  await using directory = await TempDirectory.make();
-  await using ensemble = await Ensemble.start(directory.path, 1);
-  const place = ["--zk", ensemble.addresses, "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
-  const args = ["up", "--zookeeper", ...place, "--masters", "1", "--standbys", "0"];
-  {
+Deno.test(
+  "kv up --zookeeper: killed, its processes end by themselves and keep their slots",
+  needs("zookeeper"),
+  async () => {
+    await using directory = await TempDirectory.make();
+    await using ensemble = await Ensemble.start(directory.path, 1);
+    const place = ["--zk", ensemble.addresses, "--addr", "127.0.0.1:", "--dir", `${directory.path}/cluster`];
+    const args = ["up", "--zookeeper", ...place, "--masters", "1", "--standbys", "0"];
+    {
+      await using up = new KvProcess(args);
+      const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
+      assertEquals(code, 0, err);
+      // The master, too, has these addresses among its arguments; the ensemble itself has not.
+      const processes = () => running(ensemble.addresses);
+      assertEquals((await processes()).length, 4, "kv up, a master, two data nodes");
+      await up.kill();
+      await eventually("the end of all processes", async () => (await processes()).length === 0 || undefined);
+    }
     await using up = new KvProcess(args);
-    const { code, err } = await runKv(["put", "a", "1", "--addr", await serving(up)]);
-    assertEquals(code, 0, err);
-    // The master, too, has these addresses among its arguments; the ensemble itself has not.
-    const processes = () => running(ensemble.addresses);
-    assertEquals((await processes()).length, 4, "kv up, a master, two data nodes");
-    await up.kill();
-    await eventually("the end of all processes", async () => (await processes()).length === 0 || undefined);
-  }
-  await using up = new KvProcess(args);
-  const addr = await serving(up);
-  assertEquals((await runKv(["get", "a", "--addr", addr])).out, "1\n");
-  await eventually("each data node serves its share", async () => {
-    const { out } = await runKv(["status", "--verbose", "--addr", addr]);
-    assertMatch(out, /label 0,.* 69 of 69 slots served[^]*label 68,.* 68 of 68 slots served/, out);
-    return true;
-  });
-});
+    const addr = await serving(up);
+    assertEquals((await runKv(["get", "a", "--addr", addr])).out, "1\n");
+    await eventually("each data node serves its share", async () => {
+      const { out } = await runKv(["status", "--verbose", "--addr", addr]);
+      assertMatch(out, /label 0,.* 69 of 69 slots served[^]*label 68,.* 68 of 68 slots served/, out);
+      return true;
+    });
+  },
+);
 
 /**
  * The processes, below /proc, that have this text among their arguments. By grep, which any machine has and may

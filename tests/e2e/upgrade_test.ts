@@ -8,6 +8,7 @@ import { eventually, runKv, settles, TempDirectory } from "./harness/process.ts"
 import { Ensemble } from "./harness/zookeepers.ts";
 import { ExitCode } from "../../commands/framework/command.ts";
 import { AUTOMATIC_LEVEL, LEVEL } from "../../core/ring/ring.ts";
+import { needs } from "../runner/tools.ts";
 
 const PROJECT = `${import.meta.dirname}/../..`;
 const SOURCES = ["main.ts", "deno.json", "deno.lock", "package.json", "commands", "core", "proto", "scripts"];
@@ -31,7 +32,7 @@ function makeNewerVersion(directory: string): string {
   return `${directory}/scripts/kv`;
 }
 
-Deno.test("a rolling upgrade", async (t) => {
+Deno.test("a rolling upgrade", needs("zookeeper"), async (t) => {
   await using directory = await TempDirectory.make();
   const newer = makeNewerVersion(`${directory.path}/newer`);
   await using ensemble = await Ensemble.start(directory.path, 1);

@@ -8,10 +8,11 @@ import { Load, openClient } from "../e2e/harness/load.ts";
 import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
+import { needs } from "../runner/tools.ts";
 
 const OPERATIONS = 300;
 
-Deno.test("a rolling upgrade from 5211838", async (t) => {
+Deno.test("a rolling upgrade from 5211838", needs("zookeeper", "history"), async (t) => {
   await using directory = await TempDirectory.make();
   const tree = await checkOut("5211838", directory.path);
   const program = `${tree}/scripts/kv`;

@@ -49,6 +49,7 @@ export function stages(): Stage[] {
     .map((name) => command(name, DENO, "task", "--quiet", "sim:transfers", name));
   const [unit, queues] = [testFiles("tests/unit", "cpu"), testFiles("tests/e2e/long", "servers")];
   const e2e = testFiles("tests/e2e", "servers").filter(({ name }) => !name.startsWith("tests/e2e/long/"));
+  const ofSource = e2e.filter(({ name }) => name !== "tests/e2e/packed_test.ts");
   const check = [DENO, "check", "--quiet", "--frozen"];
   const fuzzed = unit.filter(({ name }) =>
     /\b(fuzz|byTier)\(/.test(Deno.readTextFileSync(`${PROJECT}/${name}`))
@@ -98,7 +99,7 @@ export function stages(): Stage[] {
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",
-      withEnv(e2e, { KV_CHAOS_SECONDS: "180", KV_TRANSFER_ROUNDS: "5" }),
+      withEnv(ofSource, { KV_CHAOS_SECONDS: "180", KV_TRANSFER_ROUNDS: "5" }),
     ),
   ];
 }

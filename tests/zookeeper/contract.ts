@@ -11,6 +11,7 @@ import { COORDINATOR_BYTES_MAX } from "../../core/platform/limits.ts";
 import { ringToJson } from "../../core/ring/document.ts";
 import type { Ring } from "../../core/ring/ring.ts";
 import type { LockWorld } from "../../core/coordination/lock.ts";
+import { type Needs, needs } from "../runner/tools.ts";
 
 /** A coordinator under test, and the ways to disturb it. */
 export interface Subject extends AsyncDisposable {
@@ -31,8 +32,13 @@ export interface Subject extends AsyncDisposable {
 export type SetUp = () => Promise<Subject>;
 
 /** Declares one test of the contract for the coordinator that `setUp` makes. */
-export function contractTest(what: string, setUp: SetUp, body: (subject: Subject) => Promise<void>): void {
-  Deno.test(what, async () => {
+export function contractTest(
+  what: string,
+  setUp: SetUp,
+  options: Needs,
+  body: (subject: Subject) => Promise<void>,
+): void {
+  Deno.test(what, options, async () => {
     await using subject = await setUp();
     await subject.drive(body(subject));
   });
@@ -74,9 +80,9 @@ export async function eventually(look: (changed: () => void) => Promise<boolean>
 }
 
 /** The contract of all coordinators: nodes, versions, sequences, ephemerals, transactions and watches. */
-export function coordinatorContract(name: string, setUp: SetUp): void {
+export function coordinatorContract(name: string, setUp: SetUp, options = needs()): void {
   const test = (what: string, body: (subject: Subject) => Promise<void>) =>
-    contractTest(`${name}: ${what}`, setUp, body);
+    contractTest(`${name}: ${what}`, setUp, options, body);
 
   test("nodes are created, read, changed and removed", async ({ coordinator, root }) => {
     const session = await coordinator.open();

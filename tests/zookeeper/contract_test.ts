@@ -7,6 +7,7 @@ import { coordinatorContract, eventually, type Subject } from "./contract.ts";
 import { temporaryEnsemble } from "./ensemble.ts";
 import { lockContract } from "./lock_contract.ts";
 import { Proxy } from "./proxy.ts";
+import { isAvailable, needs } from "../runner/tools.ts";
 
 const silent: Log = () => {};
 const world = { clock: systemClock, random: systemRandom, log: silent };
@@ -15,11 +16,12 @@ const limits = { sessionTimeoutMs: 6000, callTimeoutMs: 5000 };
 let ensemble: Ensemble & AsyncDisposable;
 let tests = 0;
 
-Deno.test.beforeAll(async () => {
-  ensemble = await temporaryEnsemble();
-});
-
-Deno.test.afterAll(async () => await ensemble[Symbol.asyncDispose]());
+if (isAvailable("zookeeper")) {
+  Deno.test.beforeAll(async () => {
+    ensemble = await temporaryEnsemble();
+  });
+  Deno.test.afterAll(async () => await ensemble[Symbol.asyncDispose]());
+}
 
 /** Each session goes through a proxy of its own, which is its network. */
 class ProxiedCoordinator implements Coordinator {
@@ -89,5 +91,5 @@ async function setUp(): Promise<Subject> {
   };
 }
 
-coordinatorContract("ZooKeeper", setUp);
-lockContract("ZooKeeper", setUp);
+coordinatorContract("ZooKeeper", setUp, needs("zookeeper"));
+lockContract("ZooKeeper", setUp, needs("zookeeper"));

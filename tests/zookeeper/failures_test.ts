@@ -7,6 +7,7 @@ import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { Ensemble } from "../../scripts/zk_ensemble.ts";
 import { assertFault, eventually, reached } from "./contract.ts";
 import { temporaryEnsemble } from "./ensemble.ts";
+import { isAvailable, needs } from "../runner/tools.ts";
 
 const silent: Log = () => {};
 /** Leaves the order of the servers as it is given: the first is connected to. */
@@ -17,11 +18,12 @@ const SESSION_MS = 10_000;
 let ensemble: Ensemble & AsyncDisposable;
 let tests = 0;
 
-Deno.test.beforeAll(async () => {
-  ensemble = await temporaryEnsemble();
-});
-
-Deno.test.afterAll(async () => await ensemble[Symbol.asyncDispose]());
+if (isAvailable("zookeeper")) {
+  Deno.test.beforeAll(async () => {
+    ensemble = await temporaryEnsemble();
+  });
+  Deno.test.afterAll(async () => await ensemble[Symbol.asyncDispose]());
+}
 
 /** The servers, the one named first. */
 function options(first: number, changes: Partial<ZooKeeperOptions> = {}): ZooKeeperOptions {
@@ -50,22 +52,26 @@ async function aFollower(): Promise<number> {
   return (await ensemble.modes()).indexOf("follower") + 1;
 }
 
-Deno.test("ZooKeeper: an idle session leaves a server that freezes, and lives on at another", async () => {
-  const frozen = await aFollower();
-  const { session, path, states } = await sessionAt(frozen);
-  let hints = 0;
-  await session.get(path, () => hints++);
-  ensemble.server(frozen).signal("SIGSTOP");
-  await reached(session, "suspended");
-  await reached(session, "connected");
-  assertEquals(states, ["suspended", "connected"]);
-  assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
-  assertEquals(hints, 1, "what may have been missed is hinted at");
-  await session.close();
-  await thaw(frozen);
-});
+Deno.test(
+  "ZooKeeper: an idle session leaves a server that freezes, and lives on at another",
+  needs("zookeeper"),
+  async () => {
+    const frozen = await aFollower();
+    const { session, path, states } = await sessionAt(frozen);
+    let hints = 0;
+    await session.get(path, () => hints++);
+    ensemble.server(frozen).signal("SIGSTOP");
+    await reached(session, "suspended");
+    await reached(session, "connected");
+    assertEquals(states, ["suspended", "connected"]);
+    assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
+    assertEquals(hints, 1, "what may have been missed is hinted at");
+    await session.close();
+    await thaw(frozen);
+  },
+);
 
-Deno.test("ZooKeeper: a call to a frozen server ends in time", async () => {
+Deno.test("ZooKeeper: a call to a frozen server ends in time", needs("zookeeper"), async () => {
   const frozen = await aFollower();
   const { session, path } = await sessionAt(frozen);
   ensemble.server(frozen).signal("SIGSTOP");
@@ -75,68 +81,84 @@ Deno.test("ZooKeeper: a call to a frozen server ends in time", async () => {
   await thaw(frozen);
 });
 
-Deno.test("ZooKeeper: the session of a server that is killed lives on at another", async () => {
-  const killed = await aFollower();
-  const { session, path, states } = await sessionAt(killed);
-  const back = suspendedAndBack(session);
-  await ensemble.server(killed).stop("SIGKILL");
-  await back;
-  assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
-  assertEquals(states, ["suspended", "connected"]);
-  await session.close();
-  await ensemble.start([killed]);
-});
+Deno.test(
+  "ZooKeeper: the session of a server that is killed lives on at another",
+  needs("zookeeper"),
+  async () => {
+    const killed = await aFollower();
+    const { session, path, states } = await sessionAt(killed);
+    const back = suspendedAndBack(session);
+    await ensemble.server(killed).stop("SIGKILL");
+    await back;
+    assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
+    assertEquals(states, ["suspended", "connected"]);
+    await session.close();
+    await ensemble.start([killed]);
+  },
+);
 
-Deno.test("ZooKeeper: a lock outlives the leader of the ensemble, and the queued requests still get it", async () => {
-  const leader = (await ensemble.leader())!;
-  const [holder, waiter] = [await sessionAt(leader), await sessionAt(await aFollower())];
-  const world = { clock: systemClock, random: systemRandom, log: silent };
-  const held = new LockRequest(holder.session, world, "/lock", "holder");
-  await held.acquired;
-  const waiting = new LockRequest(waiter.session, world, "/lock", "waiter");
-  await eventually(async (changed) => (await waiter.session.children("/lock", changed)).length === 2);
-  const back = suspendedAndBack(holder.session);
-  await ensemble.server(leader).stop("SIGKILL");
-  await back;
-  assertEquals([held.state, waiting.state], ["held", "waiting"]);
-  await held.release();
-  await waiting.acquired;
-  await waiting.release();
-  await holder.session.close();
-  await waiter.session.close();
-  await ensemble.start([leader]);
-});
+Deno.test(
+  "ZooKeeper: a lock outlives the leader of the ensemble, and the queued requests still get it",
+  needs("zookeeper"),
+  async () => {
+    const leader = (await ensemble.leader())!;
+    const [holder, waiter] = [await sessionAt(leader), await sessionAt(await aFollower())];
+    const world = { clock: systemClock, random: systemRandom, log: silent };
+    const held = new LockRequest(holder.session, world, "/lock", "holder");
+    await held.acquired;
+    const waiting = new LockRequest(waiter.session, world, "/lock", "waiter");
+    await eventually(async (changed) => (await waiter.session.children("/lock", changed)).length === 2);
+    const back = suspendedAndBack(holder.session);
+    await ensemble.server(leader).stop("SIGKILL");
+    await back;
+    assertEquals([held.state, waiting.state], ["held", "waiting"]);
+    await held.release();
+    await waiting.acquired;
+    await waiting.release();
+    await holder.session.close();
+    await waiter.session.close();
+    await ensemble.start([leader]);
+  },
+);
 
-Deno.test("ZooKeeper: without a quorum every call fails; the session resumes when it is back", async () => {
-  const { session, path, states } = await sessionAt(1);
-  const suspended = reached(session, "suspended");
-  await ensemble.server(2).stop("SIGKILL");
-  await ensemble.server(3).stop("SIGKILL");
-  await suspended;
-  await assertFault("connection-loss", () => session.get(path));
-  await assertFault("connection-loss", () => zookeeperCoordinator(options(1)).open());
-  await ensemble.start([2, 3]);
-  await reached(session, "connected");
-  assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
-  assertEquals(new Set(states), new Set(["suspended", "connected"]));
-  await session.close();
-});
+Deno.test(
+  "ZooKeeper: without a quorum every call fails; the session resumes when it is back",
+  needs("zookeeper"),
+  async () => {
+    const { session, path, states } = await sessionAt(1);
+    const suspended = reached(session, "suspended");
+    await ensemble.server(2).stop("SIGKILL");
+    await ensemble.server(3).stop("SIGKILL");
+    await suspended;
+    await assertFault("connection-loss", () => session.get(path));
+    await assertFault("connection-loss", () => zookeeperCoordinator(options(1)).open());
+    await ensemble.start([2, 3]);
+    await reached(session, "connected");
+    assertEquals((await session.get(path))?.stat.ephemeralOwner, session.id);
+    assertEquals(new Set(states), new Set(["suspended", "connected"]));
+    await session.close();
+  },
+);
 
-Deno.test("ZooKeeper: all servers freeze for longer than a session; afterwards everything works again", async () => {
-  const { session } = await sessionAt(2);
-  for (const server of ensemble.servers) server.signal("SIGSTOP");
-  await reached(session, "suspended");
-  await assertFault("connection-loss", () => zookeeperCoordinator(options(1)).open());
-  await systemClock.sleep(SESSION_MS); // the condition is that the servers' clocks go on while they stand still
-  for (const server of ensemble.servers) server.signal("SIGCONT");
-  // Whether the old session lived on is up to the servers; both ways it says so, and then a session can be used.
-  const usable = await usableSoon(options(1), session);
-  await usable.close();
-  await session.close();
-  await ensemble.start(); // waits until all serve
-});
+Deno.test(
+  "ZooKeeper: all servers freeze for longer than a session; afterwards everything works again",
+  needs("zookeeper"),
+  async () => {
+    const { session } = await sessionAt(2);
+    for (const server of ensemble.servers) server.signal("SIGSTOP");
+    await reached(session, "suspended");
+    await assertFault("connection-loss", () => zookeeperCoordinator(options(1)).open());
+    await systemClock.sleep(SESSION_MS); // the condition is that the servers' clocks go on while they stand still
+    for (const server of ensemble.servers) server.signal("SIGCONT");
+    // Whether the old session lived on is up to the servers; both ways it says so, and then a session can be used.
+    const usable = await usableSoon(options(1), session);
+    await usable.close();
+    await session.close();
+    await ensemble.start(); // waits until all serve
+  },
+);
 
-Deno.test("ZooKeeper: closing a suspended session comes to an end", async () => {
+Deno.test("ZooKeeper: closing a suspended session comes to an end", needs("zookeeper"), async () => {
   const { session } = await sessionAt(1);
   await ensemble.stop();
   await reached(session, "suspended");

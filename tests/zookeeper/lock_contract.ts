@@ -2,11 +2,12 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { CoordinatorError, type Session } from "../../core/coordination/coordinator.ts";
 import { breakLock, lockHolder, LockRequest, type LockWorld } from "../../core/coordination/lock.ts";
 import { assertFault, contractTest, eventually, type SetUp, type Subject } from "./contract.ts";
+import { needs } from "../runner/tools.ts";
 
 /** The contract of the lock recipe over every coordinator. */
-export function lockContract(name: string, setUp: SetUp): void {
+export function lockContract(name: string, setUp: SetUp, options = needs()): void {
   const test = (what: string, body: (subject: Subject) => Promise<void>) =>
-    contractTest(`${name}: lock: ${what}`, setUp, body);
+    contractTest(`${name}: lock: ${what}`, setUp, options, body);
 
   test("is granted in queue order", async ({ coordinator, root, world }) => {
     const sessions = await Promise.all(Array.from({ length: 4 }, () => coordinator.open()));

@@ -2,6 +2,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { freePort } from "../e2e/harness/ports.ts";
 import { identify } from "../../scripts/zk_server.ts";
+import { needs } from "../runner/tools.ts";
 
 const script = fileURLToPath(new URL("../../scripts/zk", import.meta.url));
 
@@ -17,41 +18,45 @@ async function zk(...args: string[]): Promise<Outcome> {
   return { code, out: text(stdout), err: text(stderr) };
 }
 
-Deno.test("zk: start, status, restart and stop of one server are idempotent", async () => {
-  const dir = await Deno.makeTempDir();
-  const port = freePort();
-  const shape = ["--nodes", "1", "--base-port", `${port}`, "--dir", dir];
-  try {
-    assertEquals(await zk("start", ...shape), {
-      code: 0,
-      out: `127.0.0.1:${port}\nserver 1 leads\n`,
-      err: "",
-    });
-    const pid = Deno.readTextFileSync(`${dir}/1/pid`);
-    assertEquals((await zk("start", "--dir", dir)).code, 0);
-    assertEquals(Deno.readTextFileSync(`${dir}/1/pid`), pid);
+Deno.test(
+  "zk: start, status, restart and stop of one server are idempotent",
+  needs("zookeeper"),
+  async () => {
+    const dir = await Deno.makeTempDir();
+    const port = freePort();
+    const shape = ["--nodes", "1", "--base-port", `${port}`, "--dir", dir];
+    try {
+      assertEquals(await zk("start", ...shape), {
+        code: 0,
+        out: `127.0.0.1:${port}\nserver 1 leads\n`,
+        err: "",
+      });
+      const pid = Deno.readTextFileSync(`${dir}/1/pid`);
+      assertEquals((await zk("start", "--dir", dir)).code, 0);
+      assertEquals(Deno.readTextFileSync(`${dir}/1/pid`), pid);
+      assertEquals(await zk("status", "--dir", dir), {
+        code: 0,
+        out: `1 127.0.0.1:${port} standalone\n`,
+        err: "",
+      });
+      const other = await zk("start", "--base-port", `${port}`, "--dir", `${dir}/other`);
+      assertEquals(other.code, 6);
+      assertStringIncludes(other.err, `port ${port} of server 1 is taken`);
+      assertStringIncludes((await zk("start", "--nodes", "3", "--dir", dir)).err, "--nodes 1, not 3");
+      assertEquals((await zk("restart", "--dir", dir)).code, 0);
+      assert(Deno.readTextFileSync(`${dir}/1/pid`) !== pid);
+    } finally {
+      assertEquals(await zk("stop", "--dir", dir), { code: 0, out: "stopped\n", err: "" });
+    }
+    assertEquals((await zk("stop", "--dir", dir)).code, 0);
     assertEquals(await zk("status", "--dir", dir), {
-      code: 0,
-      out: `1 127.0.0.1:${port} standalone\n`,
+      code: 3,
+      out: `1 127.0.0.1:${port} not running\n`,
       err: "",
     });
-    const other = await zk("start", "--base-port", `${port}`, "--dir", `${dir}/other`);
-    assertEquals(other.code, 6);
-    assertStringIncludes(other.err, `port ${port} of server 1 is taken`);
-    assertStringIncludes((await zk("start", "--nodes", "3", "--dir", dir)).err, "--nodes 1, not 3");
-    assertEquals((await zk("restart", "--dir", dir)).code, 0);
-    assert(Deno.readTextFileSync(`${dir}/1/pid`) !== pid);
-  } finally {
-    assertEquals(await zk("stop", "--dir", dir), { code: 0, out: "stopped\n", err: "" });
-  }
-  assertEquals((await zk("stop", "--dir", dir)).code, 0);
-  assertEquals(await zk("status", "--dir", dir), {
-    code: 3,
-    out: `1 127.0.0.1:${port} not running\n`,
-    err: "",
-  });
-  await Deno.remove(dir, { recursive: true });
-});
+    await Deno.remove(dir, { recursive: true });
+  },
+);
 
 Deno.test("zk: stop leaves a process alone that has reused the PID of one it started", async () => {
   const dir = await Deno.makeTempDir();
@@ -67,7 +72,7 @@ Deno.test("zk: stop leaves a process alone that has reused the PID of one it sta
   await Deno.remove(dir, { recursive: true });
 });
 
-Deno.test("zk: says what is wrong with its arguments, and what is missing", async () => {
+Deno.test("zk: says what is wrong with its arguments, and what is missing", needs("zookeeper"), async () => {
   assertEquals((await zk("begin")).code, 2);
   assertStringIncludes(
     (await zk("start", "--nodes", "many")).err,

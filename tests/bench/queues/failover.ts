@@ -1,11 +1,12 @@
 /** `bench:peers --failover`: what an application loses when the primary dies, on kv and on Redis with Sentinel. */
 
-import { enterNetwork, type Host, Network, whyNoNetwork } from "../../e2e/harness/network.ts";
+import { enterNetwork, type Host, Network } from "../../e2e/harness/network.ts";
 import { pause, TempDirectory } from "../../e2e/harness/process.ts";
 import { DOWN_AFTER_MS } from "../peers/redis.ts";
 import { hardware, markdownTable } from "../report.ts";
 import { fetchBullMq, startProgram } from "./programs.ts";
 import { kvStore, redisStore, type Store } from "./stores.ts";
+import { isAvailable, lackOf } from "../../runner/tools.ts";
 
 const INCREMENTS_PER_SECOND = 500;
 const JOBS_PER_SECOND = 50;
@@ -150,7 +151,7 @@ export async function compareFailovers(
 ): Promise<void> {
   const bullMq = await fetchBullMq();
   const stores = [await kvStore(), await redisStore()];
-  const noNetwork = whyNoNetwork();
+  const noNetwork = isAvailable("network") ? undefined : lackOf("network");
   const network = noNetwork === undefined ? await enterNetwork() : undefined;
   const failures = network === undefined ? [KILL] : [KILL, CUT_AND_KILL];
   const lines = failures.flatMap((failure) => stores.map((store): Line => ({ failure, store, rounds: [] })));

@@ -18,11 +18,6 @@ const FLAGS = [
   "--remote-debugging-port=0",
 ];
 
-export const hasChromium = await Promise.try(() =>
-  new Deno.Command("chromium", { args: ["--version"] }).output()
-)
-  .then(({ success }) => success, () => false);
-
 interface Message {
   readonly id?: number;
   readonly method?: string;

@@ -9,6 +9,7 @@
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { identify } from "../../../scripts/zk_server.ts";
+import { isAvailable, lackOf, needs } from "../../runner/tools.ts";
 
 /** Namespace names are this prefix, then the PID of the supervising process. */
 const PREFIX = "kv-e2e-";
@@ -125,23 +126,6 @@ export function removeAbandonedNetworks(): void {
   }
 }
 
-/** Why network namespaces are unavailable here; undefined if they are available. */
-export function whyNoNetwork(): string | undefined {
-  try {
-    const probe = `${PREFIX}${Deno.pid}-probe`;
-    ip("netns", "add", probe);
-    try {
-      run([...enter(probe), "true"]);
-    } finally {
-      ip("netns", "del", probe);
-    }
-    return undefined;
-  } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    return `network namespaces need root, and the packages iproute2 and util-linux: ${reason}`;
-  }
-}
-
 function namespaces(): string[] {
   const names = ip("netns", "list").split("\n").map((line) => line.split(" ")[0]!);
   return names.filter((name) => name.startsWith(PREFIX));
@@ -173,9 +157,8 @@ const PERMISSIONS = ["read", "write", "net", "env", "run", "sys"].map((name) => 
 export async function enterNetwork(): Promise<Network> {
   const network = present();
   if (network !== undefined) return network;
-  const reason = whyNoNetwork();
-  if (reason !== undefined) {
-    console.error(reason);
+  if (!isAvailable("network")) {
+    console.error(lackOf("network"));
     Deno.exit(6);
   }
   Deno.exit(
@@ -183,7 +166,7 @@ export async function enterNetwork(): Promise<Network> {
   );
 }
 
-/** For tests in the file `url`. Where there can be no network the test is skipped, and says why. */
+/** For tests in the file `url`. They need network namespaces and ZooKeeper. */
 export function networkTest(
   name: string,
   url: string,
@@ -191,11 +174,9 @@ export function networkTest(
 ): void {
   const network = present();
   if (network !== undefined) return Deno.test(name, (t) => test(network, t));
-  const reason = whyNoNetwork();
-  if (reason !== undefined) console.error(`skipped: ${name}: ${reason}`);
   Deno.test({
     name,
-    ignore: reason !== undefined,
+    ...needs("network", "zookeeper"),
     fn: async () => {
       const args = ["test", "--no-check", "--no-prompt", ...PERMISSIONS, "--filter", name];
       assertEquals(

@@ -3,30 +3,31 @@
 import { assert, assertEquals } from "@std/assert";
 import { KvProcess } from "../harness/process.ts";
 import { assertSucceeds, killInTurn, startStage } from "../redis/failovers.ts";
-import { PYTHON, startLibraries, succeeds } from "../redis/programs.ts";
+import { startLibraries } from "../redis/programs.ts";
+import { type Needs, needs, PYTHON } from "../../runner/tools.ts";
 
 const PROGRAMS = `${import.meta.dirname}/../redis`;
 
 interface Library {
-  readonly isInstalled: boolean;
+  readonly tools: Needs;
   readonly producer: readonly string[];
   workers(url: string): (readonly string[])[];
 }
 
 const LIBRARIES: Readonly<Record<string, Library>> = {
   Sidekiq: {
-    isInstalled: succeeds("command -v sidekiq"),
+    tools: needs("zookeeper", "sidekiq"),
     producer: ["ruby", "sidekiq_jobs.rb"],
     workers: () => [["sidekiq", "--require", "./sidekiq_jobs.rb"]],
   },
   Celery: {
-    isInstalled: succeeds(`${PYTHON} -c 'import celery'`),
+    tools: needs("zookeeper", "celery", "redis-py"),
     producer: [PYTHON, "celery_jobs.py"],
     // By default it has a process for each core, which may be many.
     workers: () => [[PYTHON, "-m", "celery", "--app", "celery_jobs", "worker", "--concurrency", "2"]],
   },
   RQ: {
-    isInstalled: succeeds("command -v rq"),
+    tools: needs("zookeeper", "rq"),
     producer: [PYTHON, "rq_jobs.py"],
     workers: (url) => [["rq", "worker", "--url", url], ["rq", "worker", "--url", url]],
   },
@@ -37,8 +38,8 @@ function namesIn(text: string, word: string): string[] {
   return [...text.matchAll(new RegExp(`^${word} (.*)$`, "gm"))].map(([, name]) => name!).sort();
 }
 
-for (const [name, { isInstalled, producer, workers }] of Object.entries(LIBRARIES)) {
-  Deno.test(`${name} runs every job once while data nodes are killed`, { ignore: !isInstalled }, async () => {
+for (const [name, { tools, producer, workers }] of Object.entries(LIBRARIES)) {
+  Deno.test(`${name} runs every job once while data nodes are killed`, tools, async () => {
     await using stack = new AsyncDisposableStack();
     const stage = await startStage(stack);
     const [url, ledger] = [`redis://127.0.0.1:${stage.port}/0`, `${stage.directory}/ledger`];
@@ -59,10 +60,14 @@ for (const [name, { isInstalled, producer, workers }] of Object.entries(LIBRARIE
   });
 }
 
-Deno.test("BullMQ lists, cleans, promotes and obliterates thousands of jobs", async () => {
-  await using stack = new AsyncDisposableStack();
-  const program = stack.use(startLibraries("bullmq_large.mjs", (await startStage(stack)).port));
-  // Each step gets the whole timeout.
-  for (let steps = 1; steps <= 6; steps++) await program.lines(/^did /, steps);
-  await assertSucceeds("large", program);
-});
+Deno.test(
+  "BullMQ lists, cleans, promotes and obliterates thousands of jobs",
+  needs("zookeeper"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const program = stack.use(startLibraries("bullmq_large.mjs", (await startStage(stack)).port));
+    // Each step gets the whole timeout.
+    for (let steps = 1; steps <= 6; steps++) await program.lines(/^did /, steps);
+    await assertSucceeds("large", program);
+  },
+);

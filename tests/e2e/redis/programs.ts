@@ -3,17 +3,6 @@
 import { assertEquals } from "@std/assert";
 import { KvProcess, runKv } from "../harness/process.ts";
 
-/** Debian installs redis-py for this interpreter. */
-export const PYTHON = "/usr/bin/python3";
-
-/** Whether the shell command exits with 0. */
-export function succeeds(command: string): boolean {
-  return new Deno.Command("sh", { args: ["-c", command] }).outputSync().success;
-}
-
-export const hasRedisCli = succeeds("command -v redis-cli");
-export const hasRedisPy = succeeds(`${PYTHON} -c 'import redis'`);
-
 export function portOf(address: string): string {
   return address.split(":").at(-1)!;
 }

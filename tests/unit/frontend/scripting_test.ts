@@ -2,12 +2,13 @@
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { FrontWorld, wire } from "./front_world.ts";
-import { hasReferenceRedis, startReferenceRedis } from "../../differential/redis.ts";
+import { startReferenceRedis } from "../../differential/redis.ts";
 import type { Resp } from "../../differential/resp.ts";
 import { CommandError } from "../../../core/keyspace/redis/reply.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { sha1Hex } from "../../../core/platform/sha1.ts";
 import { decodePayload, encodePayload } from "../../../core/frontend/function_payload.ts";
+import { needs } from "../../runner/tools.ts";
 
 const GET = "return redis.call('get', KEYS[1])";
 const SET = "function(keys, args) return redis.call('set', keys[1], args[1]) end";
@@ -113,7 +114,7 @@ function shown({ mark, text, items }: Resp): string {
   return `${mark}${text ?? ""}`;
 }
 
-Deno.test({ name: "scripting commands get the replies of Redis", ignore: !hasReferenceRedis() }, async () => {
+Deno.test("scripting commands get the replies of Redis", needs("redis-7.0"), async () => {
   await using stack = new AsyncDisposableStack();
   const redis = await startReferenceRedis(stack);
   await resetScripting();

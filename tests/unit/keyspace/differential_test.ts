@@ -4,10 +4,11 @@ import { assert, assertEquals } from "@std/assert";
 import { type Args, Blocked, hasArity } from "../../../core/keyspace/redis/command.ts";
 import { encodeReply, OK, type Reply } from "../../../core/keyspace/redis/reply.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
-import { EVENT_KINDS, hasReferenceRedis, startReferenceRedis } from "../../differential/redis.ts";
+import { EVENT_KINDS, startReferenceRedis } from "../../differential/redis.ts";
 import { parseResp, type Resp } from "../../differential/resp.ts";
 import { compareWithRedis, type Target } from "../../differential/run.ts";
 import { MemoryKeyspace, RetryAfter } from "./memory.ts";
+import { needs } from "../../runner/tools.ts";
 
 /** Does the front end's part of the commands that the test sends: HELLO, MULTI and EXEC. */
 class MemoryTarget implements Target {
@@ -67,7 +68,8 @@ class MemoryTarget implements Target {
 }
 
 Deno.test(
-  { name: "random commands get the replies and notifications of Redis", ignore: !hasReferenceRedis() },
+  "random commands get the replies and notifications of Redis",
+  needs("redis-7.0"),
   async () => {
     await using stack = new AsyncDisposableStack();
     assert(await compareWithRedis(new MemoryTarget(), await startReferenceRedis(stack), 15_000) > 0);
@@ -75,7 +77,8 @@ Deno.test(
 );
 
 Deno.test(
-  { name: "HyperLogLogs pass between kv and Redis, sparse and dense", ignore: !hasReferenceRedis() },
+  "HyperLogLogs pass between kv and Redis, sparse and dense",
+  needs("redis-7.0"),
   async () => {
     await using stack = new AsyncDisposableStack();
     const sides = [new MemoryTarget(), await startReferenceRedis(stack)];

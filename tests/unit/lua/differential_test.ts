@@ -3,11 +3,12 @@
 import { assertEquals } from "@std/assert";
 import { PROBES } from "./probes.ts";
 import { MemoryKeyspace } from "../keyspace/memory.ts";
-import { hasReferenceRedis, startReferenceRedis } from "../../differential/redis.ts";
+import { startReferenceRedis } from "../../differential/redis.ts";
 import { parseResp } from "../../differential/resp.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { needs } from "../../runner/tools.ts";
 
-Deno.test({ name: "lua: scripts get the replies of Redis", ignore: !hasReferenceRedis() }, async (t) => {
+Deno.test("lua: scripts get the replies of Redis", needs("redis-7.0"), async (t) => {
   await using stack = new AsyncDisposableStack();
   const redis = await startReferenceRedis(stack);
   await resetScripting();

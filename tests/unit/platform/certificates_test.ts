@@ -12,6 +12,7 @@ import { MalformedCertificate, parseCertificate } from "../../../core/platform/c
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Clock, Log } from "../../../core/platform/ports.ts";
 import { systemClock } from "../../../core/platform/system.ts";
+import { needs } from "../../runner/tools.ts";
 
 const DAY_MS = 86_400_000;
 const RELEASED = `${import.meta.dirname}/released_chain.pem`;
@@ -36,7 +37,7 @@ function verdict(directory: string, days = 0): string {
   }
 }
 
-Deno.test("certificates: an identity comes from whole DNS names, in any case", () => {
+Deno.test("certificates: an identity comes from whole DNS names, in any case", needs("openssl"), () => {
   using ssl = new OpenSsl();
   const peer = (names: string) => {
     ssl.make("peer", { extensions: `subjectAltName=@names\n[names]\n${names}` });
@@ -53,32 +54,36 @@ Deno.test("certificates: an identity comes from whole DNS names, in any case", (
   }
 });
 
-Deno.test("certificates: a server starts only with a certificate that its peers will accept", () => {
-  using ssl = new OpenSsl();
-  ssl.make("ca");
-  ssl.make("twin", { subject: "/CN=ca" });
-  const cases: [Request, RegExp][] = [
-    [{}, /^accepted$/],
-    [{ extensions: `${SERVER}\nextendedKeyUsage=clientAuth,serverAuth` }, /^accepted$/],
-    [{ by: "twin" }, /tls.crt is not signed by a CA in ca.crt/],
-    [{ extensions: "subjectAltName=DNS:alice.user.kv" }, /lacks the DNS name node.kv/],
-    [{ extensions: `${SERVER}\nextendedKeyUsage=serverAuth` }, /lacks the extended key usage clientAuth/],
-    [{ extensions: `${SERVER}\nextendedKeyUsage=clientAuth` }, /lacks the extended key usage serverAuth/],
-    [{ extensions: `${SERVER}\n${CA}` }, /is marked as a CA/],
-    [{ extensions: `${SERVER}\n1.2.3.4=critical,DER:0500` }, /critical extension/],
-    [{ flags: `${P256} -sha1` }, /SHA-1/],
-    [{ flags: "-newkey rsa:1024" }, /unsupported key/],
-  ];
-  for (const [request, expected] of cases) {
-    ssl.make("leaf", { by: "ca", extensions: SERVER, ...request });
-    assertMatch(verdict(ssl.install("server", ["ca"], ["leaf"])), expected);
-  }
-  assertMatch(verdict(ssl.install("token", ["ca"])), /not a server certificate \(it is missing\)/);
-  ssl.make("self", { extensions: `${SERVER}\n${CA}` });
-  assertEquals(verdict(ssl.install("server", ["self"], ["self"])), "accepted");
-});
+Deno.test(
+  "certificates: a server starts only with a certificate that its peers will accept",
+  needs("openssl"),
+  () => {
+    using ssl = new OpenSsl();
+    ssl.make("ca");
+    ssl.make("twin", { subject: "/CN=ca" });
+    const cases: [Request, RegExp][] = [
+      [{}, /^accepted$/],
+      [{ extensions: `${SERVER}\nextendedKeyUsage=clientAuth,serverAuth` }, /^accepted$/],
+      [{ by: "twin" }, /tls.crt is not signed by a CA in ca.crt/],
+      [{ extensions: "subjectAltName=DNS:alice.user.kv" }, /lacks the DNS name node.kv/],
+      [{ extensions: `${SERVER}\nextendedKeyUsage=serverAuth` }, /lacks the extended key usage clientAuth/],
+      [{ extensions: `${SERVER}\nextendedKeyUsage=clientAuth` }, /lacks the extended key usage serverAuth/],
+      [{ extensions: `${SERVER}\n${CA}` }, /is marked as a CA/],
+      [{ extensions: `${SERVER}\n1.2.3.4=critical,DER:0500` }, /critical extension/],
+      [{ flags: `${P256} -sha1` }, /SHA-1/],
+      [{ flags: "-newkey rsa:1024" }, /unsupported key/],
+    ];
+    for (const [request, expected] of cases) {
+      ssl.make("leaf", { by: "ca", extensions: SERVER, ...request });
+      assertMatch(verdict(ssl.install("server", ["ca"], ["leaf"])), expected);
+    }
+    assertMatch(verdict(ssl.install("token", ["ca"])), /not a server certificate \(it is missing\)/);
+    ssl.make("self", { extensions: `${SERVER}\n${CA}` });
+    assertEquals(verdict(ssl.install("server", ["self"], ["self"])), "accepted");
+  },
+);
 
-Deno.test("certificates: chains may have intermediates and any common algorithm", () => {
+Deno.test("certificates: chains may have intermediates and any common algorithm", needs("openssl"), () => {
   using ssl = new OpenSsl();
   const algorithms = [
     "-newkey ec -pkeyopt ec_paramgen_curve:P-521 -sha512",
@@ -106,7 +111,7 @@ Deno.test("certificates: those of the released kv cert still form a chain", () =
   assertEquals(leaf!.dnsNames, ["node.kv", "localhost"]);
 });
 
-Deno.test("certificates: the first expiry in the chain counts, also that of the CA", () => {
+Deno.test("certificates: the first expiry in the chain counts, also that of the CA", needs("openssl"), () => {
   using ssl = new OpenSsl();
   ssl.make("ca", { flags: `${P256} -days 10` });
   ssl.make("leaf", { by: "ca", extensions: SERVER });
@@ -122,55 +127,63 @@ Deno.test("certificates: the first expiry in the chain counts, also that of the 
   assertMatch(verdict(directory, 31), /the certificate in \S+tls.crt expired on/);
 });
 
-Deno.test("certificates: a CA is rotated file by file, and no set that cannot work is used", () => {
-  using ssl = new OpenSsl();
-  for (const age of ["old", "new"]) {
-    ssl.make(`${age}-ca`, { subject: "/CN=ca" });
-    ssl.make(age, { by: `${age}-ca`, subject: "/CN=node.kv", extensions: SERVER });
-  }
-  ssl.make("alice", { by: "old-ca", extensions: "subjectAltName=DNS:alice.user.kv" });
-  ssl.make("renamed", { by: "new-ca", extensions: SERVER });
-  const { certificates, logged } = open(ssl.install("server", ["old-ca"], ["old"]));
-  certificates.checkServer();
-  certificates.pinSubject();
-  const step = (trusted: string[], own: string, expected: RegExp) => {
-    const before = certificates.pems;
-    ssl.install("server", trusted, [own]);
-    certificates.reload();
-    certificates.reload();
-    assertEquals(logged.length, 1);
-    assertMatch(logged[0]!, expected);
-    assertEquals(certificates.pems === before, logged.pop()!.includes("not used"));
-  };
-  step(["new-ca"], "old", /not used.*not signed by a CA/);
-  step(["old-ca"], "alice", /not used.*lacks the DNS name/);
-  step(["old-ca"], "new", /not used.*not signed by a CA/);
-  step(["old-ca", "new-ca"], "old", /are used/);
-  step(["old-ca", "new-ca"], "new", /are used/);
-  step(
-    ["new-ca"],
-    "renamed",
-    /not used.*subject "CN=renamed", but ZooKeeper grants access only to "CN=node.kv"/,
-  );
-  step(["new-ca"], "new", /are used/);
-});
+Deno.test(
+  "certificates: a CA is rotated file by file, and no set that cannot work is used",
+  needs("openssl"),
+  () => {
+    using ssl = new OpenSsl();
+    for (const age of ["old", "new"]) {
+      ssl.make(`${age}-ca`, { subject: "/CN=ca" });
+      ssl.make(age, { by: `${age}-ca`, subject: "/CN=node.kv", extensions: SERVER });
+    }
+    ssl.make("alice", { by: "old-ca", extensions: "subjectAltName=DNS:alice.user.kv" });
+    ssl.make("renamed", { by: "new-ca", extensions: SERVER });
+    const { certificates, logged } = open(ssl.install("server", ["old-ca"], ["old"]));
+    certificates.checkServer();
+    certificates.pinSubject();
+    const step = (trusted: string[], own: string, expected: RegExp) => {
+      const before = certificates.pems;
+      ssl.install("server", trusted, [own]);
+      certificates.reload();
+      certificates.reload();
+      assertEquals(logged.length, 1);
+      assertMatch(logged[0]!, expected);
+      assertEquals(certificates.pems === before, logged.pop()!.includes("not used"));
+    };
+    step(["new-ca"], "old", /not used.*not signed by a CA/);
+    step(["old-ca"], "alice", /not used.*lacks the DNS name/);
+    step(["old-ca"], "new", /not used.*not signed by a CA/);
+    step(["old-ca", "new-ca"], "old", /are used/);
+    step(["old-ca", "new-ca"], "new", /are used/);
+    step(
+      ["new-ca"],
+      "renamed",
+      /not used.*subject "CN=renamed", but ZooKeeper grants access only to "CN=node.kv"/,
+    );
+    step(["new-ca"], "new", /are used/);
+  },
+);
 
-Deno.test("certificates: a client may have another CA than its servers, but keeps a chain that it had", () => {
-  using ssl = new OpenSsl();
-  ssl.make("servers");
-  ssl.make("users");
-  ssl.make("alice", {
-    by: "users",
-    extensions: "subjectAltName=DNS:alice.user.kv\nextendedKeyUsage=clientAuth",
-  });
-  assertEquals(open(ssl.install("alice", ["servers"], ["alice"])).certificates.subject, "CN=alice");
-  const { certificates, logged } = open(ssl.install("alice", ["users"], ["alice"]));
-  ssl.install("alice", ["servers"], ["alice"]);
-  certificates.reload();
-  assertMatch(logged.join(), /not used.*not signed by a CA/);
-});
+Deno.test(
+  "certificates: a client may have another CA than its servers, but keeps a chain that it had",
+  needs("openssl"),
+  () => {
+    using ssl = new OpenSsl();
+    ssl.make("servers");
+    ssl.make("users");
+    ssl.make("alice", {
+      by: "users",
+      extensions: "subjectAltName=DNS:alice.user.kv\nextendedKeyUsage=clientAuth",
+    });
+    assertEquals(open(ssl.install("alice", ["servers"], ["alice"])).certificates.subject, "CN=alice");
+    const { certificates, logged } = open(ssl.install("alice", ["users"], ["alice"]));
+    ssl.install("alice", ["servers"], ["alice"]);
+    certificates.reload();
+    assertMatch(logged.join(), /not used.*not signed by a CA/);
+  },
+);
 
-Deno.test("certificates: ZooKeeper needs a subject", () => {
+Deno.test("certificates: ZooKeeper needs a subject", needs("openssl"), () => {
   using ssl = new OpenSsl();
   ssl.make("ca");
   ssl.make("leaf", { by: "ca", subject: "/", extensions: "subjectAltName=critical,DNS:node.kv" });
@@ -178,7 +191,7 @@ Deno.test("certificates: ZooKeeper needs a subject", () => {
   assertThrows(() => certificates.pinSubject(), KvError, "has an empty subject");
 });
 
-Deno.test("certificates: PEM files are read as editors and tools save them", () => {
+Deno.test("certificates: PEM files are read as editors and tools save them", needs("openssl"), () => {
   using ssl = new OpenSsl();
   ssl.make("ca");
   ssl.make("leaf", { by: "ca", extensions: SERVER });
@@ -207,60 +220,68 @@ Deno.test("certificates: PEM files are read as editors and tools save them", () 
   assertEquals(verdict(directory), "accepted");
 });
 
-Deno.test("certificates: a file that cannot be used is refused with its cause, and is never quoted", () => {
-  using ssl = new OpenSsl();
-  ssl.make("ca");
-  ssl.make("leaf", { by: "ca", extensions: SERVER });
-  const [key, cert] = [ssl.read("leaf.key"), ssl.read("leaf.crt")];
-  const derOf = (pem: string) => Buffer.from(pem.replaceAll(/-.*-/g, ""), "base64");
-  const cases: [file: string, content: string | Uint8Array, RegExp][] = [
-    ["tls.key", ssl.run("pkey -in leaf.key -aes128 -passout pass:word"), /encrypted with a passphrase/],
-    ["tls.key", ssl.run("ec -in leaf.key -aes128 -passout pass:word"), /encrypted with a passphrase/],
-    ["tls.key", derOf(key), /tls.key is binary \(DER/],
-    ["tls.crt", derOf(cert), /tls.crt is binary \(DER/],
-    ["tls.crt", key, /has no certificate, only a block of type PRIVATE KEY/],
-    ["tls.key", key.replace("\nM", "\n%"), /tls.key, line 2: .*not base64/],
-    ["tls.key", key.replace(/\n.*\n/, "\n"), /tls.key is corrupt/],
-    ["tls.key", ssl.read("ca.key"), /does not match/],
-    ["ca.crt", ssl.read("ca.crt") + cert.slice(0, 200), /ca.crt, line \d+: .*truncated/],
-    ["ca.crt", "", /has no certificate in PEM/],
-    ["ca.crt", "text\n".repeat(300_000), /the limit for a PEM file/],
-  ];
-  for (const [file, content, expected] of cases) {
-    const directory = ssl.install("server", ["ca"], ["leaf"]);
-    ssl.write(`server/${file}`, content);
-    const message = verdict(directory);
-    assertMatch(message, expected);
-    assert(!/[A-Za-z0-9+]{30}/.test(message), message);
-  }
-});
+Deno.test(
+  "certificates: a file that cannot be used is refused with its cause, and is never quoted",
+  needs("openssl"),
+  () => {
+    using ssl = new OpenSsl();
+    ssl.make("ca");
+    ssl.make("leaf", { by: "ca", extensions: SERVER });
+    const [key, cert] = [ssl.read("leaf.key"), ssl.read("leaf.crt")];
+    const derOf = (pem: string) => Buffer.from(pem.replaceAll(/-.*-/g, ""), "base64");
+    const cases: [file: string, content: string | Uint8Array, RegExp][] = [
+      ["tls.key", ssl.run("pkey -in leaf.key -aes128 -passout pass:word"), /encrypted with a passphrase/],
+      ["tls.key", ssl.run("ec -in leaf.key -aes128 -passout pass:word"), /encrypted with a passphrase/],
+      ["tls.key", derOf(key), /tls.key is binary \(DER/],
+      ["tls.crt", derOf(cert), /tls.crt is binary \(DER/],
+      ["tls.crt", key, /has no certificate, only a block of type PRIVATE KEY/],
+      ["tls.key", key.replace("\nM", "\n%"), /tls.key, line 2: .*not base64/],
+      ["tls.key", key.replace(/\n.*\n/, "\n"), /tls.key is corrupt/],
+      ["tls.key", ssl.read("ca.key"), /does not match/],
+      ["ca.crt", ssl.read("ca.crt") + cert.slice(0, 200), /ca.crt, line \d+: .*truncated/],
+      ["ca.crt", "", /has no certificate in PEM/],
+      ["ca.crt", "text\n".repeat(300_000), /the limit for a PEM file/],
+    ];
+    for (const [file, content, expected] of cases) {
+      const directory = ssl.install("server", ["ca"], ["leaf"]);
+      ssl.write(`server/${file}`, content);
+      const message = verdict(directory);
+      assertMatch(message, expected);
+      assert(!/[A-Za-z0-9+]{30}/.test(message), message);
+    }
+  },
+);
 
-Deno.test("cert: signs with an operator's CA, with the dates of RFC 5280 and no longer than the CA lives", async () => {
-  using ssl = new OpenSsl();
-  const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", ssl.path);
-  const curve = (name: string) => `-newkey ec -pkeyopt ec_paramgen_curve:${name}`;
-  for (const flags of [curve("P-384"), curve("P-521"), "-newkey rsa:2048", "-newkey ed25519"]) {
-    ssl.make("ca", { subject: "/C=DE/O=Example/CN=Root", flags });
-    const [code, , warning] = await cert("node");
-    assertEquals(code, 0, String(warning));
-    assertMatch(String(warning), /expires with its CA/);
-    assertMatch(ssl.run("verify -x509_strict -CAfile ca.crt node/tls.crt"), /OK/);
-    assertEquals(
-      ssl.run("x509 -noout -enddate -in node/tls.crt"),
-      ssl.run("x509 -noout -enddate -in ca.crt"),
-    );
-    assertEquals(verdict(`${ssl.path}/node`), "accepted");
-  }
-  ssl.make("ca", { flags: `${P256} -days 36500` });
-  await cert("node", "--days", "30000");
-  assertEquals(ssl.run("asn1parse -in node/tls.crt").match(/\w+TIME/g), ["UTCTIME", "GENERALIZEDTIME"]);
-  ssl.write("ca.key", ssl.read("node/tls.key"));
-  assertMatch(String((await cert("node"))[2]), /ca.key matches no certificate/);
-  Deno.removeSync(`${ssl.path}/ca.key`);
-  assertMatch(String((await cert("ca"))[2]), /ca.crt already exists/);
-});
+Deno.test(
+  "cert: signs with an operator's CA, with the dates of RFC 5280 and no longer than the CA lives",
+  needs("openssl"),
+  async () => {
+    using ssl = new OpenSsl();
+    const cert = (...words: string[]) => run(new FakeClient(), "cert", ...words, "--dir", ssl.path);
+    const curve = (name: string) => `-newkey ec -pkeyopt ec_paramgen_curve:${name}`;
+    for (const flags of [curve("P-384"), curve("P-521"), "-newkey rsa:2048", "-newkey ed25519"]) {
+      ssl.make("ca", { subject: "/C=DE/O=Example/CN=Root", flags });
+      const [code, , warning] = await cert("node");
+      assertEquals(code, 0, String(warning));
+      assertMatch(String(warning), /expires with its CA/);
+      assertMatch(ssl.run("verify -x509_strict -CAfile ca.crt node/tls.crt"), /OK/);
+      assertEquals(
+        ssl.run("x509 -noout -enddate -in node/tls.crt"),
+        ssl.run("x509 -noout -enddate -in ca.crt"),
+      );
+      assertEquals(verdict(`${ssl.path}/node`), "accepted");
+    }
+    ssl.make("ca", { flags: `${P256} -days 36500` });
+    await cert("node", "--days", "30000");
+    assertEquals(ssl.run("asn1parse -in node/tls.crt").match(/\w+TIME/g), ["UTCTIME", "GENERALIZEDTIME"]);
+    ssl.write("ca.key", ssl.read("node/tls.key"));
+    assertMatch(String((await cert("node"))[2]), /ca.key matches no certificate/);
+    Deno.removeSync(`${ssl.path}/ca.key`);
+    assertMatch(String((await cert("ca"))[2]), /ca.crt already exists/);
+  },
+);
 
-Deno.test("certificates: fuzz: corrupt DER and PEM are parsed or refused", async () => {
+Deno.test("certificates: fuzz: corrupt DER and PEM are parsed or refused", needs("openssl"), async () => {
   using ssl = new OpenSsl();
   const [leaf, ca] = readCertificates(RELEASED);
   const pem = Deno.readFileSync(RELEASED);

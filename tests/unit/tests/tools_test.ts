@@ -202,3 +202,17 @@ Deno.test("scripts/test: a JAVA_HOME without Java is named, and nothing is insta
   assertEquals([code, out], [1, "0 passed, 1 failed\n"]);
   assertMatch(err, /JAVA_HOME is "\/nonexistent", which has no bin\/java/);
 });
+
+Deno.test("a skip for a missing tool is explained: scripts/test passes, and .ci/run fails", () =>
+  inDirectory(async (directory) => {
+    // The tool does not run, and cannot be installed.
+    for (const name of ["openssl", "apt-get"]) {
+      await Deno.writeTextFile(`${directory}/${name}`, "#!/bin/sh\nexit 1\n", { mode: 0o755 });
+    }
+    const env = { PATH: `${directory}:${Deno.env.get("PATH")}`, KV_DENO: Deno.execPath() };
+    const file = `${SCRIPTS}/../tests/unit/platform/certificates_test.ts`;
+    const [lenient, strict] = [await run("test", [file], env), await run("../.ci/run", [file], env)];
+    assertEquals([lenient.code, strict.code], [0, 1], lenient.out + lenient.err);
+    assertMatch(lenient.out, /install openssl\)\n.*certificates_test.ts\n[^]*\n\d+ passed, 0 failed\n$/);
+    assertMatch(strict.out, /install openssl[^]*\n\d+ passed, [1-9]\d* failed\n$/);
+  }));

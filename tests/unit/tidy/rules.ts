@@ -1,6 +1,7 @@
 /** The structural rules of the source. Each function returns one line per violation. */
 
 import type { Found, Source } from "./source.ts";
+import { undeclaredTools } from "../../runner/tools.ts";
 
 export const FILE_LINES_MAX = 700;
 export const FUNCTION_LINES_MAX = 70;
@@ -239,4 +240,12 @@ export function brokenLinks(path: string, read: (path: string) => string | undef
     const anchors = [...text.matchAll(/^#+ (.*)/gm)].map(([, heading]) => anchorOf(heading!));
     return anchor === undefined || anchors.includes(anchor) ? [] : [`${path} ${link}: no such heading`];
   });
+}
+
+/** A test is skipped only through `needs`, and asks for each tool that it uses. */
+export function unexplainedSkips(path: string, text: string): string[] {
+  if (!/^tests\/(?!unit\/tidy\/).*_test\.ts$/.test(path)) return [];
+  const complaints = undeclaredTools(text).map((tool) => `${path} lacks needs("${tool}")`);
+  if (/\bignore: |^ *Deno\.test\.ignore\b/m.test(text)) complaints.push(`${path} skips without needs()`);
+  return complaints.map((complaint) => `${complaint}; see tests/runner/tools.ts`);
 }

@@ -17,6 +17,7 @@ import {
   tooLong,
   uncontrolledWorld,
   undocumented,
+  unexplainedSkips,
 } from "./rules.ts";
 import { readSource, type Source } from "./source.ts";
 
@@ -72,6 +73,12 @@ function sourceOf(path: string, text: string): Source {
 function check(what: string, complaints: readonly string[]): void {
   assertEquals(complaints, [], `${what}:\n${complaints.join("\n")}\n`);
 }
+
+Deno.test("tidy: tests declare their tools, and skip in no other way", () => {
+  check("skips", SOURCES.flatMap(({ path }) => unexplainedSkips(path, read(path))));
+  const texts = ["{ ignore: true }", "Ensemble.start()", 'needs("git", "zookeeper"); Ensemble.start()'];
+  assertEquals(texts.map((text) => unexplainedSkips("tests/e2e/a_test.ts", text).length), [1, 1, 0]);
+});
 
 Deno.test("tidy: imports point downwards", () => {
   check("imports", SOURCES.flatMap(forbiddenImports));

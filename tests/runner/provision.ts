@@ -1,0 +1,54 @@
+/** Installs what the chosen jobs need, and explains the skips that remain. */
+
+import { resolve } from "node:path";
+import type { Result } from "./execute.ts";
+import { DENO, type Job, PROJECT } from "./jobs.ts";
+import { declaredTools, isAvailable, lackOf, type ToolName, TOOLS } from "./tools.ts";
+
+function textOf({ run }: Job): string {
+  return "file" in run ? Deno.readTextFileSync(resolve(PROJECT, run.file)) : "";
+}
+
+/** The tools that the tests of these jobs ask for. */
+export function toolsOf(jobs: readonly Job[]): ToolName[] {
+  return declaredTools(jobs.map(textOf).join("\n"));
+}
+
+/** Only root on a system with apt gets packages. Returns the tools that are still missing. */
+export function provision(jobs: readonly Job[]): ToolName[] {
+  // Fetched now, they do not count against a test's timeout. If this fails, so do the tests.
+  if (jobs.some((job) => /\bstartLibraries\(/.test(textOf(job)))) {
+    shell('"$@"', DENO, "install", "--quiet", "--config", `${PROJECT}/tests/e2e/redis/deno.json`);
+  }
+  // The stage "build" provides "packed".
+  const missing = toolsOf(jobs).filter((name) => name !== "packed" && !isAvailable(name));
+  if (Deno.uid() !== 0 || !shell("command -v apt-get >/dev/null")) return missing;
+  const packages = [...new Set(missing.flatMap((name) => TOOLS[name].packages ?? []))]
+    .filter((name) => !shell('dpkg -s "$1" 2>/dev/null | grep -q "ok installed"', name));
+  if (packages.length > 0) install(packages);
+  return missing.filter((name) => !isAvailable(name));
+}
+
+function install(packages: readonly string[]): void {
+  console.error(`test: installing ${packages.join(" ")} with apt-get (once)`);
+  // With this run level the packages start no services. The timeout is for another apt, as at boot.
+  const apt = "DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get -qq -o DPkg::Lock::Timeout=300";
+  if (!shell(`${apt} update && ${apt} install -y --no-install-recommends "$@"`, ...packages)) {
+    console.error(`test: apt-get could not install ${packages.join(" ")} (its message is above)`);
+  }
+}
+
+/** Whether the script succeeds. All its output goes to standard error. */
+function shell(script: string, ...words: string[]): boolean {
+  const args = ["-c", `exec >&2; ${script}`, "sh", ...words];
+  return new Deno.Command("sh", { args, stdin: "null", stderr: "inherit" }).outputSync().success;
+}
+
+/** Lines that name each missing tool, how to get it, and the files that skipped tests for want of it. */
+export function explainSkips(results: readonly Result[], missing: readonly ToolName[]): string[] {
+  const jobs = results.filter(({ skipped }) => skipped > 0).map(({ job }) => job);
+  return missing.flatMap((tool) => {
+    const files = new Set(jobs.filter((job) => toolsOf([job]).includes(tool)).map(({ name }) => `  ${name}`));
+    return files.size === 0 ? [] : [lackOf(tool), ...[...files].sort()];
+  });
+}

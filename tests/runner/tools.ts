@@ -1,0 +1,151 @@
+/** What tests need beyond Deno. {@link needs} is the only way to skip a test. */
+
+interface Tool {
+  /** For people: what it is. */
+  readonly title: string;
+  /** A shell command that succeeds where the tool can be used. It runs in the project. */
+  readonly probe: string;
+  /** Of Debian 12. */
+  readonly packages?: readonly string[];
+  /** How to get it, where the packages are not enough. */
+  readonly advice?: string;
+  /** Matches a test file that uses the tool, and so must declare it. */
+  readonly use?: RegExp;
+}
+
+/** Debian installs Python's libraries for this interpreter. */
+export const PYTHON = "/usr/bin/python3";
+
+const PRIVILEGED = "run the tests as root; a container must be privileged";
+
+const TABLE = {
+  zookeeper: {
+    title: "Java and ZooKeeper",
+    probe: `command -v "\${JAVA_HOME:+$JAVA_HOME/bin/}java" &&
+      test -e "\${ZOOKEEPER_HOME:-/usr/share/java/zookeeper.jar}"`,
+    packages: ["default-jre-headless", "zookeeper"],
+    advice: "or name Java 11 or later in JAVA_HOME, and an unpacked ZooKeeper 3.8 in ZOOKEEPER_HOME",
+    use: /\b(Ensemble\.start|ZooKeepers\.start|temporaryEnsemble|startStage)\(/,
+  },
+  redis: {
+    title: "Redis",
+    probe: "command -v redis-server && command -v redis-cli",
+    packages: ["redis-server"],
+    use: /"redis-cli"|\bredisCli\(/,
+  },
+  // Other versions differ in error texts and in how they print doubles.
+  "redis-7.0": {
+    title: "Redis 7.0",
+    probe: "redis-server --version | grep -F ' v=7.0.'",
+    packages: ["redis-server"],
+    advice: "the first redis-server on the PATH must be a 7.0, as that of Debian 12 and Ubuntu 24.04 is",
+    use: /\bstartReferenceRedis\(/,
+  },
+  "redis-py": { title: "redis-py", probe: `${PYTHON} -c 'import redis'`, packages: ["python3-redis"] },
+  celery: { title: "Celery", probe: `${PYTHON} -c 'import celery'`, packages: ["python3-celery"] },
+  rq: { title: "RQ", probe: "command -v rq", packages: ["python3-rq"] },
+  sidekiq: { title: "Sidekiq", probe: "command -v sidekiq", packages: ["ruby-sidekiq"] },
+  etcd: { title: "etcd", probe: "command -v etcd", packages: ["etcd-server"] },
+  chromium: {
+    title: "Chromium",
+    probe: "chromium --version",
+    packages: ["chromium"],
+    use: /\bBrowser\.\w+\(/,
+  },
+  promtool: { title: "promtool", probe: "command -v promtool", packages: ["prometheus"], use: /"promtool"/ },
+  openssl: {
+    title: "OpenSSL 3",
+    probe: "openssl version | grep '^OpenSSL [3-9]'",
+    packages: ["openssl"],
+    use: /\bnew OpenSsl\(/,
+  },
+  script: {
+    title: "script of util-linux",
+    probe: "command -v script",
+    packages: ["bsdutils"],
+    use: /\bshellAtTerminal\(/,
+  },
+  node: {
+    title: "Node.js and npm",
+    probe: "command -v npm && node --no-experimental-require-module --eval ''",
+    advice: "install Node.js 20.17 or later, with npm",
+    use: /\bNPM_INSTALL\b/,
+  },
+  git: { title: "git", probe: "command -v git", packages: ["git"] },
+  history: {
+    title: "the releases in git's history",
+    probe: "git cat-file -e '5211838^{commit}'",
+    advice: "run the tests in a clone; in a shallow one, run git fetch --unshallow",
+    use: /\bcheckOut\(/,
+  },
+  packed: {
+    title: "a packed bin/kv",
+    probe: 'test "$(head -c 2 "$KV_BIN")" = "#!"',
+    advice: "scripts/test builds it, and names it in KV_BIN",
+  },
+  ipv6: {
+    title: "IPv6 on loopback",
+    probe: "grep -E '^0{31}1 ' /proc/net/if_inet6",
+    advice: "sysctl net.ipv6.conf.lo.disable_ipv6=0",
+  },
+  root: { title: "root", probe: 'test "$(id -u)" = 0', advice: "run the tests as root" },
+  mount: {
+    title: "the right to mount",
+    probe: `d=$(mktemp -d) && trap 'rmdir "$d"' EXIT && mount -t tmpfs tmpfs "$d" && umount "$d"`,
+    advice: PRIVILEGED,
+  },
+  network: {
+    title: "network namespaces",
+    probe: `n=kv-e2e-$$-probe && ip netns add $n && trap 'ip netns del $n' EXIT &&
+      nsenter --net=/run/netns/$n true`,
+    packages: ["iproute2", "util-linux"],
+    advice: PRIVILEGED,
+  },
+} satisfies Record<string, Tool>;
+
+export type ToolName = keyof typeof TABLE;
+export const TOOLS: Readonly<Record<ToolName, Tool>> = TABLE;
+const NAMES = Object.keys(TOOLS) as ToolName[];
+
+/** Probes anew at each call. */
+export function isAvailable(name: ToolName): boolean {
+  const cwd = `${import.meta.dirname}/../..`;
+  return new Deno.Command("sh", { args: ["-c", TOOLS[name].probe], cwd }).outputSync().success;
+}
+
+/** Says that the tool is missing, and how to get it. */
+export function lackOf(name: ToolName): string {
+  const { title, packages, advice } = TOOLS[name];
+  const ways = [packages && `apt-get install ${packages.join(" ")}`, advice].filter(Boolean);
+  return `missing: ${title} (${ways.join("; ")})`;
+}
+
+export interface Needs {
+  readonly ignore: boolean;
+}
+
+const probed = new Map<ToolName, boolean>();
+
+/**
+ * The options of a test or step that is skipped without these tools. Call it in the test's own file, with
+ * literal names: the runner reads there what to install.
+ */
+export function needs(...names: ToolName[]): Needs {
+  for (const name of names.filter((name) => !probed.has(name))) {
+    probed.set(name, isAvailable(name));
+    if (!probed.get(name)) console.error(lackOf(name));
+  }
+  return { ignore: names.some((name) => !probed.get(name)) };
+}
+
+/** The tools that the text of a test file asks for. */
+export function declaredTools(text: string): ToolName[] {
+  const calls = text.replaceAll("networkTest(", 'needs("network", "zookeeper")').match(/\bneeds\([^)]*\)/g);
+  return NAMES.filter((name) => calls?.some((call) => call.includes(`"${name}"`)));
+}
+
+/** The tools that the text of a test file uses without asking for them. */
+export function undeclaredTools(text: string): ToolName[] {
+  const declared = declaredTools(text);
+  return NAMES.filter((name) => TOOLS[name].use?.test(text) && !declared.includes(name));
+}
