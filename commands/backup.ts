@@ -3,24 +3,30 @@
 import { dirname } from "node:path";
 import { FORMAT, slotOrder, STRINGS_FORMAT } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
-import { BackupFile } from "../core/bulk/backup/reader.ts";
+import { BackupFile, targetOf } from "./backup/file.ts";
 import { type SlotRows, Spool } from "../core/bulk/backup/spool.ts";
 import { usersOf } from "../core/bulk/backup/users.ts";
 import { nextVersion } from "../core/bulk/backup/versions.ts";
-import { BackupWriter, targetOf } from "../core/bulk/backup/writer.ts";
+import { BackupWriter } from "../core/bulk/backup/writer.ts";
 import type { CollectionType } from "../core/bulk/collections/parts.ts";
 import { isWhole, readStored } from "../core/bulk/collections/stored.ts";
-import { keyName, Rejections } from "../core/bulk/limits.ts";
+import { type KeyList, keyName } from "../core/bulk/key_list.ts";
+import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import type { SavedRow } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { Space } from "../core/keyspace/rows.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
-import { systemClock } from "../core/platform/system.ts";
+import { systemClock, systemRandom } from "../core/platform/system.ts";
+import { ScratchFile } from "../core/bulk/scratch_file.ts";
+import { openNameless, systemDisk } from "../core/platform/disk.ts";
 
 /** Servers on a small machine notice a busy core, even at a low priority. So a verify sleeps 3 times as long as it works. */
 const VERIFY_THROTTLE = 3;
+
+/** The signals after which the temporary file is removed, with the usual exit codes. */
+const SIGNALS = [["SIGINT", 130], ["SIGTERM", 143]] as const;
 
 const NOT_OF_ONE_MOMENT =
   "warning: the backup is not of one moment, because the cluster has older servers. " +
@@ -42,6 +48,7 @@ FILE is replaced only when the backup is complete. kv restore reads it; so does 
     ...clientFlags,
     flag("verify", "read FILE and check that it can be restored; needs no cluster"),
     flag("force", "replace FILE even if it is not a backup"),
+    verboseFlag,
   ],
   async run(context) {
     lowerPriority();
@@ -62,16 +69,22 @@ async function verify({ io }: Context, path: string): Promise<number> {
   return ExitCode.done;
 }
 
-async function save({ io, flags, connect }: Context, path: string): Promise<number> {
+async function save(context: Context, path: string): Promise<number> {
+  const { io, flags, connect } = context;
   const target = await targetOf(path, flags.boolean("force"));
-  await using writer = new BackupWriter(target);
+  await using writer = new BackupWriter(
+    { clock: systemClock, disk: systemDisk, random: systemRandom },
+    target,
+  );
+  using _ = beforeSignalExit(() => writer.removeTemporary());
   const client = await connect();
   const ring = await client.ring();
   const [slots, users] = [ring.slots.length, await usersOf(client, ring)];
   // Reading the slots is the first half of the bar, and writing them the second.
   const bar = new Bar(io, 2 * slots);
-  using spool = new Spool(dirname(target), (read) => bar.show(read, 0));
-  const damaged = new Rejections();
+  using scratch = new ScratchFile(() => openNameless(dirname(target)));
+  const spool = new Spool(scratch, (read) => bar.show(read, 0));
+  const damaged = keyList(context);
   let isOfOneMoment: boolean;
   try {
     ({ isOfOneMoment } = await client.snapshot(spool));
@@ -91,7 +104,7 @@ async function save({ io, flags, connect }: Context, path: string): Promise<numb
   else if (users.length > 0) io.err(`it also has ${countOf(users.length, "user")}`);
   if (!isOfOneMoment) io.err(NOT_OF_ONE_MOMENT);
   if (damaged.count === 0) return ExitCode.done;
-  damaged.print(io);
+  damaged.print();
   io.err(
     `not saved: ${
       countOf(damaged.count, "damaged key")
@@ -100,8 +113,21 @@ async function save({ io, flags, connect }: Context, path: string): Promise<numb
   return ExitCode.unfinished;
 }
 
+function beforeSignalExit(cleanUp: () => void): Disposable {
+  const listeners = new DisposableStack();
+  for (const [signal, exitCode] of SIGNALS) {
+    const stop = () => {
+      cleanUp();
+      Deno.exit(exitCode);
+    };
+    Deno.addSignalListener(signal, stop);
+    listeners.defer(() => Deno.removeSignalListener(signal, stop));
+  }
+  return listeners;
+}
+
 /** One damaged collection must not cost the backup of all other keys. */
-function saveSlot(writer: BackupWriter, slot: number, rows: SlotRows, damaged: Rejections): Promise<void> {
+function saveSlot(writer: BackupWriter, slot: number, rows: SlotRows, damaged: KeyList): Promise<void> {
   const page = (name: string) => rows.get(Space.Pages, name)?.value;
   const stored = ({ type, value }: SavedRow) => ({ type: type as CollectionType, root: value, page });
   const whole = rows.keys().filter((row) => {

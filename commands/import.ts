@@ -2,8 +2,9 @@
 
 import { destinationOf } from "../core/bulk/collections/write.ts";
 import { type Entry, NO_VALUE, Sieve, sizesOf } from "../core/bulk/entry.ts";
-import { clusterLimits, keyName, type Limits, limitViolation, Rejections } from "../core/bulk/limits.ts";
+import { clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
 import { BulkPut } from "../core/bulk/put.ts";
+import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import {
   clientFlags,
@@ -22,6 +23,7 @@ import { DATABASES } from "../core/keyspace/rows.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
+import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
 export const importCommand: Command = {
   summary: "put the keys of a JSON lines file, of Redis or of etcd",
@@ -52,6 +54,7 @@ An import that fails after its first write for any other reason prints a count a
     flag("db NUMBER", "put all keys into this Redis database"),
     flag("skip", "leave out the keys that this cluster cannot store"),
     ...endpointFlags,
+    verboseFlag,
   ],
   async run(context) {
     const [word = "-"] = context.args;
@@ -107,7 +110,7 @@ async function importLines(context: Context, path: string): Promise<void> {
   refuseTyped(typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
   const lines = await linesAt(path, io);
   const target = await Target.connect(context);
-  const [skipped, sieve] = [new Rejections(), new Sieve()];
+  const [skipped, sieve] = [keyList(context), new Sieve()];
   const accept = (entry: Entry, place: () => string): Entry | undefined => {
     if (!sieve.isOpenFor(entry)) return undefined;
     const obstacle = target.obstacle({ ...entry, valueBytes: entry.value.length });
@@ -126,17 +129,17 @@ async function importLines(context: Context, path: string): Promise<void> {
       : `${puts.written} keys were put, from the lines before it`;
     throw new KvError("invalid", `${error.message}. ${done}`, {}, { cause: error });
   } finally {
-    skipped.print(io);
+    skipped.print();
   }
   report(context, puts, skipped);
 }
 
 async function importDatabase(context: Context, url: string): Promise<void> {
-  const { io, flags } = context;
+  const { flags } = context;
   using source = await openSource(context, url);
   const target = await Target.connect(context);
   const { total, announced } = await inspect(context, source, target);
-  const [skipped, sieve] = [new Rejections(), new Sieve()];
+  const [skipped, sieve] = [keyList(context), new Sieve()];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of source.read((key) => target.obstacle(key) === undefined)) {
       yield keys.flatMap((found) => {
@@ -153,7 +156,7 @@ async function importDatabase(context: Context, url: string): Promise<void> {
   const puts = target.puts(total);
   try {
     await puts.run(entries());
-    if (skipped.count > announced) skipped.print(io);
+    if (skipped.count > announced) skipped.print();
     if (skipped.count > 0 && !flags.boolean("skip")) {
       throw new KvError(
         "invalid",
@@ -187,8 +190,8 @@ async function openSource({ io, flags, config }: Context, url: string): Promise<
 }
 
 /** The first pass: lists the keys that cannot be stored, and throws if there are any, unless --skip was given. */
-async function inspect({ io, flags }: Context, source: Source, target: Target) {
-  const [rejected, sieve] = [new Rejections(), new Sieve()];
+async function inspect(context: Context, source: Source, target: Target) {
+  const [rejected, sieve] = [keyList(context), new Sieve()];
   let total = 0;
   for await (const keys of source.inspect()) {
     for (const found of keys) {
@@ -200,14 +203,14 @@ async function inspect({ io, flags }: Context, source: Source, target: Target) {
       rejected.add(keyName(found.key, found.space), obstacle);
     }
   }
-  rejected.print(io);
-  if (rejected.count === 0 || flags.boolean("skip")) return { total, announced: rejected.count };
+  rejected.print();
+  if (rejected.count === 0 || context.flags.boolean("skip")) return { total, announced: rejected.count };
   throw new UsageError(
     `this cluster cannot store ${rejected.count} of ${total} keys. Nothing was put; --skip leaves them out`,
   );
 }
 
-function report({ io }: Context, puts: BulkPut, skipped: Rejections): void {
+function report({ io }: Context, puts: BulkPut, skipped: KeyList): void {
   if (skipped.count > 0) io.err(`${skipped.count} keys were skipped`);
   io.err(`${puts.written} keys were put`);
 }

@@ -1,20 +1,15 @@
 /** `kv restore`: checks a backup against a cluster, raises the versions, then writes the keys and the users. */
 
 import { lowerPriority } from "./backup/priority.ts";
-import { BackupFile, type SavedKey, type Summary } from "../core/bulk/backup/reader.ts";
+import { BackupFile } from "./backup/file.ts";
+import type { SavedKey, Summary } from "../core/bulk/backup/reader.ts";
 import { addUser, isSameUser } from "../core/bulk/backup/users.ts";
 import { raiseVersions } from "../core/bulk/backup/versions.ts";
 import { destinationOf } from "../core/bulk/collections/write.ts";
 import { type Entry, Sieve, sizesOf } from "../core/bulk/entry.ts";
-import {
-  cappedTtlMs,
-  clusterLimits,
-  keyName,
-  type Limits,
-  limitViolation,
-  Rejections,
-} from "../core/bulk/limits.ts";
+import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
 import { BulkPut, inBatches } from "../core/bulk/put.ts";
+import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
@@ -25,6 +20,7 @@ import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
+import { keyName } from "../core/bulk/key_list.ts";
 
 const POLL_MS = 200;
 /** Well below what one transaction may write. */
@@ -50,6 +46,7 @@ A restore that fails after its first write prints a count and exits with 5.`,
     flag("into-existing", "write only the keys that do not exist now"),
     flag("skip", "leave out keys that exceed this cluster's size limits"),
     flag("users yes|no", "add missing users. Default: yes, unless the backup is of this same cluster"),
+    verboseFlag,
   ],
   async run(context) {
     const { io, args: [path], flags, connect } = context;
@@ -74,7 +71,7 @@ A restore that fails after its first write prints a count and exits with 5.`,
     }
     const limits = await clusterLimits(client);
     await checkLimits(context, file, backup, limits);
-    const raised = await raiseVersions(client, backup, present > 0);
+    const raised = await raiseVersions(client, systemClock, backup, present > 0);
     await servedSlots(client, raised.version);
     const puts = new BulkPut(client, await destinationOf(client, limits), new Bar(io, backup.keys), {
       ifAbsent: true,
@@ -113,11 +110,11 @@ async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[
 }
 
 /** Lists the keys that this cluster would refuse, and throws if there are any, unless --skip was given. */
-async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Summary, limits: Limits) {
+async function checkLimits(context: Context, file: BackupFile, backup: Summary, limits: Limits) {
   if (backup.longestKeyBytes <= limits.keyBytesMax && backup.longestValueBytes <= limits.valueBytesMax) {
     return;
   }
-  const [rejected, sieve] = [new Rejections(), new Sieve()];
+  const [rejected, sieve] = [keyList(context), new Sieve()];
   for await (const keys of file.keys()) {
     const nowMs = systemClock.wallMs();
     for (const saved of keys) {
@@ -128,8 +125,8 @@ async function checkLimits({ io, flags }: Context, file: BackupFile, backup: Sum
       rejected.add(keyName(saved.key, saved.space), violation);
     }
   }
-  rejected.print(io);
-  if (rejected.count === 0 || flags.boolean("skip")) return;
+  rejected.print();
+  if (rejected.count === 0 || context.flags.boolean("skip")) return;
   throw new UsageError(
     `this cluster cannot store ${rejected.count} of ${backup.keys} keys. Nothing was restored. Start its nodes with ` +
       `--key-bytes-max ${Math.max(limits.keyBytesMax, backup.longestKeyBytes)} ` +

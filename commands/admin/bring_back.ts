@@ -1,6 +1,7 @@
 /** `kv admin bring-back`: writes the keys of a quarantined replica again, where no client has changed them since. */
 
-import { type OldKey, type OldWrite, type Quarantine, readQuarantine } from "../../core/bulk/quarantine.ts";
+import { readQuarantine } from "./quarantine_files.ts";
+import type { OldKey, OldWrite, Quarantine } from "../../core/bulk/quarantine.ts";
 import { confirmed } from "./steps.ts";
 import { readStored } from "../../core/bulk/collections/stored.ts";
 import {
@@ -12,7 +13,7 @@ import {
   runIf,
 } from "../../core/bulk/collections/write.ts";
 import { keyFields } from "../../core/bulk/json.ts";
-import { cappedTtlMs, clusterLimits, keyName, type Limits, limitViolation } from "../../core/bulk/limits.ts";
+import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../../core/bulk/limits.ts";
 import { inBatches } from "../../core/bulk/put.ts";
 import { type Context, ExitCode, exitCodeOf, printResult } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
@@ -23,6 +24,7 @@ import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
 import { fnv1a32, slotOf } from "../../core/ring/keys.ts";
 import { lastSharedVersion } from "../../core/ring/ring.ts";
+import { keyName } from "../../core/bulk/key_list.ts";
 
 /** The command writes the key under a condition, or leaves it as it is for a reason. */
 type Plan = Planned | OldWrite & { readonly why: "same" | "absent" | "newer" };

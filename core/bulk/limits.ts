@@ -1,7 +1,5 @@
 /** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
 
-import type { Io } from "../../commands/framework/io.ts";
-import { oneLine } from "../platform/escapes.ts";
 import type { Client } from "../client/api.ts";
 import { ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";
@@ -86,30 +84,4 @@ export function limitViolation(
 /** Older servers stored TTLs beyond the limit. Such a key is written again with the longest TTL. */
 export function cappedTtlMs(ttlMs: number): number {
   return Math.min(ttlMs, TTL_MS_MAX);
-}
-
-const KEYS_LISTED_MAX = 20;
-const KEY_BYTES_SHOWN_MAX = 200;
-
-/** A key for a message: on one line, and shortened. */
-export function keyName(key: Uint8Array, db = 0): string {
-  const name = oneLine(key.subarray(0, KEY_BYTES_SHOWN_MAX)) +
-    (key.length > KEY_BYTES_SHOWN_MAX ? "..." : "");
-  return db === 0 ? name : `${name} (database ${db})`;
-}
-
-/** Counts the keys that a command cannot store, and keeps the first few for its report. */
-export class Rejections {
-  count = 0;
-  readonly #listed: string[] = [];
-
-  /** `where` is the name of the key, or its place in a file. */
-  add(where: string, reason: string): void {
-    if (++this.count <= KEYS_LISTED_MAX) this.#listed.push(`${where}: ${reason}`);
-  }
-
-  print(io: Io): void {
-    for (const line of this.#listed) io.err(line);
-    if (this.count > KEYS_LISTED_MAX) io.err(`... and ${this.count - KEYS_LISTED_MAX} more`);
-  }
 }

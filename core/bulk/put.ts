@@ -3,8 +3,7 @@
 import { bytesOfItems } from "./collections/parts.ts";
 import { CollectionWriter, type Destination, putString } from "./collections/write.ts";
 import type { Entry } from "./entry.ts";
-import { keyName } from "./limits.ts";
-import type { Bar } from "../../commands/framework/bar.ts";
+import { keyName } from "./key_list.ts";
 import type { Client } from "../client/api.ts";
 import { rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
@@ -35,6 +34,12 @@ export function* inBatches<T>(
   if (batch.length > 0) yield batch;
 }
 
+/** Shows how far a run is. */
+export interface Progress {
+  show(done: number, keys: number): void;
+  end(): void;
+}
+
 interface Batch {
   /** By row name: its last entry in the batch. */
   readonly entries: ReadonlyMap<string, Entry>;
@@ -59,7 +64,7 @@ export class BulkPut {
   constructor(
     private readonly client: Client,
     private readonly to: Destination,
-    private readonly bar: Bar,
+    private readonly progress: Progress,
     private readonly condition: { readonly ifAbsent?: boolean } = {},
   ) {}
 
@@ -74,7 +79,7 @@ export class BulkPut {
     } finally {
       await Promise.all(inFlight.map(({ settled }) => settled));
       await this.#unfinished?.discard();
-      this.bar.end();
+      this.progress.end();
     }
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -126,7 +131,7 @@ export class BulkPut {
       const puts = Promise.all(entries.values().map((entry) => this.#count(entry, this.#put(entry))));
       const settled = puts.then(() => {
         if (this.#failure === undefined) this.written += batch.length - entries.size;
-        this.bar.show(this.written + this.unchanged, this.written + this.unchanged);
+        this.progress.show(this.written + this.unchanged, this.written + this.unchanged);
       });
       const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
       const load = Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX);

@@ -1,13 +1,11 @@
 /** Reads the files in a node's `aside/` directory, in which `core/storage/rescue.ts` quarantines a replica. */
 
-import { basename } from "node:path";
 import { isCollectionType } from "./collections/parts.ts";
 import { isWhole, type Stored } from "./collections/stored.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "./json.ts";
 import { DATABASES, type RowName, rowName, Space } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
-import { KvError, messageOf } from "../platform/errors.ts";
-import { fileLines } from "../platform/text_input.ts";
+import type { Line } from "../platform/text_input.ts";
 import { Outbox } from "../../proto/gen/kv/v1/txn.ts";
 
 export interface OldKey {
@@ -37,20 +35,14 @@ export interface Quarantine {
   readonly hasFunctions: boolean;
 }
 
-const ADVICE = "Name the directory aside/ in a node's data directory, or a file in it";
-
 /**
- * Reads the newest write of each key, from one file or from all files in a directory.
+ * Reads the newest write of each key. A file's name is without its directory.
  *
- * @throws KvError `invalid` for any other file
+ * @throws KvError `invalid` for a file of another kind
  */
-export function readQuarantine(path: string): Quarantine {
+export function parseQuarantine(files: Iterable<{ name: string; lines: Iterable<Line> }>): Quarantine {
   const reader = new Reader();
-  try {
-    for (const file of filesAt(path)) reader.read(file);
-  } catch (cause) {
-    throw new KvError("invalid", `${messageOf(cause)}. ${ADVICE}`, {}, { cause });
-  }
+  for (const { name, lines } of files) reader.read(name, lines);
   const { writes, unreadable, inTransit, hasFunctions } = reader;
   const { whole = [], damaged = [] } = Object.groupBy(
     writes.values(),
@@ -72,9 +64,9 @@ class Reader {
   hasFunctions = false;
 
   /** A collection gets the pages of its own file: those of another one are of another moment. */
-  read(file: string): void {
+  read(fileName: string, lines: Iterable<Line>): void {
     // If the file was renamed, more keys count as changed since.
-    const lastEpoch = Number(/-epoch-(\d+)-/.exec(basename(file))?.[1] ?? 0);
+    const lastEpoch = Number(/-epoch-(\d+)-/.exec(fileName)?.[1] ?? 0);
     const inner = new Map<RowName, Uint8Array | undefined>();
     const page = (name: string) => inner.get(rowName(Space.Pages, name));
     const take = (fields: Fields) => {
@@ -94,7 +86,7 @@ class Reader {
       const write = { db: space, key, value, collection, expiresMs: expiryField(fields), version, lastEpoch };
       if (version >= (this.writes.get(name)?.version ?? 0)) this.writes.set(name, write);
     };
-    for (const line of fileLines(file)) if (/\S/.test(line.text())) fromLine(line, take);
+    for (const line of lines) if (/\S/.test(line.text())) fromLine(line, take);
     for (const [name, value] of inner) {
       if (name.charCodeAt(0) !== Space.Outbox || value === undefined) continue;
       for (const { name } of Outbox.decode(value).rows) {
@@ -110,12 +102,4 @@ function collectionOf(fields: Fields, page: Stored["page"]): Stored {
   const { type } = fields;
   if (!isCollectionType(type)) throw new FieldError('"type" is not that of a collection');
   return { type, root: bytesField(fields, "root"), page };
-}
-
-function filesAt(path: string): string[] {
-  if (!Deno.statSync(path).isDirectory) return [path];
-  const names = Array.from(Deno.readDirSync(path), ({ name }) => name);
-  const files = names.filter((name) => name.endsWith(".jsonl")).sort().map((name) => `${path}/${name}`);
-  if (files.length === 0 && names.includes("identity.json")) throw new Error(`${path} is a data directory`);
-  return files;
 }

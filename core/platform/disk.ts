@@ -10,13 +10,14 @@ const pageCache = new PageCache(systemClock);
 
 /** The file system of the machine. */
 export const systemDisk: Disk = {
-  open(path, create): DiskFile {
+  open(path, create, mode = 0o666): DiskFile {
     return attempt(path, `cannot open the file`, () => {
       const options = {
         read: true,
         write: true,
         create: create === "if-missing",
         createNew: create === "new",
+        mode,
       };
       return new SystemFile(path, Deno.openSync(path, options));
     });
@@ -67,6 +68,20 @@ export const systemDisk: Disk = {
   },
   freeBytes: (path) => freeBytesOf(spaceOf(path)),
 };
+
+/** A file without a name, which not even `kill -9` leaves behind. The default directory is TMPDIR. */
+export function openNameless(directory?: string): DiskFile {
+  const path = attempt(
+    directory ?? "$TMPDIR",
+    "cannot create a temporary file",
+    () => Deno.makeTempFileSync(directory === undefined ? {} : { dir: directory }),
+  );
+  try {
+    return systemDisk.open(path, "never");
+  } finally {
+    systemDisk.remove(path);
+  }
+}
 
 /** The result of statfs(2). The runtime does not pass on `f_frsize`, the unit of the counts. */
 type Space = Pick<StatsFs, "type" | "bsize" | "blocks" | "bavail">;

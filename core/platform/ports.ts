@@ -78,8 +78,11 @@ export interface DiskFile {
 
 /** A file system. Paths are absolute or relative to the process, separated by "/". */
 export interface Disk {
-  /** Opens for reading and writing. `create`: "never" fails with not-found, "new" fails with exists. */
-  open(path: string, create: "never" | "new" | "if-missing"): DiskFile;
+  /**
+   * Opens for reading and writing. `create`: "never" fails with not-found, "new" fails with exists. `mode`
+   * has the permissions of a new file.
+   */
+  open(path: string, create: "never" | "new" | "if-missing", mode?: number): DiskFile;
   /** Names in the directory, sorted; `not-found` if there is no such directory. */
   list(path: string): string[];
   exists(path: string): boolean;

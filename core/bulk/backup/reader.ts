@@ -1,6 +1,5 @@
 /** Reads and validates a backup as a stream. Memory is bounded by the longest line, whatever the file claims. */
 
-import { createHash } from "node:crypto";
 import { FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
 import { usersFromJson } from "./users.ts";
 import { PartParser } from "../collections/json.ts";
@@ -13,6 +12,7 @@ import { KvError, messageOf } from "../../platform/errors.ts";
 import { MSN_MAX } from "../../platform/limits.ts";
 import { type Line, lineBatches } from "../../platform/text_input.ts";
 import { RAISED_VERSION_MAX } from "../../ring/ring.ts";
+import { newSha256 } from "../../platform/sha256.ts";
 
 /** Its space may also be `Space.System`. */
 export interface SavedKey extends Omit<Entry, "ttlMs"> {
@@ -22,8 +22,9 @@ export interface SavedKey extends Omit<Entry, "ttlMs"> {
 
 /** Facts about a complete backup. */
 export interface Summary extends Header {
+  /** Unlike the counts in the file, without the rows of function libraries. */
   readonly keys: number;
-  /** Those of the keys that are not strings of database 0. */
+  /** The keys and rows that are not strings of database 0. */
   readonly otherKeys: number;
   /** The cluster had given out no higher version when the backup ended. */
   readonly versions: number;
@@ -34,7 +35,6 @@ export interface Summary extends Header {
 type Bytes = Uint8Array<ArrayBuffer>;
 type Chunks = AsyncIterable<Bytes> | Iterable<Bytes>;
 
-const READ_BYTES = 2 ** 16;
 /** Deflate expands at most 1032 times, so one step of decompression gives at most 4 MiB. */
 const INFLATE_BYTES = 2 ** 12;
 /** The last time that a `Date` can hold. */
@@ -43,67 +43,18 @@ const DATE_MS_MAX = 8.64e15;
 const UNORDERED_BYTES_MAX = 16 * 2 ** 20;
 const SET_ENTRY_BYTES = 64;
 
-/** An open backup. It can be read several times, and stays the same if a newer backup replaces the file. */
-export class BackupFile implements Disposable {
-  private constructor(private readonly path: string, private readonly file: Deno.FsFile) {}
-
-  /** @throws KvError `invalid` */
-  static async open(path: string): Promise<BackupFile> {
-    try {
-      if ((await Deno.stat(path)).isDirectory) throw new Error("it is a directory");
-      return new BackupFile(path, await Deno.open(path));
-    } catch (cause) {
-      const why = cause instanceof Deno.errors.NotFound ? "there is no such file" : messageOf(cause);
-      throw new KvError("invalid", `${path} cannot be read: ${why}`, {}, { cause });
+/** Whether the file begins as a backup does. It may be corrupt further on. */
+export async function hasSignature(chunks: Chunks): Promise<boolean> {
+  let start = "";
+  try {
+    for await (const chunk of decompressed(chunks)) {
+      start += readBinary(chunk.subarray(0, SIGNATURE.length));
+      if (start.length >= SIGNATURE.length) break;
     }
+  } catch {
+    // It is not gzip, or is cut off within the signature.
   }
-
-  /** False for a pipe, which can be read only once. */
-  get isSeekable(): boolean {
-    return this.file.statSync().isFile;
-  }
-
-  /** Whether the file begins as a backup does. It may be corrupt further on. */
-  async hasSignature(): Promise<boolean> {
-    let start = "";
-    try {
-      for await (const chunk of decompressed(this.#chunks())) {
-        start += readBinary(chunk.subarray(0, SIGNATURE.length));
-        if (start.length >= SIGNATURE.length) break;
-      }
-    } catch {
-      // It is not gzip, or is cut off within the signature.
-    }
-    return start.startsWith(SIGNATURE);
-  }
-
-  /** Reads all of the file. See {@link parseBackup}. */
-  async verify(afterSlot?: () => Promise<void>): Promise<Summary> {
-    const keys = parseBackup(this.#chunks(), this.path, afterSlot);
-    for (;;) {
-      const next = await keys.next();
-      if (next.done) return next.value;
-    }
-  }
-
-  /** Yields keys before their checksum is known: call {@link verify} first. */
-  keys(): AsyncIterable<readonly SavedKey[]> {
-    return parseBackup(this.#chunks(), this.path);
-  }
-
-  [Symbol.dispose](): void {
-    this.file.close();
-  }
-
-  async *#chunks(): AsyncGenerator<Bytes> {
-    if (this.isSeekable) await this.file.seek(0, Deno.SeekMode.Start);
-    for (;;) {
-      const chunk = new Uint8Array(READ_BYTES);
-      const count = this.file.readSync(chunk);
-      if (count === null) return;
-      yield chunk.subarray(0, count);
-    }
-  }
+  return start.startsWith(SIGNATURE);
 }
 
 /**
@@ -164,6 +115,7 @@ class Parser {
   #header: Header | undefined;
   #order: readonly number[] = [];
   #hasEnded = false;
+  #functionRows = 0;
   readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
   readonly #parts = new PartParser();
@@ -189,7 +141,7 @@ class Parser {
 
   summary(): Summary {
     if (this.#header === undefined || !this.#hasEnded) throw new KvError("invalid", "its end is missing");
-    return { ...this.#header, ...this.#totals };
+    return { ...this.#header, ...this.#totals, keys: this.#totals.keys - this.#functionRows };
   }
 
   #takeHeader(fields: Fields): void {
@@ -237,6 +189,7 @@ class Parser {
     if (part?.isFirst ?? true) {
       this.#checkUnique(name);
       if (space > 0 || part !== undefined) totals.otherKeys++;
+      if (space === Space.System) this.#functionRows++;
       this.#slot.keys++;
     }
     this.#slot.unhashed.push(line.text());
@@ -300,7 +253,7 @@ class Parser {
 function newSlot() {
   return {
     keys: 0,
-    hash: createHash("sha256"),
+    hash: newSha256(),
     unhashed: [] as string[],
     highest: "",
     unordered: new Set<string>(),

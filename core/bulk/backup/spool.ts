@@ -3,7 +3,8 @@
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { type RowName, rowName, Space, TYPE_NAMES } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { KvError, messageOf } from "../../platform/errors.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Extent, ScratchFile } from "../scratch_file.ts";
 
 /** Rows that change again within so many bytes reach the file only once. */
 const MEMORY_BYTES_MAX = 16 * 2 ** 20;
@@ -14,12 +15,6 @@ const ENTRY_BYTES = 200;
 const [TYPE, NAME_BYTES, VALUE_BYTES, VERSION, EXPIRES, HEAD_BYTES] = [0, 1, 3, 7, 15, 23];
 /** In place of a type. */
 const DELETED = 0xff;
-
-/** A range of the file. */
-interface Extent {
-  readonly position: number;
-  readonly length: number;
-}
 
 interface SpooledSlot {
   /** Runs of records, oldest first. */
@@ -35,17 +30,15 @@ export interface SlotRows {
   get(space: number, key: string): SavedRow | undefined;
 }
 
-/** The file has no name, so not even `kill -9` leaves it behind. */
-export class Spool implements SnapshotSink, Disposable {
+/** The last write of each row counts. */
+export class Spool implements SnapshotSink {
   /** No row has been anything but a string of database 0. */
   hasOnlyStrings = true;
   readonly #slots = new Map<number, SpooledSlot>();
   #memoryBytes = 0;
-  #file: Deno.FsFile | undefined;
-  #fileBytes = 0;
 
   constructor(
-    private readonly directory: string,
+    private readonly file: ScratchFile,
     readonly progress: (slots: number) => void = () => {},
     private readonly memoryBytesMax = MEMORY_BYTES_MAX,
   ) {}
@@ -76,7 +69,7 @@ export class Spool implements SnapshotSink, Disposable {
     const note = (name: RowName, type: number, place: Extent | Uint8Array) =>
       type === DELETED ? index.delete(name) : index.set(name, place);
     for (const extent of extents) {
-      const bytes = this.#read(extent);
+      const bytes = this.file.read(extent);
       const view = new DataView(bytes.buffer);
       for (let at = 0; at < bytes.length;) {
         const nameEnd = at + HEAD_BYTES + view.getUint16(at + NAME_BYTES);
@@ -89,17 +82,13 @@ export class Spool implements SnapshotSink, Disposable {
     for (const [name, record] of records) note(name, record[TYPE]!, record);
     const get = (name: RowName) => {
       const place = index.get(name);
-      return place && rowOf(name, place instanceof Uint8Array ? place : this.#read(place));
+      return place && rowOf(name, place instanceof Uint8Array ? place : this.file.read(place));
     };
     const keys = () => index.keys().filter((name) => name.charCodeAt(0) !== Space.Pages).toArray().sort();
     return {
       keys: () => keys().values().map((name) => get(name)!),
       get: (space, key) => get(rowName(space, key)),
     };
-  }
-
-  [Symbol.dispose](): void {
-    this.#file?.close();
   }
 
   #slot(slot: number): SpooledSlot {
@@ -113,44 +102,11 @@ export class Spool implements SnapshotSink, Disposable {
     this.#memoryBytes += record.length - (records.get(name)?.length ?? -ENTRY_BYTES);
     records.set(name, record);
     if (this.#memoryBytes <= this.memoryBytesMax) return;
-    try {
-      for (const each of this.#slots.values()) if (each.records.size > 0) this.#flush(each);
-    } catch (cause) {
-      throw new Error(`a temporary file in ${this.directory} cannot be written: ${messageOf(cause)}`, {
-        cause,
-      });
+    for (const { extents, records } of this.#slots.values()) {
+      if (records.size > 0) extents.push(this.file.append(Buffer.concat([...records.values()])));
+      records.clear();
     }
     this.#memoryBytes = 0;
-  }
-
-  #flush({ extents, records }: SpooledSlot): void {
-    const file = this.#file ??= openNameless(this.directory);
-    const bytes = Buffer.concat([...records.values()]);
-    file.seekSync(this.#fileBytes, Deno.SeekMode.Start);
-    for (let done = 0; done < bytes.length;) done += file.writeSync(bytes.subarray(done));
-    extents.push({ position: this.#fileBytes, length: bytes.length });
-    this.#fileBytes += bytes.length;
-    records.clear();
-  }
-
-  #read({ position, length }: Extent): Uint8Array {
-    const bytes = new Uint8Array(length);
-    this.#file!.seekSync(position, Deno.SeekMode.Start);
-    for (let done = 0; done < length;) {
-      const count = this.#file!.readSync(bytes.subarray(done));
-      if (count === null) throw new Error(`a temporary file in ${this.directory} has been cut off`);
-      done += count;
-    }
-    return bytes;
-  }
-}
-
-function openNameless(directory: string): Deno.FsFile {
-  const path = Deno.makeTempFileSync({ dir: directory, suffix: ".spool" });
-  try {
-    return Deno.openSync(path, { read: true, write: true });
-  } finally {
-    Deno.removeSync(path);
   }
 }
 

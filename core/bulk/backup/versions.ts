@@ -6,7 +6,7 @@
 
 import type { Summary } from "./reader.ts";
 import type { Client } from "../../client/api.ts";
-import { systemClock } from "../../platform/system.ts";
+import type { Clock } from "../../platform/ports.ts";
 import { lsnOfWrite, RAISED_VERSION_MAX, type Ring, SKIP_STEP, SKIPPED_LSNS } from "../../ring/ring.ts";
 
 const VERSIONS_PER_MS = 1000;
@@ -31,15 +31,20 @@ export function versionFloor({ versions, atMs }: Pick<Summary, "versions" | "atM
 }
 
 /** Resolves with a ring whose owners give every write a version above the floor. `isInUse`: the cluster has keys. */
-export async function raiseVersions(client: Client, backup: Summary, isInUse: boolean): Promise<Ring> {
+export async function raiseVersions(
+  client: Client,
+  clock: Clock,
+  backup: Summary,
+  isInUse: boolean,
+): Promise<Ring> {
   const ring = await client.ring();
   const { versionsAbove = 0, clusterId } = ring;
   // Raising them again would put this cluster's versions ahead of the clock, and so ahead of the next restore.
   const isRaised = versionsAbove > 0 && (versionsAbove > backup.versions || clusterId === backup.clusterId);
   if (isInUse && isRaised) return ring;
   // Waiting for the next step gives every later restore a higher floor.
-  const stepMs = (Math.floor(systemClock.wallMs() / STEP_MS) + 1) * STEP_MS;
-  await systemClock.sleep(stepMs - systemClock.wallMs());
+  const stepMs = (Math.floor(clock.wallMs() / STEP_MS) + 1) * STEP_MS;
+  await clock.sleep(stepMs - clock.wallMs());
   // The master adds SKIPPED_LSNS.
   const above = versionFloor(backup, stepMs) - SKIPPED_LSNS;
   return await client.admin.raiseVersions(Math.max(0, Math.min(above, RAISED_VERSION_MAX)));

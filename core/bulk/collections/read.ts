@@ -53,12 +53,12 @@ class Pager {
     this.count = Math.min(first, countMax);
   }
 
-  /** `fetch` is repeated with a lower count while the server finds the page too large. */
-  async next(fetch: (count: number) => Promise<Item[]>): Promise<{ items: Item[]; isFull: boolean }> {
+  /** `readPage` is repeated with a lower count while the server finds the page too large. */
+  async next(readPage: (count: number) => Promise<Item[]>): Promise<{ items: Item[]; isFull: boolean }> {
     for (;;) {
       const { count } = this;
       try {
-        const items = await fetch(count);
+        const items = await readPage(count);
         const fitting = Math.floor(PAGE_BYTES * items.length / bytesOfItems(items)) || count;
         this.count = Math.max(1, Math.min(this.countMax, fitting));
         return { items, isFull: items.length >= count };
@@ -76,7 +76,7 @@ async function* scan(
 ): AsyncGenerator<Item[]> {
   const [pager, width] = [new Pager(PAGE_ITEMS_MAX, firstPageItems), type === "set" ? 1 : 2];
   let cursor = "0";
-  const fetch = async (count: number) => {
+  const readPage = async (count: number) => {
     const [next, words] = await call(SCANS[type], key, cursor, "COUNT", `${count}`) as [string, string[]];
     cursor = next;
     return Array.from(
@@ -84,21 +84,23 @@ async function* scan(
       (_, i) => itemOf("members", words.slice(i * width, (i + 1) * width)),
     );
   };
-  do yield (await pager.next(fetch)).items; while (cursor !== "0");
+  do yield (await pager.next(readPage)).items; while (cursor !== "0");
 }
 
 /** Each page begins with the last element of the one before, which shows that no element has moved. */
 async function* readList({ call, key, firstPageItems }: Reading): AsyncGenerator<Item[]> {
   const pager = new Pager(LIST_PAGE_ITEMS_MAX, firstPageItems);
   let [rank, last]: [number, string | undefined] = [0, undefined];
-  const fetch = async (count: number) => {
+  const readPage = async (count: number) => {
     const elements = await call("LRANGE", key, `${Math.max(0, rank - 1)}`, `${rank + count - 1}`) as string[];
     if (rank > 0 && elements.shift() !== last) throw new ChangedError();
     rank += elements.length;
     last = elements.at(-1);
     return elements.map((element) => itemOf("members", [element]));
   };
-  for (let isFull = true, items: Item[]; isFull; yield items) ({ items, isFull } = await pager.next(fetch));
+  for (let isFull = true, items: Item[]; isFull; yield items) {
+    ({ items, isFull } = await pager.next(readPage));
+  }
 }
 
 async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
@@ -136,10 +138,10 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
 async function* byIds(
   pager: Pager,
   idAt: number,
-  fetch: (from: string, count: number) => Promise<Item[]>,
+  readPage: (from: string, count: number) => Promise<Item[]>,
 ): AsyncGenerator<Item[]> {
   for (let from: string | undefined = "-"; from !== undefined;) {
-    const { items, isFull } = await pager.next((count) => fetch(from!, count));
+    const { items, isFull } = await pager.next((count) => readPage(from!, count));
     yield items;
     from = isFull ? idAfter(items.at(-1)!.words[idAt]!) : undefined;
   }

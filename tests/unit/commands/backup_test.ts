@@ -14,6 +14,9 @@ import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess, type User } from "../../../proto/gen/kv/v1/ring.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { SimDisk } from "../../sim/world/disk.ts";
+import { BackupWriter } from "../../../core/bulk/backup/writer.ts";
+import { systemClock } from "../../../core/platform/system.ts";
 
 const APP: User = {
   name: "app",
@@ -171,6 +174,7 @@ Deno.test("backup: it replaces only a backup or an empty file, and a failure lea
     assertEquals([await codeOf(...words), await codeOf(words[0]!, "--verify")], [0, 0], words[0]);
   }
   assert((await Deno.lstat(`${path}/link`)).isSymlink);
+  assertEquals((await Deno.stat(file)).mode! & 0o777, 0o600);
   const before = await Deno.readFile(file);
   cluster.failing.set("list", new KvError("unavailable", "no owner"));
   assertEquals(await codeOf(file), 3);
@@ -229,6 +233,35 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
   ];
   for (const [file, cause] of cases) {
     assertMatch(String(await parsed(typeof file === "string" ? gzipSync(file) : file)), cause);
+  }
+});
+
+Deno.test("backup: a power loss leaves the old file or the new one, and after success the new one", async () => {
+  const [clock, random, path] = [systemClock, new SeededRandom(1), "backups/all.kv"];
+  const save = async (disk: SimDisk, keys: number) => {
+    await using writer = new BackupWriter({ clock, disk, random }, path);
+    await writer.header(1, { ...HEADER, isOfOneMoment: true, users: [] });
+    const row = { space: 0, version: 1, type: undefined, expiresMs: undefined };
+    const rows = Array.from(
+      { length: keys },
+      (_, i) => ({ ...row, key: bytes(`${i}`), value: random.bytes(900) }),
+    );
+    await writer.slot(0, rows, () => ReadableStream.from([]));
+    await writer.end(1);
+  };
+  const old = new SimDisk(clock, random);
+  old.makeDirectory("backups");
+  await save(old, 1);
+  for (let changes = 0, isDone = false; !isDone; changes++) {
+    const disk = old.copy();
+    disk.faults.changesLeft = changes;
+    await save(disk, 2).catch((error) => assert(disk.dead, error));
+    isDone = !disk.dead;
+    for (let loss = 0; loss < 20; loss++) {
+      const found = await parsed(disk.crash().content(path));
+      assert(typeof found !== "string", `after ${changes} changes: ${found}`);
+      assert(found.length === 2 || !isDone, "the old backup is back");
+    }
   }
 });
 

@@ -13,6 +13,8 @@ import { Space, TYPE_NAMES } from "../../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { jsonField } from "../../../core/platform/text.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { ScratchFile } from "../../../core/bulk/scratch_file.ts";
+import { openNameless } from "../../../core/platform/disk.ts";
 
 function clusterWith(keys: readonly TypedKey[]): MemoryCluster {
   const cluster = new MemoryCluster();
@@ -223,7 +225,8 @@ Deno.test("verify and import refuse a collection that could not be written, and 
 
 Deno.test("spool: the last write of each row counts, in memory or in the file, and no file is to be seen", async () => {
   await using directory = await tempDirectory();
-  using spool = new Spool(directory.path, undefined, 3000);
+  using scratch = new ScratchFile(() => openNameless(directory.path));
+  const spool = new Spool(scratch, undefined, 3000);
   const [random, model] = [new SeededRandom(1), [new Map<string, string>(), new Map<string, string>()]];
   for (let version = 1; version < 3000; version++) {
     const [slot, key, value] = [random.below(2), `k${random.below(40)}`, "v".repeat(random.below(300))];

@@ -1,7 +1,8 @@
 /** Reading the files of quarantined replicas. */
 
 import { assertEquals } from "@std/assert";
-import { type OldKey, readQuarantine } from "../../../core/bulk/quarantine.ts";
+import { readQuarantine } from "../../../commands/admin/quarantine_files.ts";
+import type { OldKey } from "../../../core/bulk/quarantine.ts";
 import { RowType, Space } from "../../../core/keyspace/rows.ts";
 import { toForeignRow } from "../../../core/txn/slot.ts";
 import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";

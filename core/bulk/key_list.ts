@@ -1,0 +1,35 @@
+/** Keys in messages. */
+
+import { oneLine } from "../platform/escapes.ts";
+
+const KEYS_LISTED_MAX = 20;
+const KEY_BYTES_SHOWN_MAX = 200;
+
+/** A key for a message: on one line, and shortened. */
+export function keyName(key: Uint8Array, db = 0): string {
+  const name = oneLine(key.subarray(0, KEY_BYTES_SHOWN_MAX)) +
+    (key.length > KEY_BYTES_SHOWN_MAX ? "..." : "");
+  return db === 0 ? name : `${name} (database ${db})`;
+}
+
+/** Counts the keys that a command must report, and keeps the first few for {@link KeyList.print}. */
+export class KeyList {
+  count = 0;
+  readonly #listed: string[] = [];
+
+  /** @param isVerbose every key is said at once instead */
+  constructor(private readonly say: (line: string) => void, private readonly isVerbose = false) {}
+
+  /** `where` is the name of the key, or its place in a file. */
+  add(where: string, reason: string): void {
+    this.count++;
+    if (this.isVerbose) this.say(`${where}: ${reason}`);
+    else if (this.count <= KEYS_LISTED_MAX) this.#listed.push(`${where}: ${reason}`);
+  }
+
+  print(): void {
+    for (const line of this.#listed) this.say(line);
+    if (this.isVerbose || this.count <= KEYS_LISTED_MAX) return;
+    this.say(`... and ${this.count - KEYS_LISTED_MAX} more; --verbose names all`);
+  }
+}

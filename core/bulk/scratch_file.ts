@@ -1,0 +1,36 @@
+/** An append-only temporary file, for what does not fit in memory. */
+
+import { known } from "../platform/assert.ts";
+import { DiskError, type DiskFile } from "../platform/ports.ts";
+
+/** A range of the file. */
+export interface Extent {
+  readonly position: number;
+  readonly length: number;
+}
+
+/** It is opened at the first append, so small jobs need no disk. */
+export class ScratchFile implements Disposable {
+  #file: DiskFile | undefined;
+  #bytes = 0;
+
+  constructor(private readonly open: () => DiskFile) {}
+
+  append(bytes: Uint8Array): Extent {
+    const position = this.#bytes;
+    (this.#file ??= this.open()).write(bytes, position);
+    this.#bytes += bytes.length;
+    return { position, length: bytes.length };
+  }
+
+  /** The bytes have a buffer of their own. */
+  read({ position, length }: Extent): Uint8Array {
+    const [file, bytes] = [known(this.#file, "the file of an extent"), new Uint8Array(length)];
+    if (file.read(bytes, position) === length) return bytes;
+    throw new DiskError("io", file.path, "a temporary file has been cut off");
+  }
+
+  [Symbol.dispose](): void {
+    this.#file?.close();
+  }
+}
