@@ -169,11 +169,9 @@ export class Lua {
     return this.machine.c.luaL_checknumber(this.L, index);
   }
 
-  /** The argument without its fraction; `fallback`, if there is one, for an absent argument. */
+  /** `luaL_checkint` of a 64-bit machine; `fallback`, if there is one, for an absent argument. */
   checkInteger(index: number, fallback?: number): number {
-    return fallback !== undefined && this.isAbsent(index)
-      ? fallback
-      : Math.trunc(this.checkNumber(index)) || 0;
+    return fallback !== undefined && this.isAbsent(index) ? fallback : toInt(this.checkNumber(index));
   }
 
   checkText(index: number): string {
@@ -225,14 +223,14 @@ export class Lua {
   }
 
   /** Pops the upvalues. Each distinct `fn` is kept for good, so it must not be created during a script. */
-  pushFunction(fn: HostFunction, upvalues = 0): void {
+  pushFunction(fn: HostFunction, upvalues = 0, units = CALL_UNITS): void {
     let pointer = this.#pointers.get(fn);
     if (pointer === undefined) {
       pointer = this.machine.addFunction((L) => {
         const caller = this.L;
         this.L = L;
         try {
-          this.charge(CALL_UNITS);
+          this.charge(units);
           const results = fn(this);
           // A pause that had to wait for `pcall` can come now.
           this.machine.worked(0);
@@ -299,12 +297,13 @@ export class Lua {
   }
 
   /** Replaces a C function in the table on the top. `original` runs it on the wrapper's stack, with the same upvalue. */
-  wrap(name: string, wrapper: (lua: Lua, original: () => number) => number): void {
+  wrap(name: string, wrapper: (lua: Lua, original: () => number) => number, units = CALL_UNITS): void {
     const { c } = this.machine;
     this.getField(-1, name);
     const pointer = c.lua_tocfunction(this.L, -1);
     const original = () => this.machine.functionAt(pointer)(this.L);
-    this.pushFunction((lua) => wrapper(lua, original), c.lua_getupvalue(this.L, -1, 1) === 0 ? 0 : 1);
+    const upvalues = c.lua_getupvalue(this.L, -1, 1) === 0 ? 0 : 1;
+    this.pushFunction((lua) => wrapper(lua, original), upvalues, units);
     this.setField(-3, name);
     this.pop();
   }
@@ -391,6 +390,11 @@ export class Lua {
     writeBinary(`${text.slice(0, Scratch.String - Scratch.CString - 1)}\0`, this.machine.bytes, pointer);
     return pointer;
   }
+}
+
+/** C's cast to `long`, and then to `int`, on x86-64. */
+export function toInt(value: number): number {
+  return Math.abs(value) < 2 ** 63 ? value | 0 : 0;
 }
 
 /** The index of the same value after one push. */

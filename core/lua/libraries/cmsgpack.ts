@@ -2,6 +2,7 @@
 
 import { DEPTH_MAX, GLOBALS, type Lua, Type } from "../state.ts";
 import { Output } from "./output.ts";
+import { checkLong } from "./numbers.ts";
 
 /** A table at this depth is packed as nil, which also ends cycles. */
 const NESTING_MAX = 16;
@@ -29,8 +30,8 @@ export function openCmsgpack(lua: Lua): void {
   lua.setFields({
     pack,
     unpack: (lua) => unpack(lua, 0, 0),
-    unpack_one: (lua) => unpack(lua, 1, lua.checkInteger(2, 0)),
-    unpack_limit: (lua) => unpack(lua, lua.checkInteger(2), lua.checkInteger(3, 0)),
+    unpack_one: (lua) => unpack(lua, 1, checkLong(lua, 2, 0)),
+    unpack_limit: (lua) => unpack(lua, checkLong(lua, 2), checkLong(lua, 3, 0)),
   });
   lua.setField(GLOBALS, "cmsgpack");
 }
@@ -105,9 +106,9 @@ function packTable(lua: Lua, output: Output, table: number, depth: number): void
 function unpack(lua: Lua, limit: number, offset: number): number {
   const data = lua.checkBytes(1);
   if (offset < 0 || limit < 0) {
-    lua.fail(`Invalid request to unpack with offset of ${offset} and limit of ${data.length}.`);
+    lua.fail(`Invalid request to unpack with offset of ${offset | 0} and limit of ${data.length}.`);
   }
-  if (offset > data.length) lua.fail(`Start offset ${offset} greater than input length ${data.length}.`);
+  if (offset > data.length) lua.fail(`Start offset ${offset | 0} greater than input length ${data.length}.`);
   const isWhole = limit === 0 && offset === 0;
   const unpacker = new Unpacker(lua, data, offset);
   let count = 0;

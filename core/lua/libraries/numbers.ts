@@ -1,6 +1,6 @@
 /** Numbers as on a 64-bit machine. In WebAssembly, C's `long` has 32 bits, which is too few for a time in milliseconds. */
 
-import { GLOBALS, type Lua, REGISTRY, Type } from "../state.ts";
+import { GLOBALS, type Lua, REGISTRY, toInt, Type } from "../state.ts";
 
 const INT32_MAX = 2 ** 31 - 1;
 const INT64_MIN = -(2n ** 63n);
@@ -21,6 +21,11 @@ export function toUint64(value: number): bigint {
   return BigInt.asUintN(64, toInt64(value));
 }
 
+/** `luaL_checkinteger` of a 64-bit machine; `fallback`, if there is one, for an absent argument. */
+export function checkLong(lua: Lua, index: number, fallback?: number): number {
+  return fallback !== undefined && lua.isAbsent(index) ? fallback : Number(toInt64(lua.checkNumber(index)));
+}
+
 /** The number as C's `%.{digits}g` prints it. It needs 3 free slots. */
 export function formatNumber(lua: Lua, value: number, digits: number): string {
   if (Number.isSafeInteger(value) && Math.abs(value) < 10 ** digits && !Object.is(value, -0)) {
@@ -35,15 +40,61 @@ export function formatNumber(lua: Lua, value: number, digits: number): string {
   return text;
 }
 
-/** Wraps `string.format`, `string.sub` and `tonumber`. */
+/** Replaces the arguments from `first` to `last` that exceed 32 bits by numbers with the same effect. */
+function narrow(lua: Lua, first: number, last: number, convert = toInt): void {
+  for (let index = Math.min(last, lua.top); index >= first; index--) {
+    const value = lua.toNumber(index);
+    if (Math.abs(value) <= INT32_MAX) continue;
+    lua.pushNumber(convert(value));
+    lua.replace(index);
+  }
+}
+
+/** A position in a string keeps its 64 bits: `s:sub(i, 2^53)` is a way to say "to the end". */
+function toPosition(value: number): number {
+  return toInt64(value) > 0n ? INT32_MAX : -INT32_MAX;
+}
+
+/** The C functions that take integers, by library. */
+const NARROWED: Readonly<Record<string, Record<string, (lua: Lua) => void>>> = {
+  _G: {
+    error: (lua) => narrow(lua, 2, 2),
+    select: (lua) => narrow(lua, 1, 1),
+    unpack: (lua) => narrow(lua, 2, 3),
+  },
+  math: { ldexp: (lua) => narrow(lua, 2, 2) },
+  string: {
+    byte: (lua) => narrow(lua, 2, 3, toPosition),
+    sub: (lua) => narrow(lua, 2, 3, toPosition),
+    find: (lua) => narrow(lua, 3, 3, toPosition),
+    match: (lua) => narrow(lua, 3, 3, toPosition),
+    char: (lua) => narrow(lua, 1, lua.top),
+    gsub: (lua) => narrow(lua, 4, 4),
+    rep: (lua) => narrow(lua, 2, 2),
+  },
+  table: {
+    concat: (lua) => narrow(lua, 3, 4),
+    insert: (lua) => narrow(lua, 2, lua.top - 1),
+    remove: (lua) => narrow(lua, 2, 2),
+  },
+};
+
+/** Wraps the standard functions that take, parse or format integers. */
 export function widenIntegers(lua: Lua): void {
+  for (const [library, functions] of Object.entries(NARROWED)) {
+    lua.getField(GLOBALS, library);
+    for (const [name, narrowArguments] of Object.entries(functions)) {
+      // The original burns fuel for the call and for each argument, so the wrapper charges none.
+      lua.wrap(name, (lua, original) => (narrowArguments(lua), original()), 0);
+    }
+    lua.pop();
+  }
   lua.pushCopy(GLOBALS);
   lua.wrap("tonumber", tonumber);
   lua.getField(-1, "string");
   lua.getField(-1, "format");
   lua.setField(REGISTRY, FORMAT);
   lua.wrap("format", format);
-  lua.wrap("sub", sub);
   lua.pop(2);
 }
 
@@ -98,20 +149,10 @@ function formatInteger(
   return (prefix + digits).padStart(width);
 }
 
-/** `s:sub(i, 2^53)` is a way to say "to the end". */
-function sub(lua: Lua, original: () => number): number {
-  for (let index = 2; index <= 3; index++) {
-    const position = lua.toNumber(index);
-    if (position <= INT32_MAX || position >= 2 ** 63 || Number.isNaN(position)) continue;
-    lua.pushNumber(INT32_MAX);
-    lua.replace(index);
-  }
-  return original();
-}
-
 /** With a base other than 10, it parses like a 64-bit `strtoul`. */
 function tonumber(lua: Lua, original: () => number): number {
   if (lua.type(2) === Type.None) return original();
+  narrow(lua, 2, 2);
   const base = lua.checkInteger(2, 10);
   if (base === 10 || base < 2 || base > 36) return original();
   const text = lua.checkText(1);

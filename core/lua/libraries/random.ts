@@ -42,8 +42,8 @@ export class Random {
       lua.pushNumber(fraction);
       return 1;
     }
-    const low = count === 2 ? lua.checkInteger(1) | 0 : 1;
-    const high = lua.checkInteger(count) | 0;
+    const low = count === 2 ? lua.checkInteger(1) : 1;
+    const high = lua.checkInteger(count);
     if (low > high) lua.failArgument(count, "interval is empty");
     lua.pushNumber(Math.floor(fraction * (high - low + 1)) + low);
     return 1;

@@ -92,10 +92,15 @@ export function seal(lua: Lua): void {
   lua.pushCopy(globals);
   lua.setField(REGISTRY, REAL_GLOBALS);
 
+  // A table with two names gets one proxy.
+  const firstNames = new Map<number, string>();
   for (lua.pushNil(); lua.next(globals); lua.pop()) {
     if (lua.type(-1) !== Type.Table) continue;
+    const firstName = firstNames.get(lua.toPointer(-1));
+    if (firstName === undefined) firstNames.set(lua.toPointer(-1), lua.checkText(-2));
     lua.pushCopy(-2);
-    pushProxy(lua, lua.top - 1, proxies);
+    if (firstName === undefined) pushProxy(lua, lua.top - 1, proxies);
+    else lua.getField(globals, firstName);
     lua.set(globals);
   }
   lua.pushTable();

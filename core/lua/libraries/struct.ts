@@ -1,7 +1,7 @@
 /** `struct`: packs values into binary strings by a format, with the sizes of a little-endian 64-bit machine. */
 
 import { GLOBALS, type Lua } from "../state.ts";
-import { toUint64 } from "./numbers.ts";
+import { checkLong, toUint64 } from "./numbers.ts";
 import { Output } from "./output.ts";
 
 const SIZES: Readonly<Record<string, number>> = {
@@ -108,7 +108,7 @@ function pack(lua: Lua): number {
 function unpack(lua: Lua): number {
   const format = new Format(lua);
   const data = lua.checkBytes(2);
-  let at = lua.checkInteger(3, 1) - 1;
+  let at = checkLong(lua, 3, 1) - 1;
   if (at === -1) lua.failArgument(3, "offset must be 1 or greater");
   const take = (size: number): Uint8Array => {
     if (!(at >= 0 && size >= 0 && at + size <= data.length)) lua.failArgument(2, "data string too short");

@@ -121,7 +121,7 @@ Deno.test("lua: the globals are those of Redis, and bytecode does not load", asy
   assertEquals(
     redis.call("eval", `${list}; return table.concat(names, ' ')`, 0),
     "ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load " +
-      "loadstring math next pairs pcall rawequal rawget rawset redis select setmetatable string struct table " +
+      "loadstring math next pairs pcall rawequal rawget rawset redis select server setmetatable string struct table " +
       "tonumber tostring type unpack xpcall",
   );
   const bytecode = redis.call("eval", "return string.dump(function() return 1 end)", 0) as string;

@@ -57,6 +57,9 @@ export class RedisApi {
       ...LOG_LEVELS,
       ...REPLICATION_MODES,
     });
+    // Scripts that were written for Valkey call it `server`.
+    lua.pushCopy(-1);
+    lua.setField(-3, "server");
     lua.setField(-2, "redis");
     lua.pop();
   }
