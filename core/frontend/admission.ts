@@ -38,7 +38,8 @@ export function refusalOf(
   if (own !== undefined) return own;
   if (!session.isAuthenticated && !flags.includes("no_auth")) return "NOAUTH Authentication required.";
   if (session.protocol === 2 && session.isSubscribed && !row.command.isAllowedWhileSubscribed) {
-    return `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
+    const title = row.command.hasSubcommands ? args.slice(0, 2).join("|").toLowerCase() : name;
+    return `ERR Can't execute '${title}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +
       "are allowed in this context";
   }
   if (!isQueued(session, row)) return undefined;

@@ -68,6 +68,8 @@ export interface CommandSpec {
   readonly group: string;
   /** The error for a call that is refused even before it is queued in a MULTI. */
   readonly refusal?: (args: Args) => string | undefined;
+  /** Errors name such a command as `client|list`. */
+  readonly hasSubcommands?: boolean;
 }
 
 export interface RedisCommand extends CommandSpec {

@@ -123,6 +123,22 @@ function memory(session: Session, args: Args): Reply {
 }
 
 export const OBJECT_COMMANDS: readonly RedisCommand[] = [
-  { name: "object", arity: -2, flags: ["readonly"], keys: [2, 2, 1], group: "generic", run: object },
-  { name: "memory", arity: -2, flags: ["readonly"], keys: [2, 2, 1], group: "server", run: memory },
+  {
+    name: "object",
+    hasSubcommands: true,
+    arity: -2,
+    flags: ["readonly"],
+    keys: [2, 2, 1],
+    group: "generic",
+    run: object,
+  },
+  {
+    name: "memory",
+    hasSubcommands: true,
+    arity: -2,
+    flags: ["readonly"],
+    keys: [2, 2, 1],
+    group: "server",
+    run: memory,
+  },
 ];
