@@ -96,6 +96,11 @@ export class Dice extends SeededRandom {
     return Array.from({ length }, (_, i) => bulkMember((first + i) % BULK_MEMBERS));
   }
 
+  /** One of these sizes of a collection. */
+  size(...sizes: number[]): number {
+    return this.pick(sizes);
+  }
+
   /** The words, or none. */
   maybe(...words: Words): Words {
     return this.chance(0.5) ? words : [];

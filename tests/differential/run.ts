@@ -49,15 +49,20 @@ function integerSetting(name: string, otherwise: number): number {
   return Number(text);
 }
 
-/** The files of `families/`. */
-export async function loadFamilies(): Promise<Family[]> {
-  const directory = new URL("families/", import.meta.url);
-  const files = Deno.env.get("KV_DIFF_FAMILIES")?.split(",").map((name) => `${name}.ts`) ??
-    [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
-  return await Promise.all(files.map(async (file) => (await import(new URL(file, directory).href)).default));
+const FAMILIES = new URL("families/", import.meta.url);
+
+/** The files of `families/`, without their ending. */
+export function familyNames(): string[] {
+  return [...Deno.readDirSync(FAMILIES)].map(({ name }) => name.replace(/\.ts$/, "")).sort();
 }
 
-function caseOf(made: Words | Case): Case {
+export function loadFamilies(
+  names = Deno.env.get("KV_DIFF_FAMILIES")?.split(",") ?? familyNames(),
+): Promise<Family[]> {
+  return Promise.all(names.map(async (name) => (await import(`${FAMILIES}${name}.ts`)).default));
+}
+
+export function caseOf(made: Words | Case): Case {
   return "words" in made ? made : { words: made, agree: () => false };
 }
 
@@ -74,7 +79,7 @@ function withoutNegativeZero(reply: Resp): Resp {
   return reply.text === "-0" ? { ...reply, text: "0" } : reply;
 }
 
-function agrees({ words, agree }: Case, ours: Resp, theirs: Resp): boolean {
+export function agrees({ words, agree }: Case, ours: Resp, theirs: Resp): boolean {
   if (show(ours) === show(theirs)) return true;
   if (words.some((word) => String(word).startsWith("zset:"))) {
     [ours, theirs] = [withoutNegativeZero(ours), withoutNegativeZero(theirs)];

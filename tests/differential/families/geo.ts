@@ -75,7 +75,7 @@ function differByOneSwap({ items: ours = [] }: Resp, { items: theirs = [] }: Res
 
 function visit(d: Dice): Sequence {
   const region = new Region(d);
-  const places = Array.from({ length: d.pick([0, 10, 10, 300]) }, (_, i) => [...region.point(), `p${i}`]);
+  const places = Array.from({ length: d.size(0, 10, 10, 300) }, (_, i) => [...region.point(), `p${i}`]);
   const members = () => d.repeat(0, 3, () => region.member());
   const stored = () => d.options(1, ["count", 3], ["count", 2, "desc"], "withdist");
   return {

@@ -1,5 +1,7 @@
 /** Scripts whose replies must equal redis-server's, byte for byte. Each runs with the key `k` and the argument `a`. */
 
+import type { Dialogue } from "../transcript.ts";
+
 const raw = String.raw;
 
 /** Each of the expressions, as text, or its error. */
@@ -160,12 +162,50 @@ const CJSON = each(
   ...[raw`"a\\q"`, raw`"\\ud83d"`, raw`"\\u12"`].map((text) => `cjson.decode('${text}')`),
 );
 
-export const PROBES: Readonly<Record<string, readonly string[]>> = {
-  conversions: CONVERSIONS,
-  errors: ERRORS,
-  "standard libraries": STANDARD,
-  bit: BIT,
-  struct: STRUCT,
-  cmsgpack: CMSGPACK,
-  cjson: CJSON,
+/** Each function that takes an integer, with numbers `N` that need more than 32 bits. */
+const WIDE_INTEGERS = [
+  "('abc'):byte(1, N)",
+  "('abc'):byte(N, 3)",
+  "('abc'):sub(N), ('abc'):sub(1, N)",
+  "('abc'):find('b', N), ('abc'):find('', N)",
+  "('abc'):match('.*', N)",
+  "('aaa'):gsub('a', 'b', N)",
+  "('a'):rep(N)",
+  "string.char(65, N)",
+  "select(N, 'a', 'b', 'c')",
+  "unpack({1, 2, 3}, N)",
+  "unpack({1, 2, 3}, 1, N)",
+  "error('text', N - 1)",
+  "tonumber('11', N)",
+  "table.concat({1, 2, 3}, '', 1, N), table.concat({1, 2, 3}, '', N)",
+  "table.remove({1, 2, 3}, N)",
+  "(function(t) table.insert(t, N, 'x'); table.insert(t, N); return unpack(t) end)({1, 2})",
+  "math.ldexp(1, N)",
+  "math.randomseed(N), math.random(1000), math.random(N, 9)",
+  "cjson.new().encode_max_depth(N)",
+  "cmsgpack.unpack_limit('abcde', N, N)",
+  "cmsgpack.unpack_one('abcde', N)",
+  "struct.unpack('B', 'abc', N)",
+].flatMap((expression) =>
+  each(
+    ...["2^40", "2^32 + 2", "-2^32 + 2", "'4294967298'", "2^63 + 2^11", "1/0"].map((n) =>
+      expression.replaceAll("N", n)
+    ),
+  )
+);
+
+export const LUA: Dialogue = {
+  name: "lua",
+  async play(ask) {
+    const run = async (...groups: string[][]) => {
+      for (const script of groups.flat()) {
+        const { events } = await ask(["eval", script, 1, "k", "a"]);
+        if (events.length > 0) await ask(["del", "k"]);
+      }
+    };
+    await run(CONVERSIONS, ERRORS, STANDARD, WIDE_INTEGERS, BIT, STRUCT, CMSGPACK, CJSON);
+    // The other scripts return only texts.
+    await ask({ words: ["hello", 3], agree: () => true });
+    await run(CONVERSIONS, ERRORS);
+  },
 };

@@ -1,0 +1,42 @@
+/** Each conditional command in each state that decides it. Random draws meet some of these too rarely. */
+
+import { FAR_SECONDS as T } from "../times.ts";
+import { type Dialogue, say } from "../transcript.ts";
+
+/** The text with each choice of its `{a,b}` groups. */
+function expand(text: string): string[] {
+  const [group, choices] = /\{(.*?)\}/.exec(text) ?? [];
+  return choices?.split(",").flatMap((choice) => expand(text.replace(group!, () => choice))) ?? [text];
+}
+
+const GROUP = "xadd k 1 f a; xadd k 2 f b; xgroup create k g 0";
+
+/** Each starts without the keys `k` and `to`. */
+const CASES = [
+  `set k v {,exat ${T}}; expireat k {${T - 1},${T},${T + 1}} {nx,xx,gt,lt}; expiretime k`,
+  `set {to,k} old exat ${T}; set k new {,nx,xx} {get,keepttl}; get k; expiretime k`,
+  `set {to,k} 7 exat ${T}; {setnx k 1,msetnx k 1,getset k 1,getdel k,incr k,decr k}; get k; expiretime k`,
+  `set k 7 exat ${T}; {persist k,getex k persist,append k 1,setrange k 0 1,incrbyfloat k 1}; expiretime k`,
+  "mset k 1 {,to 2}; {rename k to,renamenx k to,copy k to,copy k to replace}; mget k to",
+  "hset k {f,other} old; hsetnx k f new; hget k f",
+  "zadd k 2 a 2 b 2 c; zadd k {,nx,xx,gt,lt,xx gt} {,ch} 1 a 2 b 3 c 4 d; zrange k 0 -1 withscores",
+  "zadd k 2 a; zadd k {nx,xx,gt,lt} incr {-1 a,0 a,1 a,1 b}",
+  "zadd k 1 a 5 b; zadd to 3 a 2 b 1 c; {zunion,zinter} 2 k to weights 1 2 aggregate {sum,min,max} withscores",
+  "geoadd k 1 1 a; geoadd k {nx,xx} {,ch} 2 2 a 3 3 b; geohash k a b",
+  "rpush k a b a c a; {lrem k 2 a,lrem k -2 a,linsert k before b x,linsert k after b x}; lrange k 0 -1",
+  "rpush k a b a c a; lpos k a rank {2,-2} {,count 0,count 0 maxlen 3}",
+  "rpush k a b c; {blpop to k 1,brpop to k 1,blmpop 1 2 to k right count 2}; lrange k 0 -1",
+  "rpush k a b; rpush to c; {brpoplpush k to,blmove k to left right} 1; lrange k 0 -1; lrange to 0 -1",
+  "bitfield k overflow {wrap,sat,fail} incrby {u4,i4} 0 {20,-20}",
+  `${GROUP}; xreadgroup group g ann {,noack} streams k >; xack k g 1 3; xpending k g`,
+  `${GROUP}; xreadgroup group g ann count 1 streams k >; xclaim k g bob 0 1 2 {justid,force}; xpending k g`,
+  `${GROUP}; xreadgroup group g ann streams k >; xautoclaim k g bob 0 0 {justid,count 1}; xpending k g`,
+  "xadd k {,nomkstream} 1 f a; xsetid k 5; xadd k 5-* f b",
+];
+
+export const CONDITIONS: Dialogue = {
+  name: "conditions",
+  async play(ask) {
+    for (const text of CASES.flatMap(expand)) await say(ask, `del k to; ${text}`);
+  },
+};

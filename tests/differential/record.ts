@@ -1,0 +1,22 @@
+/** `deno task transcripts [NAME]...`: records these transcripts, or all, from the installed Redis 7.0. */
+
+import { DIALOGUES } from "./dialogues/all.ts";
+import { startReferenceRedis } from "./redis.ts";
+import { record } from "./transcript.ts";
+import { isAvailable, lackOf } from "../runner/tools.ts";
+
+function fail(problem: string): never {
+  console.error(`transcripts: ${problem}`);
+  Deno.exit(2);
+}
+
+const names = DIALOGUES.map(({ name }) => name);
+const chosen = Deno.args.map((name) =>
+  DIALOGUES[names.indexOf(name)] ?? fail(`there is no dialogue "${name}"; choose from ${names.join(", ")}`)
+);
+if (!isAvailable("redis-7.0")) fail(lackOf("redis-7.0"));
+for (const dialogue of chosen.length > 0 ? chosen : DIALOGUES) {
+  await using stack = new AsyncDisposableStack();
+  await record(dialogue, await startReferenceRedis(stack));
+  console.log(`recorded ${dialogue.name}`);
+}
