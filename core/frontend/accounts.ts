@@ -30,6 +30,8 @@ export interface Accounts {
   login(name: string, password: string): Promise<Account | undefined>;
   /** The listener is called when an account's user has been removed. */
   onRevoked(listener: (account: Account) => void): Cancel;
+  /** See `Backend.isWriting`. */
+  isWriting(): boolean;
   close(): void;
 }
 
@@ -72,6 +74,7 @@ export function singleAccount(options: AccountOptions, password?: string): Accou
     anonymous: password === undefined ? account : undefined,
     login: (name, given) => Promise.resolve(name === DEFAULT_USER && isRight(given) ? account : undefined),
     onRevoked: () => () => {},
+    isWriting: () => account.backend.isWriting,
     close: () => account.close(),
   };
 }
@@ -102,6 +105,10 @@ export class UserAccounts implements Accounts {
     const hash = hashOfToken(token);
     const account = this.#accounts.get(hash) ?? await (this.#checks.get(hash) ?? this.#check(hash, token));
     return name === DEFAULT_USER || name === account?.name ? account : undefined;
+  }
+
+  isWriting(): boolean {
+    return this.#accounts.values().some(({ backend }) => backend.isWriting);
   }
 
   close(): void {

@@ -1,7 +1,7 @@
 /** One client connection: takes its requests in order, starts each when it may run, and bounds what it holds. */
 
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
-import type { Topic, Unit } from "../router/backend.ts";
+import { INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import type { Prepared } from "./command.ts";
 import { encodeError, errorText } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
@@ -137,7 +137,20 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.resume();
   }
 
+  dismiss(): void {
+    const isReplying = this.session.isWriting || this.unreadBytes > 0;
+    if (!isReplying || this.#output.isCongested) return this.kill();
+    this.isEnded = true;
+    this.server.sessions.delete(this.session.id);
+    this.quit();
+  }
+
   kill(): void {
+    const bytes = this.unreadBytes + this.stream.unsentBytes;
+    if (bytes > 0 && !this.session.isSubscribed) {
+      const message = "closing a Redis connection with unread replies: popped elements among them are lost";
+      this.server.world.log("warn", message, { client: this.remote, bytes });
+    }
     this.#close();
     this.stream.destroy();
   }
@@ -308,6 +321,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     const { db, protocol, lane } = this.session;
     const unit: Unit = { calls: [args], multi: false, db, protocol, scripts };
     lane.run(unit, (result) => {
+      if (result === INTERRUPTED) return finish(NO_BYTES);
       finish(result instanceof CommandError ? encodeError(result.message) : result.replies[0]!);
     });
   }
@@ -316,10 +330,9 @@ export class Connection implements ByteReceiver, ClientConnection {
   #review(needsInput: boolean): void {
     if (this.#state === "closed") return;
     const isLeaving = this.isEnded || this.#state === "quitting";
-    // Nothing may be popped for a client that has gone.
-    if (isLeaving && this.#mayBlock && this.#inFlight === 1) {
-      this.session.close();
-      [this.#state, this.#inFlight] = ["quitting", 0];
+    if (isLeaving && this.#mayBlock) {
+      this.#state = "quitting";
+      this.session.lane.interrupt(this.isEnded);
     }
     const isDone = this.#state === "quitting" || this.isEnded && needsInput;
     if (isDone && this.#inFlight === 0 && this.unreadBytes === 0) return this.#close();

@@ -14,6 +14,11 @@ import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
 
 /** A stopping front end waits this long for the commands in flight. */
 const DRAIN_MS = 1000;
+/**
+ * And this long for writes and unread replies, which may have the only copy of a popped element. That outlasts a
+ * failover, and ends before a container's runtime kills the process, after 10 s.
+ */
+const DRAIN_WRITES_MS = 7000;
 const DRAIN_POLL_MS = 10;
 /** A refused connection holds its file descriptor no longer than this. */
 const REFUSED_MS = 200;
@@ -116,13 +121,20 @@ export class FrontEnd implements Server {
   }
 
   async #drain(): Promise<void> {
-    const { clock } = this.world, untilMs = clock.monotonicMs() + DRAIN_MS;
+    const { clock } = this.world, startMs = clock.monotonicMs();
     for (const { link } of this.sessions.values()) link.quit();
-    while (this.sessions.size > 0 && clock.monotonicMs() < untilMs) await clock.sleep(DRAIN_POLL_MS);
+    while (clock.monotonicMs() - startMs < this.#drainMs) await clock.sleep(DRAIN_POLL_MS);
     for (const { link } of this.sessions.values()) link.kill();
     this.#pause?.cancel();
     await this.#listener?.close();
     this.accounts.close();
+  }
+
+  /** How long a stop may take for what is left now. */
+  get #drainMs(): number {
+    const mayLose = this.accounts.isWriting() ||
+      this.sessions.values().some(({ link, isSubscribed }) => link.unreadBytes > 0 && !isSubscribed);
+    return mayLose ? DRAIN_WRITES_MS : this.sessions.size > 0 ? DRAIN_MS : 0;
   }
 
   #accept(stream: ByteStream): ByteReceiver {

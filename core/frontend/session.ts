@@ -98,7 +98,9 @@ export interface ClientConnection extends LaneListener {
   hold(until: Promise<unknown>): void;
   /** Runs no further command, and closes after the replies so far. */
   quit(): void;
-  /** Closes at once. */
+  /** CLIENT KILL: it is no longer listed, and closes as soon as its writes in flight have their replies. */
+  dismiss(): void;
+  /** Closes at once, and logs if that drops replies. */
   kill(): void;
   /** What held it back may be over. */
   resume(): void;
@@ -176,6 +178,10 @@ export class ClientSession implements CommandContext {
 
   get isBlocked(): boolean {
     return this.endWait !== undefined || this.#lane?.isBlocked === true;
+  }
+
+  get isWriting(): boolean {
+    return this.#lane?.isWriting === true;
   }
 
   /** Ends its blocked command with this error, or else as timed out. False if there is none. */

@@ -1,7 +1,7 @@
 /** What the front end needs of the cluster. `router/` implements it, once for each user. */
 
 import type { Args } from "../keyspace/redis/command.ts";
-import type { CommandError, Protocol } from "../keyspace/redis/reply.ts";
+import { CommandError, type Protocol } from "../keyspace/redis/reply.ts";
 import type { Completion, KeyPosition, NamedClient } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The unit of atomicity: one command, a script, or a whole MULTI. */
@@ -18,6 +18,9 @@ export interface Unit {
 
 /** Called exactly once, unless the lane is closed first. The error's message is the Redis error, with its code. */
 export type Done<T> = (result: T | CommandError) => void;
+
+/** The result of a blocking command that {@link Lane.interrupt} has ended. The client gets no reply. */
+export const INTERRUPTED = new CommandError("ERR the connection is closing");
 
 /** A subscription is to a channel, to a pattern, or to a shard channel (SSUBSCRIBE). */
 export type Topic = "channel" | "pattern" | "shard";
@@ -49,6 +52,13 @@ export interface Lane {
   readonly isBlocked: boolean;
   /** CLIENT UNBLOCK: completes the blocked command with this error, or else as timed out. False if there is none. */
   unblock(error?: CommandError): boolean;
+  /**
+   * Completes its blocking command with {@link INTERRUPTED}. What a pop in flight finds is the result instead, or
+   * is pushed back if the client has gone.
+   */
+  interrupt(hasGone: boolean): void;
+  /** A write that was handed over has not completed. Its reply may have the only copy of an element. */
+  readonly isWriting: boolean;
   /** The client has gone. Ends waits and subscriptions. Writes that were handed over still run, as in Redis. */
   close(): void;
 }
@@ -66,5 +76,8 @@ export interface Backend {
   census(topic: Topic, filter: CensusFilter): Promise<Map<string, number>>;
   /** The named connections of all front ends but this one, as far as the user may see them. Rejects likewise. */
   namedClients(frontEnd: string): Promise<readonly NamedClient[]>;
+  /** A write has not completed: that of any lane, even a closed one, or a push back. */
+  readonly isWriting: boolean;
+  /** Logs the writes whose replies are lost by that. */
   close(): void;
 }

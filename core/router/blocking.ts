@@ -148,6 +148,7 @@ export class Blocking {
     this.#precedence.ended(attempt);
     blocker.attempt = undefined;
     if (result instanceof CommandError) {
+      if (blocker.done === undefined && isUnknown(result)) this.#pushBacks.unknown(attempt, result);
       return this.#finish(blocker, isUnknown(result) ? result : blocker.ending ?? result);
     }
     const completion = decodeCompletion(result, false);

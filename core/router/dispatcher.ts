@@ -102,6 +102,11 @@ export class Dispatcher {
     links.onRing(() => this.#ringChanged());
   }
 
+  /** The jobs of all lines that are not over. */
+  get unfinished(): IteratorObject<Job> {
+    return this.#active.values().flatMap(({ jobs }) => jobs).filter(({ state }) => state !== "over");
+  }
+
   newLine(): Line {
     const line: Line = new Line(this.#lines = this.#lines % 0xffff_ffff + 1, () => this.#wake(line));
     return line;

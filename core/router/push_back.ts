@@ -36,6 +36,12 @@ export class PushBacks {
     if (args !== undefined) this.#send({ ...pop, calls: [args] }, false);
   }
 
+  /** Nothing can be pushed back, because the pop's reply is lost. */
+  unknown({ unit, bareKeys }: Job, { message }: CommandError): void {
+    const fields = { db: unit.db, key: bareKeys[0], error: message };
+    this.ports.log("warn", "an element may have been popped for a client that had gone", fields);
+  }
+
   #send(unit: Unit, isRetry: boolean): void {
     const { clock, log } = this.ports;
     const job: Job = new Job(unit, (result) => {

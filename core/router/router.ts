@@ -6,8 +6,17 @@ import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion } from "../keyspace/redis/unit.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Clock } from "../platform/ports.ts";
-import type { Backend, CensusFilter, Done, Lane, LaneListener, Topic, Unit } from "./backend.ts";
+import type { Clock, Log } from "../platform/ports.ts";
+import {
+  type Backend,
+  type CensusFilter,
+  type Done,
+  INTERRUPTED,
+  type Lane,
+  type LaneListener,
+  type Topic,
+  type Unit,
+} from "./backend.ts";
 import { type Blocker, Blocking } from "./blocking.ts";
 import { Dispatcher, type Line } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
@@ -25,6 +34,9 @@ import {
   KeyPositions,
   type NamedClient,
 } from "../../proto/gen/kv/v1/redis.ts";
+
+/** The log names so many of the writes that a closing router leaves in flight. */
+const LOGGED_WRITES_MAX = 20;
 
 export interface RouterOptions extends ClientOptions {
   /** Default: `keys`. */
@@ -46,10 +58,12 @@ class Router implements Backend {
   readonly subscriptions: Subscriptions;
   readonly roster: Roster;
   readonly clock: Clock;
+  readonly #log: Log;
 
   constructor(options: RouterOptions) {
     const { clock, order = "keys", keyspaceEvents = new KeyspaceEvents() } = options;
     this.clock = clock;
+    this.#log = options.log;
     this.links = new Links(options);
     this.routes = new Routes(this.links);
     this.dispatcher = new Dispatcher(this.links, this.routes, order, options);
@@ -101,7 +115,20 @@ class Router implements Backend {
     return promise.finally(() => (isOver = true, cancel()));
   }
 
+  get isWriting(): boolean {
+    return this.dispatcher.unfinished.some(({ writes }) => writes);
+  }
+
   close(): void {
+    const lost = this.dispatcher.unfinished.filter((job) => job.isWriteInFlight)
+      .map(({ unit, bareKeys }) => `${unit.multi ? "multi" : unit.calls[0]![0]} ${bareKeys[0] ?? ""}`)
+      .toArray();
+    if (lost.length > 0) {
+      this.#log("warn", "closing with writes in flight: they may take effect, and what they pop is lost", {
+        writes: lost.length,
+        commands: [...new Set(lost)].slice(0, LOGGED_WRITES_MAX).join(", "),
+      });
+    }
     this.blocking.close();
     this.dispatcher.close();
     this.subscriptions.close();
@@ -126,9 +153,13 @@ class RouterLane implements Lane {
     return this.#blocker?.isBlocked ?? false;
   }
 
+  get isWriting(): boolean {
+    return this.#line.jobs.some(({ writes, state }) => writes && state !== "over");
+  }
+
   run(unit: Unit, done: Done<Completion>): void {
     const { blocking } = this.router;
-    if (!unit.multi && commandNamed(unit.calls[0]![0])?.flags.includes("blocking")) {
+    if (!unit.multi && commandNamed(unit.calls[0]![0])?.blocking !== undefined) {
       this.#blocker = blocking.start(this.#line, unit, done);
       return;
     }
@@ -175,6 +206,14 @@ class RouterLane implements Lane {
     if (!this.isBlocked) return false;
     this.router.blocking.end(this.#blocker!, error);
     return true;
+  }
+
+  interrupt(hasGone: boolean): void {
+    const blocker = this.#blocker, done = blocker?.done;
+    if (blocker === undefined || done === undefined) return;
+    if (!hasGone) return this.router.blocking.end(blocker, INTERRUPTED);
+    this.router.blocking.abandon(blocker);
+    done(INTERRUPTED);
   }
 
   close(): void {

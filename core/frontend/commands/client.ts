@@ -93,7 +93,7 @@ function kill(session: ClientSession, args: Args): Reply {
   if (isOldForm && victims.length === 0) throw new CommandError("ERR No such client");
   for (const other of victims) {
     if (other === session) other.link.quit();
-    else other.link.kill();
+    else other.link.dismiss();
   }
   return isOldForm ? OK : victims.length;
 }

@@ -9,7 +9,13 @@ import { finished } from "../../../core/keyspace/steps.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../../../core/platform/sockets.ts";
 import type { Accounts } from "../../../core/frontend/accounts.ts";
-import type { Done, Lane, LaneListener, Unit } from "../../../core/router/backend.ts";
+import {
+  type Done,
+  INTERRUPTED,
+  type Lane,
+  type LaneListener,
+  type Unit,
+} from "../../../core/router/backend.ts";
 import type { Account } from "../../../core/frontend/command.ts";
 import { FrontEnd } from "../../../core/frontend/front_end.ts";
 import type { Limits } from "../../../core/frontend/limits.ts";
@@ -63,6 +69,8 @@ export class TestClient implements ByteStream {
 
 export class TestLane implements Lane {
   readonly subscribed = new Set<string>();
+  readonly isWriting = false;
+  interrupt = () => {};
   isBlocked = false;
   isClosed = false;
 
@@ -71,6 +79,7 @@ export class TestLane implements Lane {
   run(unit: Unit, done: Done<Completion>): void {
     const { world } = this;
     world.units.push(unit);
+    this.interrupt = () => done(INTERRUPTED);
     const { db, protocol, multi, watched = [] } = unit;
     const message = { ...RedisUnit.decode(new Uint8Array(0)), db, protocol, multi, watched: [...watched] };
     message.scripts = (unit.scripts ?? []).map(bytesFromBinary);
@@ -118,6 +127,7 @@ export class FrontWorld {
       anonymous: hasUsers ? undefined : world.#account("default", true),
       login: (_, password) => Promise.resolve(users.find(({ name }) => name === password)),
       onRevoked: () => () => {},
+      isWriting: () => false,
       close() {},
     };
     const listen: Sockets["listen"] = (address, accept) => {

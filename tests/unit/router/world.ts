@@ -89,6 +89,8 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
   const main = connect();
   return {
     ...base,
+    /** What a router or a front end needs. */
+    ports: { ...world, transport, masters },
     batches,
     hooks,
     router,
