@@ -3,88 +3,79 @@
  * owner would serve clients that have gone.
  */
 
-import type { Args } from "../keyspace/redis/command.ts";
-import { CommandError } from "../keyspace/redis/reply.ts";
+import { type Blocked, mayWrite } from "../keyspace/redis/command.ts";
+import { CommandError, encodeReply } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
 import { decodeCompletion } from "../keyspace/redis/unit.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
-import { copyOf, readBinary } from "../platform/bytes.ts";
+import { assert } from "../platform/assert.ts";
+import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Cancel, World } from "../platform/ports.ts";
+import type { World } from "../platform/ports.ts";
 import type { Done, Unit } from "./backend.ts";
+import { Blocker } from "./blocker.ts";
 import type { Dispatcher, Line } from "./dispatcher.ts";
 import { isUnknown, refusal } from "./errors.ts";
 import { Job } from "./job.ts";
-import { KeyWait } from "./key_wait.ts";
 import type { Links } from "./links.ts";
 import { PushBacks } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
+import { Untried } from "./untried.ts";
+import { ABSENT, type Waitlist, Waitlists } from "./waitlists.ts";
 import type { BlockedOn, Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The longest delay that a timer takes. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
+/** A pop of so many keys is queued without a try, which would bring them all to one slot. */
+const MANY_KEYS = 4;
+/** Unless so many pops in a row have succeeded: a queue serves one client at a time, and tries share commits. */
+const BACKLOG_STREAK = 3;
 
-/** A blocking command, from its first try to its reply. */
-export class Blocker {
-  /** For each awaited key, a position at which it had nothing for this client. Empty until the first try has found nothing. */
-  readonly seen = new Map<Waitlist, number>();
-  /** A client has at most one try at a time. */
-  attempt: Job | undefined;
-  /** Clients of one kind find the same keys empty. */
-  kind = "";
-  /** It takes what it finds. */
-  pops = false;
-  awaited: BlockedOn | undefined;
-  onTimeout: Completion | undefined;
-  /** It has timed out or been unblocked during a try. This is its reply, unless that try succeeds. */
-  ending: Completion | CommandError | undefined;
-  cancelTimer: Cancel | undefined;
+type List = Waitlist<Blocker>;
 
-  /** @param done undefined once it has been called, or the client has gone */
-  constructor(readonly line: Line, public unit: Unit, public done: Done<Completion> | undefined) {}
-
-  get isBlocked(): boolean {
-    return this.seen.size > 0 && this.done !== undefined;
-  }
-}
-
-/** The clients that are blocked on one key, in the order of their arrival. */
-interface Waitlist {
-  readonly key: RowName;
-  readonly poppers: Set<Blocker>;
-  readonly readers: Set<Blocker>;
-  readonly wait: KeyWait;
-  /** The highest position that the wait has reported. A client that has seen less is due for a try. */
-  changedAt: number;
-  /** This router has written the key, so its clients are due for a try before the wait has reported that. */
-  isDue: boolean;
+/** What the router knew when a try began. */
+interface Before {
+  /** The try sees these changes, even if a slot that holds the key returns an older position. By `Blocker.lists`. */
+  readonly changedAt: readonly number[];
+  readonly arrivals: number;
 }
 
 /** The blocked clients of one user. */
 export class Blocking {
-  readonly #lists = new Map<RowName, Waitlist>();
+  readonly #lists: Waitlists<Blocker>;
+  readonly #untried: Untried;
   /** Tries that other jobs let go first. */
   readonly #precedence: TriesFirst;
   readonly #pushBacks: PushBacks;
+  #isClosed = false;
 
   constructor(
     private readonly dispatcher: Dispatcher,
-    private readonly links: Links,
+    links: Links,
     routes: Routes,
     private readonly ports: Pick<World, "clock" | "random" | "log">,
   ) {
+    this.#lists = new Waitlists(links, ports, (list, error) => this.#fired(list, error));
+    this.#untried = new Untried(dispatcher, ports.clock, (blocker) => this.#retry(blocker));
     this.#precedence = new TriesFirst(routes, ports.clock);
     this.#pushBacks = new PushBacks(dispatcher, ports);
   }
 
   start(line: Line, unit: Unit, done: Done<Completion>): Blocker {
-    const blocker = new Blocker(line, unit, done);
-    const job = blocker.attempt = new Job(unit, (result) => this.#tried(blocker, result, new Map()));
-    job.patience = "unless-in-flight";
-    blocker.pops = job.writes;
-    this.#precedence.holdBack(line, job, true);
-    if (blocker.pops) this.#precedence.began(job);
+    const command = commandNamed(unit.calls[0]![0])!;
+    const blocker = new Blocker(line, unit, command.blocking!, mayWrite(command), done);
+    const blocked = blockedOnManyKeys(blocker);
+    if (blocked !== undefined) {
+      blocker.kind = ABSENT;
+      if (this.#queueUntried(blocker, blocked)) return blocker;
+    }
+    const job = this.#newTry(blocker);
+    // To order pops of many keys among each other would cost their keys times their number.
+    if (blocked === undefined) {
+      this.#precedence.holdBack(line, job, true);
+      if (blocker.pops) this.#precedence.began(job, "first");
+    }
     this.dispatcher.add(line, job);
     return blocker;
   }
@@ -97,19 +88,15 @@ export class Blocking {
 
   /** The job has written its keys. If another slot holds one, its wait fires only with the write-back. */
   wrote(job: Job): void {
-    if (this.#lists.size > 0) this.#serveAll(this.#madeDue(job.keys));
+    if (this.#lists.size > 0) this.#serveAll(this.#markWritten(job.keys));
   }
 
-  #madeDue(keys: readonly RowName[]): Waitlist[] {
-    const lists = keys.flatMap((key) => this.#lists.get(key) ?? []);
-    for (const list of lists) list.isDue = true;
-    return lists;
-  }
-
-  /** Ends the command with this reply, or as timed out. A pop in flight decides first. */
-  end(blocker: Blocker, reply: Completion | CommandError | undefined = blocker.onTimeout): void {
-    blocker.ending ??= reply;
-    const { attempt } = blocker;
+  /** Ends the command with this error, or as timed out. A pop in flight decides first. */
+  end(blocker: Blocker, error?: CommandError): void {
+    const { attempt } = blocker, isUntried = this.#untried.has(blocker);
+    blocker.ending ??= error ?? blocker.onTimeout;
+    if (isUntried && error !== undefined) blocker.ending = error;
+    else if (isUntried && blocker.done !== undefined) return void (attempt ?? this.#retry(blocker));
     if (attempt?.withdraw() === false) return;
     blocker.attempt = undefined;
     blocker.line.wake();
@@ -124,68 +111,44 @@ export class Blocking {
   }
 
   close(): void {
-    const lists = [...this.#lists.values()];
-    this.#lists.clear();
+    this.#isClosed = true;
     const error = refusal(new KvError("unavailable", "the front end is stopping"));
-    for (const { wait, poppers, readers } of lists) {
-      wait.disarm();
-      for (const blocker of [...poppers, ...readers]) this.end(blocker, error);
-    }
+    for (const blocker of this.#lists.close()) this.end(blocker, error);
+    this.#untried.close();
   }
 
-  #retry(blocker: Blocker): void {
-    // The try sees all changes that have been reported by now, even if a slot that holds the key returns an older position.
-    const known = new Map(blocker.seen.keys().map((list) => [list, list.changedAt]));
-    const job = blocker.attempt = new Job(blocker.unit, (result) => this.#tried(blocker, result, known));
-    job.patience = "unlimited";
-    job.awaited = blocker.awaited;
-    this.#precedence.began(job);
-    this.dispatcher.add(blocker.line, job);
-  }
-
-  #tried(blocker: Blocker, result: Uint8Array | CommandError, known: ReadonlyMap<Waitlist, number>): void {
-    const attempt = blocker.attempt!;
-    this.#precedence.ended(attempt);
-    blocker.attempt = undefined;
-    if (result instanceof CommandError) {
-      if (blocker.done === undefined && isUnknown(result)) this.#pushBacks.unknown(attempt, result);
-      return this.#finish(blocker, isUnknown(result) ? result : blocker.ending ?? result);
+  /** False if the pop needs a try of its own. */
+  #queueUntried(blocker: Blocker, { keys, timeoutMs, timeoutReply }: Blocked): boolean {
+    const { line, unit: { db, protocol } } = blocker;
+    // It must see the earlier commands of its connection.
+    if (this.#isClosed || line.jobs.some(({ state }) => state !== "over")) return false;
+    const lists = keys.map((key) => this.#lists.open(db, key));
+    if (lists.some(({ streak }) => streak >= BACKLOG_STREAK)) {
+      for (const list of lists) if (list.isEmpty) this.#lists.release(list);
+      return false;
     }
-    const completion = decodeCompletion(result, false);
-    const { blocked } = completion;
-    if (blocked === undefined) {
-      if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);
-      // More may be left for the next client, and BLMOVE has pushed to its destination.
-      return this.#finish(blocker, completion, blocker.pops ? this.#madeDue(attempt.keys) : []);
-    }
-    if (blocker.done === undefined || blocker.ending !== undefined) {
-      return this.#finish(blocker, blocker.ending);
-    }
-    if (blocker.onTimeout === undefined) this.#block(blocker, completion, blocked);
-    for (const { db, key, position } of blocked.keys) {
-      const list = this.#listOf(db, readBinary(key));
-      const seen = Math.max(position, known.get(list) ?? 0, blocker.seen.get(list) ?? 0);
-      blocker.seen.set(list, seen);
-      (blocker.pops ? list.poppers : list.readers).add(blocker);
-      if (!blocker.pops || !known.has(list)) continue;
-      for (const other of list.poppers) {
-        if (other.kind === blocker.kind && other.seen.get(list)! < seen) other.seen.set(list, seen);
-      }
-    }
-    this.#serveAll([...blocker.seen.keys()]);
+    this.#queue(blocker, lists, timeoutMs, encodeReply(timeoutReply, protocol));
+    this.#untried.add(blocker, timeoutMs);
+    this.#serveAll(blocker.lists);
+    return true;
   }
 
   /** The first try has found nothing. Views of its message are copied, because the client may stay for long. */
-  #block(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
-    const args: Args = retry.length > 0 ? retry.map((arg) => readBinary(arg)) : blocker.unit.calls[0]!;
-    blocker.unit = { ...blocker.unit, calls: [args] };
-    blocker.kind = commandNamed(args[0])!.blocking!.kind(args);
-    blocker.awaited = {
-      keys: keys.map((each) => ({ ...each, key: copyOf(each.key) })),
-      timeoutMs,
-      retry: [],
-    };
-    blocker.onTimeout = { replies: replies.map(copyOf), aborted: false, blocked: undefined };
+  #queueTried(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
+    if (retry.length > 0) blocker.unit = { ...blocker.unit, calls: [retry.map((arg) => readBinary(arg))] };
+    blocker.kind ||= blocker.spec.kind(blocker.unit.calls[0]!);
+    const lists = keys.map(({ db, key }) => this.#lists.open(db, readBinary(key)));
+    this.#queue(blocker, lists, timeoutMs, copyOf(replies[0]!));
+  }
+
+  #queue(blocker: Blocker, lists: readonly List[], timeoutMs: number, timeoutReply: Uint8Array): void {
+    // A key may be named twice.
+    blocker.lists = lists.filter((list) => {
+      const clients = blocker.pops ? list.poppers : list.readers;
+      return clients.size < clients.add(blocker).size;
+    });
+    for (const list of blocker.lists) list.count(blocker.kind, 1);
+    blocker.onTimeout = { replies: [timeoutReply], aborted: false, blocked: undefined };
     if (timeoutMs > 0) this.#endAfter(blocker, timeoutMs);
   }
 
@@ -194,60 +157,139 @@ export class Blocking {
     blocker.cancelTimer = this.ports.clock.after(Math.min(ms, TIMER_MS_MAX), fire);
   }
 
-  #finish(blocker: Blocker, reply: Completion | CommandError | undefined, due: Waitlist[] = []): void {
-    const [lists, { done }] = [[...blocker.seen.keys()], blocker];
-    blocker.done = undefined;
+  #newTry(blocker: Blocker): Job {
+    assert(blocker.attempt === undefined, "a client has one try at a time");
+    const before = {
+      changedAt: blocker.lists.map((list) => list.changedAt),
+      arrivals: this.#untried.arrivals,
+    };
+    const job = blocker.attempt = new Job(blocker.unit, (result) => this.#tried(blocker, result, before));
+    job.patience = this.#hasFoundNothing(blocker) ? "unlimited" : "unless-in-flight";
+    return job;
+  }
+
+  #hasFoundNothing(blocker: Blocker): boolean {
+    return blocker.lists.length > 0 && !this.#untried.has(blocker);
+  }
+
+  #retry(blocker: Blocker): void {
+    const job = this.#newTry(blocker);
+    if (blocker.kind !== ABSENT) {
+      const keys = blocker.lists.map(({ db, key }) => ({ db, key: bytesFromBinary(key), position: 0 }));
+      job.awaited = { keys, timeoutMs: 0, retry: [] };
+    }
+    this.#precedence.began(job, "serving");
+    this.dispatcher.add(blocker.line, job);
+  }
+
+  #tried(blocker: Blocker, result: Uint8Array | CommandError, before: Before): void {
+    const attempt = blocker.attempt!;
+    this.#precedence.ended(attempt);
+    blocker.attempt = undefined;
+    if (result instanceof CommandError) return this.#failed(blocker, attempt, result);
+    const completion = decodeCompletion(result, false), { blocked } = completion;
+    if (blocked === undefined) {
+      const staysBlocked = blocker.kind === ABSENT && this.#hasFoundNothing(blocker) &&
+        isWrongType(completion);
+      if (!staysBlocked) return this.#succeeded(blocker, attempt, completion);
+      this.#ignoreOtherTypes(blocker);
+    } else {
+      if (blocker.lists.length === 0) this.#queueTried(blocker, completion, blocked);
+      this.#foundNothing(blocker, blocked, before);
+    }
+    if (blocker.done === undefined || blocker.ending !== undefined) this.#finish(blocker, blocker.ending);
+    else this.#serveAll(blocker.lists);
+  }
+
+  #failed(blocker: Blocker, attempt: Job, error: CommandError): void {
+    const { done, ending } = blocker;
+    if (done === undefined && isUnknown(error)) this.#pushBacks.unknown(attempt, error);
+    const mayEnd = !isUnknown(error) && (ending instanceof CommandError || this.#hasFoundNothing(blocker));
+    this.#finish(blocker, mayEnd ? ending ?? error : error);
+  }
+
+  #succeeded(blocker: Blocker, attempt: Job, completion: Completion): void {
+    if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);
+    if (blocker.kind === ABSENT) { for (const list of blocker.lists) list.streak++; }
+    // More may be left for the next client, and BLMOVE has pushed to its destination.
+    this.#finish(blocker, completion, blocker.pops ? this.#markWritten(attempt.keys) : []);
+  }
+
+  #foundNothing({ kind, lists }: Blocker, { keys }: BlockedOn, { changedAt, arrivals }: Before): void {
+    const positions = new Map(keys.map(({ db, key, position }) => [rowName(db, readBinary(key)), position]));
+    lists.forEach((list, i) => list.foundEmpty(kind, Math.max(positions.get(list.name)!, changedAt[i] ?? 0)));
+    if (kind === ABSENT) this.#untried.confirm(lists, arrivals);
+  }
+
+  /** A key of a blocked client has got another type. The client keeps its place, as one of the ordinary kind. */
+  #ignoreOtherTypes(blocker: Blocker): void {
+    blocker.kind = blocker.spec.kind(blocker.unit.calls[0]!);
+    for (const list of blocker.lists) list.count(ABSENT, -1), list.count(blocker.kind, 1);
+  }
+
+  #finish(blocker: Blocker, reply: Completion | CommandError | undefined, written: List[] = []): void {
+    const { lists, done } = blocker;
+    [blocker.lists, blocker.done] = [[], undefined];
     blocker.cancelTimer?.();
-    blocker.seen.clear();
-    for (const { poppers, readers } of lists) (blocker.pops ? poppers : readers).delete(blocker);
-    this.#serveAll([...lists, ...due]);
+    this.#untried.delete(blocker);
+    for (const list of lists) {
+      (blocker.pops ? list.poppers : list.readers).delete(blocker);
+      list.count(blocker.kind, -1);
+      if (list.isEmpty) this.#lists.release(list);
+    }
+    this.#serveAll(lists.concat(written));
     if (reply !== undefined) done?.(reply);
   }
 
-  #listOf(db: number, key: string): Waitlist {
-    const known = this.#lists.get(rowName(db, key));
-    if (known !== undefined) return known;
-    const wait = new KeyWait(this.links, this.ports, db, key, (result) => {
-      if (result instanceof KvError) {
-        // Not at once: a refusal can come while the list is being served.
-        const blockers = [...list.poppers, ...list.readers];
-        return queueMicrotask(() => blockers.forEach((blocker) => this.end(blocker, refusal(result))));
-      }
-      list.changedAt = Math.max(list.changedAt, result);
-      this.#serveAll([list]);
-    });
-    const list: Waitlist = {
-      key: rowName(db, key),
-      poppers: new Set(),
-      readers: new Set(),
-      wait,
-      changedAt: 0,
-      isDue: false,
-    };
-    this.#lists.set(list.key, list);
-    return list;
+  #markWritten(keys: readonly RowName[]): List[] {
+    const lists = keys.map((key) => this.#lists.find(key)).filter((list) => list !== undefined);
+    for (const list of lists) list.isWritten = true;
+    return lists;
   }
 
-  #serveAll(lists: readonly Waitlist[]): void {
-    for (const list of lists) if (this.#lists.get(list.key) === list) this.#serve(list);
+  #fired(list: List, error: KvError | undefined): void {
+    if (error === undefined) return this.#serveAll([list]);
+    // Not at once: a refusal can come while the list is being served.
+    const blockers = [...list.poppers, ...list.readers];
+    queueMicrotask(() => blockers.forEach((blocker) => this.end(blocker, refusal(error))));
+  }
+
+  #serveAll(lists: readonly List[]): void {
+    if (this.#isClosed) return;
+    for (const list of lists) {
+      if (list.isEmpty) continue;
+      if (list.isDue) this.#serve(list);
+      list.arm();
+    }
     this.#precedence.release();
   }
 
-  /** Tries for all readers that are due, and for one popper at a time. Waits for the next change on behalf of the others. */
-  #serve(list: Waitlist): void {
-    const { isDue } = list;
-    let oldest = Infinity;
-    list.isDue = false;
+  /** Tries for all readers that are due, and for one popper at a time. */
+  #serve(list: List): void {
+    const { isWritten } = list;
+    list.isWritten = false;
     for (const blockers of [list.readers, list.poppers]) {
       for (const blocker of blockers) {
-        const seen = blocker.seen.get(list)!;
-        if (blocker.attempt === undefined && (isDue || seen < list.changedAt)) this.#retry(blocker);
-        if (blocker.attempt === undefined) oldest = Math.min(oldest, seen);
-        else if (blocker.pops) break;
+        const isDue = isWritten || list.emptyAt(blocker.kind) === undefined;
+        if (blocker.attempt === undefined && isDue) this.#retry(blocker);
+        if (blocker.attempt !== undefined && blocker.pops) break;
       }
     }
-    if (list.readers.size + list.poppers.size > 0) return list.wait.arm(oldest);
-    list.wait.disarm();
-    this.#lists.delete(list.key);
   }
+}
+
+/** What the command returns while its keys are absent. Undefined unless it is a valid pop of many keys. */
+function blockedOnManyKeys({ spec, unit: { calls: [args = []] } }: Blocker): Blocked | undefined {
+  try {
+    const blocked = args.length > MANY_KEYS ? spec.ifAbsent?.(args) : undefined;
+    return blocked !== undefined && blocked.keys.length >= MANY_KEYS ? blocked : undefined;
+  } catch (error) {
+    // Its try gets the same error.
+    if (error instanceof CommandError) return undefined;
+    throw error;
+  }
+}
+
+function isWrongType({ replies: [reply] }: Completion): boolean {
+  return readBinary(reply!.subarray(0, "-WRONGTYPE".length)) === "-WRONGTYPE";
 }

@@ -17,7 +17,8 @@ import {
   type Topic,
   type Unit,
 } from "./backend.ts";
-import { type Blocker, Blocking } from "./blocking.ts";
+import type { Blocker } from "./blocker.ts";
+import { Blocking } from "./blocking.ts";
 import { Dispatcher, type Line } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";

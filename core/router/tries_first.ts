@@ -29,13 +29,13 @@ export class TriesFirst {
 
   constructor(private readonly routes: Routes, private readonly clock: Clock) {}
 
-  began(attempt: Job): void {
-    const byKey = attempt.awaited === undefined ? this.#first : this.#serving;
+  began(attempt: Job, which: "first" | "serving"): void {
+    const byKey = which === "first" ? this.#first : this.#serving;
     for (const key of attempt.keys) byKey.set(key, (byKey.get(key) ?? new Set<Job>()).add(attempt));
   }
 
   ended(attempt: Job): void {
-    const byKey = attempt.awaited === undefined ? this.#first : this.#serving;
+    const byKey = this.#first.get(attempt.keys[0]!)?.has(attempt) ? this.#first : this.#serving;
     for (const key of attempt.keys) {
       if (byKey.get(key)?.delete(attempt) && byKey.get(key)!.size === 0) byKey.delete(key);
     }

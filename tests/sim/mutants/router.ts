@@ -8,8 +8,8 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
   [
     "a blocked client has two tries in flight",
     "router/blocking.ts",
-    "blocker.attempt === undefined && (isDue ||",
-    "(isDue ||",
+    "blocker.attempt === undefined && isDue",
+    "isDue",
     "it pops two elements",
   ],
   [

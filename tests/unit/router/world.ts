@@ -65,6 +65,7 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
   const { world, workload: { masters } } = stage.cluster.clients[0]!.program!;
   /** What the routers have sent. */
   const batches: RedisBatch[] = [];
+  const sent = { messages: 0, requests: 0 };
   const hooks = { sent: (_batch: RedisBatch) => {} };
   const transport: Transport = {
     call: (...what) => world.transport.call(...what),
@@ -74,7 +75,9 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
       const stream = world.transport.stream(to, method, replies);
       const send: typeof stream.send = (message) => {
         const mayGoOn = stream.send(message);
+        sent.messages++;
         for (const { body } of (message as Partial<RedisRequests>).requests ?? []) {
+          sent.requests++;
           if (body?.$case === "batch") batches.push(body.batch), hooks.sent(body.batch);
         }
         return mayGoOn;
@@ -92,6 +95,7 @@ export async function world(config: Parameters<typeof cluster>[0] = {}) {
     /** What a router or a front end needs. */
     ports: { ...world, transport, masters },
     batches,
+    sent,
     hooks,
     router,
     newRouter,

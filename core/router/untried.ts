@@ -1,0 +1,109 @@
+/**
+ * The pops that were queued without a try. A timeout says that all keys of a pop were absent at one moment after its
+ * arrival, and silent waits do not prove that: a report may be on its way. So such a pop must be *confirmed* first.
+ */
+
+import { CommandError } from "../keyspace/redis/reply.ts";
+import { decodeCompletion } from "../keyspace/redis/unit.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import type { Cancel, Clock } from "../platform/ports.ts";
+import type { Blocker } from "./blocker.ts";
+import type { Dispatcher } from "./dispatcher.ts";
+import { Job } from "./job.ts";
+import { ABSENT, type Waitlist } from "./waitlists.ts";
+
+/** Checks are this far apart, or a quarter of a pop's timeout. */
+const CHECK_PERIOD_MS = 500;
+
+/** One check, or one try that finds nothing, confirms all earlier pops on its keys. */
+export class Untried {
+  /** How many pops have been added. */
+  arrivals = 0;
+  /** Each with the number of earlier arrivals, ascending. */
+  readonly #pops = new Map<Blocker, number>();
+  #isChecking = false;
+  #checkedMs = -Infinity;
+  /** When the next check is due; Infinity if no pop has asked for one. */
+  #dueMs = Infinity;
+  #cancelTimer: Cancel | undefined;
+
+  /** @param retry starts a try for the pop */
+  constructor(
+    private readonly dispatcher: Dispatcher,
+    private readonly clock: Clock,
+    private readonly retry: (pop: Blocker) => void,
+  ) {}
+
+  has(pop: Blocker): boolean {
+    return this.#pops.has(pop);
+  }
+
+  add(pop: Blocker, timeoutMs: number): void {
+    this.#pops.set(pop, this.arrivals++);
+    const dueMs = this.#checkedMs + Math.min(CHECK_PERIOD_MS, (timeoutMs || Infinity) / 4);
+    if (dueMs < this.#dueMs) this.#checkAt(dueMs);
+  }
+
+  delete(pop: Blocker): void {
+    this.#pops.delete(pop);
+  }
+
+  /** The keys were all absent at one moment after so many arrivals. */
+  confirm(keys: readonly Waitlist<Blocker>[], arrivals: number): void {
+    const absent = new Set(keys);
+    for (const [pop, earlier] of this.#pops) {
+      if (earlier >= arrivals) break;
+      if (pop.lists.every((list) => absent.has(list))) this.#pops.delete(pop);
+    }
+  }
+
+  close(): void {
+    this.#cancelTimer?.();
+    this.#pops.clear();
+  }
+
+  #checkAt(dueMs: number): void {
+    this.#dueMs = dueMs;
+    if (this.#isChecking) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.clock.after(Math.max(0, dueMs - this.clock.monotonicMs()), () => this.#check());
+  }
+
+  /**
+   * A key that was absent earlier, and is later found unchanged, is absent now. So each key can be read on its own,
+   * wherever it is, which takes no grant and no record.
+   */
+  #check(): void {
+    const { arrivals } = this, lists = new Set<Waitlist<Blocker>>(), absent: Waitlist<Blocker>[] = [];
+    for (const pop of this.#pops.keys()) for (const list of pop.lists) lists.add(list);
+    [this.#isChecking, this.#checkedMs, this.#dueMs] = [true, this.clock.monotonicMs(), Infinity];
+    let left = lists.size;
+    if (left === 0) return this.#checked(absent, arrivals);
+    for (const list of lists) {
+      this.#isStillAbsent(list, (isAbsent) => {
+        if (isAbsent) absent.push(list);
+        if (--left === 0) this.#checked(absent, arrivals);
+      });
+    }
+  }
+
+  #isStillAbsent(list: Waitlist<Blocker>, done: (isAbsent: boolean) => void): void {
+    const { db, key } = list, position = list.emptyAt(ABSENT);
+    if (position === undefined) return done(false);
+    const watched = [{ db, key: bytesFromBinary(key), position }];
+    const job = new Job({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {
+      done(!(result instanceof CommandError) && !decodeCompletion(result, true).aborted);
+    });
+    this.dispatcher.add(this.dispatcher.newLine(), job);
+  }
+
+  /** The oldest pop that is left gets a try, which also renews the positions for the next check. */
+  #checked(absent: readonly Waitlist<Blocker>[], arrivals: number): void {
+    this.#isChecking = false;
+    this.confirm(absent, arrivals);
+    if (this.#pops.size === 0) return void (this.#dueMs = Infinity);
+    this.#checkAt(Math.min(this.#dueMs, this.#checkedMs + CHECK_PERIOD_MS));
+    const oldest = this.#pops.keys().find(({ attempt }) => attempt === undefined);
+    if (oldest !== undefined && this.#pops.get(oldest)! < arrivals) this.retry(oldest);
+  }
+}

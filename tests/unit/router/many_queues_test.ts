@@ -1,0 +1,134 @@
+/** Workers that repeat a blocking pop on many queues: what they cost, and that they still see every change. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
+import { world } from "./world.ts";
+
+/** What so many workers on so many queues cause in 6 s without jobs, and then for 10 jobs. */
+async function costs(workers: number, queues: number) {
+  const { batches, connect, newRouter, run, sent, stage } = await world();
+  const names = Array.from({ length: queues }, (_, i) => `queue:${i}`), got: string[] = [];
+  const { storage } = stage.cluster.nodes[0]!.program!;
+  const slots = [...stage.cluster.rings.ring!.slots.keys()], pusher = connect(newRouter());
+  /** Each grant, and each return of one, is among them. */
+  const records = () => slots.reduce((sum, slot) => sum + storage.slot(slot).lastLsn, 0);
+  const measure = async (work: () => Promise<unknown>) => {
+    const before = records();
+    batches.length = sent.messages = sent.requests = 0;
+    await work();
+    const tries = batches.flatMap(({ units }) => units).filter(({ calls }) => calls[0]?.args[0] === "brpop");
+    return { ...sent, tries: tries.length, records: records() - before };
+  };
+  const work = async (first: number) => {
+    const connection = connect(),
+      text = `brpop ${[...names.slice(first), ...names.slice(0, first)].join(" ")} 2`;
+    while (true) got.push(await connection.send(text));
+  };
+  for (let i = 0; i < workers; i++) void work(i % queues), await stage.pass(2000 / workers);
+  await stage.pass(4000);
+  const idle = await measure(() => stage.pass(6000));
+  assertEquals([new Set(got), got.length >= 4 * workers], [new Set(["nil"]), true]);
+  const jobs = Array.from({ length: 10 }, (_, i) => `${names[7 * i % queues]} job${i}`);
+  const busy = await measure(async () => {
+    for (const job of jobs) await run(pusher.send(`lpush ${job}`)), await stage.pass(200);
+  });
+  assertEquals(got.filter((reply) => reply !== "nil"), jobs);
+  return { idle, busy };
+}
+
+Deno.test("many queues: idle workers cause no try, and a job a few, however many wait", async () => {
+  const [lone, few, many, wide] = [
+    await costs(1, 27),
+    await costs(20, 27),
+    await costs(200, 27),
+    await costs(20, 270),
+  ];
+  for (const { idle, busy } of [lone, few, many, wide]) {
+    assertEquals([idle.tries, idle.records], [0, 0]);
+    assert(busy.tries <= 4 * 10 && busy.records <= 8 * 10, JSON.stringify(busy));
+  }
+  for (const phase of ["idle", "busy"] as const) {
+    for (const what of ["messages", "requests"] as const) {
+      assert(many[phase][what] <= 1.5 * few[phase][what], `${phase} ${what} do not grow with the workers`);
+      assert(wide[phase][what] <= 10 * few[phase][what], `${phase} ${what} grow at most with the queues`);
+    }
+  }
+});
+
+Deno.test("many queues: a pop that is queued without a try", async (t) => {
+  const { call, connect, count, newRouter, run, stage } = await world();
+  const { network, clients } = stage.cluster, other = connect(newRouter());
+  const pop = (seconds: number) => connect().send(`blpop a b c d a ${seconds}`);
+  /** Afterwards the router knows the keys as absent. */
+  const reset = async () => (await call("del a b c d"), assertEquals(await run(pop(3)), "nil"));
+
+  await t.step("takes from its first key that has an element, in the order of arrival", async () => {
+    await reset();
+    const replies = [pop(0), pop(0), pop(0)];
+    await run(other.send("rpush d 3; rpush c 2; rpush b 1"));
+    assertEquals(await run(Promise.all(replies)), ["b 1", "c 2", "d 3"]);
+  });
+
+  await t.step("does not time out while the report of a push is on its way", async () => {
+    await reset();
+    network.slow(stage.ownerOf("c").name, clients[0]!.name, 300);
+    void other.send("rpush c x");
+    await stage.pass(100);
+    assertEquals(await run(pop(0.05)), "c x");
+    network.healAll();
+  });
+
+  await t.step("finds a push that its key's holder has not written back", async () => {
+    for (const key of ["a", "b", "c", "d"]) {
+      await reset();
+      const reply = other.send(`exists a b c d; rpush ${key} x`).then(() => pop(0.001));
+      assertEquals(await run(reply), `${key} x`);
+    }
+  });
+
+  await t.step("sees the earlier commands of its connection", async () => {
+    await reset();
+    const connection = connect();
+    const replies = ["set e 1", "rpush d x", "blpop a b c d 0.001"].map((text) => connection.send(text));
+    assertEquals(await run(Promise.all(replies)), ["OK", "1", "d x"]);
+  });
+
+  await t.step("is refused for a key of another type, unless it was blocked before", async () => {
+    await reset();
+    const early = pop(0);
+    await stage.pass(600);
+    await run(other.send("set b text"));
+    await stage.pass(100);
+    assertMatch(await run(pop(0)), /^WRONGTYPE/);
+    await run(other.send("rpush d x"));
+    assertEquals(await run(early), "d x");
+  });
+
+  await t.step("is refused for a bad timeout", async () => {
+    await reset();
+    assertEquals(await run(pop(-1)), "ERR timeout is negative");
+  });
+
+  await t.step("shares its commit with others while there is a backlog", async () => {
+    await call(`rpush c ${"x ".repeat(399)}x`);
+    const before = count(BatchKind.WRITE_BATCH);
+    await run(Promise.all(Array.from({ length: 20 }, async () => {
+      for (let i = 0; i < 20; i++) assertEquals(await pop(0), "c x");
+    })));
+    assert(count(BatchKind.WRITE_BATCH) - before < 150);
+  });
+
+  await t.step("is served after a failover", async () => {
+    await reset();
+    stage.ownerOf("b").kill("power");
+    const reply = pop(0);
+    await run(other.send("rpush b x"));
+    assertEquals(await run(reply), "b x");
+  });
+
+  await t.step("does not call its keys empty if they cannot be read", async () => {
+    await reset();
+    for (const { name } of stage.cluster.nodes) network.cut(clients[0]!.name, name);
+    assertMatch(await run(pop(3)), /^TRYAGAIN/);
+  });
+});
