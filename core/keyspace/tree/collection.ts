@@ -1,7 +1,6 @@
 /** A collection: the key's row, with a header and the roots of two trees, and the pages below them. */
 
 import { newBytes, writeBinary } from "../../platform/bytes.ts";
-import type { Row } from "../rows.ts";
 import {
   DamagedCollection,
   decodeUint,
@@ -11,7 +10,7 @@ import {
   Page,
   writeEntryHead,
 } from "./page.ts";
-import { ID_BYTES, pageName, type PageReader, Pages, type PageSource } from "./pages.ts";
+import { ID_BYTES, pageName, Pages, type PageSource } from "./pages.ts";
 import { Tree } from "./tree.ts";
 
 /** The content of a key's row. */
@@ -108,9 +107,4 @@ export class Collection {
     this.tree = new Tree(this.pages, roots[0]);
     this.index = new Tree(this.pages, roots[1]);
   }
-}
-
-/** A collection for reading outside a command, as a backup does. A scan of it keeps no pages in memory. */
-export function viewCollection(row: Pick<Row, "value">, read: PageReader): Collection {
-  return new Collection({ read, spend: () => {}, random: () => 0 }, row.value);
 }

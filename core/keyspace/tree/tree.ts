@@ -125,13 +125,6 @@ export class Tree {
     if (from < to) this.#setRoot(this.#without(this.#root, from, to), "middle");
   }
 
-  /** The ranks of the leaf that holds this rank; of the last leaf for `count`. */
-  leafAround(rank: number): { readonly from: number; readonly to: number } {
-    const place = this.#placeOfRank(Math.max(0, Math.min(rank, this.count)));
-    const from = place.rank - place.index;
-    return { from, to: from + place.page.length };
-  }
-
   /** The entries from `from` to before `to`, as far as they exist. Leaves are read as they are reached. Change nothing meanwhile. */
   ascending(from = 0, to = Infinity): Generator<Entry, void> {
     return this.#scan(Math.max(from, 0), Math.min(to, this.count), false);
