@@ -3,6 +3,7 @@
 import type { Args } from "./command.ts";
 import { syntaxError } from "./errors.ts";
 import { INT64_MAX, int64Of, parseIntegerIn } from "./numbers.ts";
+import { OptionCursor } from "./options.ts";
 
 /** The keys behind their number, for `findKeys`. None if that is no number. */
 export function countedKeys(args: Args, countAt: number): Args {
@@ -18,11 +19,11 @@ export function parseMultiPop<End extends string>(
 ): { keys: Args; end: End; count: number } {
   const endAt = countAt + 1 +
     parseIntegerIn(args[countAt]!, 1, INT64_MAX, "ERR numkeys should be greater than 0");
-  const [word, option, text, ...rest] = args.slice(endAt);
-  const end = ends.find((each) => each === word?.toLowerCase());
-  const hasCount = option?.toLowerCase() === "count" && text !== undefined;
-  if (end === undefined || option !== undefined && !hasCount) throw syntaxError();
-  const count = parseIntegerIn(text ?? "1", 1, INT64_MAX, "ERR count should be greater than 0");
-  if (rest.length > 0) throw syntaxError();
+  const cursor = new OptionCursor(args, endAt);
+  const end = ends.find((each) => cursor.accept(each));
+  if (end === undefined) throw syntaxError();
+  const text = cursor.accept("count", 1) ? cursor.next() : "1";
+  const count = parseIntegerIn(text, 1, INT64_MAX, "ERR count should be greater than 0");
+  if (cursor.hasMore) throw syntaxError();
   return { keys: args.slice(countAt + 1, endAt), end, count };
 }

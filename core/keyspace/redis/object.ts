@@ -15,6 +15,7 @@ import { isIntegerSet } from "./sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";
+import { OptionCursor } from "./options.ts";
 
 const EMBEDDED_BYTES_MAX = 44;
 
@@ -109,10 +110,10 @@ function memory(session: Session, args: Args): Reply {
   const key = args[2];
   if (key === undefined) throw wrongArity("memory|usage");
   let samples = SAMPLES;
-  for (let i = 3; i < args.length; i += 2) {
-    if (args[i]!.toLowerCase() !== "samples" || (samples = parseInteger(args[i + 1] ?? "-1")) < 0) {
-      throw syntaxError();
-    }
+  for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
+    cursor.expect("samples", 1);
+    samples = parseInteger(cursor.next());
+    if (samples < 0) throw syntaxError();
   }
   const row = session.rows.read(session.db, key);
   if (row === undefined) return null;

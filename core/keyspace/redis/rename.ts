@@ -8,6 +8,7 @@ import type { Args, RedisCommand, Session } from "./command.ts";
 import { parseDatabase } from "./connection.ts";
 import { noSuchKey, syntaxError } from "./errors.ts";
 import { CommandError, OK, type Reply } from "./reply.ts";
+import { OptionCursor } from "./options.ts";
 
 const SAME_KEY = "ERR source and destination objects are the same";
 
@@ -66,10 +67,9 @@ function copy(session: Session, args: Args): Reply {
   const { rows, db } = session;
   const [from, to] = [args[1]!, args[2]!];
   let [toDb, mayReplace] = [db, false];
-  for (let i = 3; i < args.length; i++) {
-    const option = args[i]!.toLowerCase();
-    if (option === "replace") mayReplace = true;
-    else if (option === "db" && i + 1 < args.length) toDb = parseDatabase(args[++i]!);
+  for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
+    if (cursor.accept("replace")) mayReplace = true;
+    else if (cursor.accept("db", 1)) toDb = parseDatabase(cursor.next());
     else throw syntaxError();
   }
   if (toDb === db && from === to) throw new CommandError(SAME_KEY);

@@ -11,6 +11,7 @@ import { CommandError, type Reply } from "./reply.ts";
 import { MemberMap } from "./members/collection.ts";
 import { distinctRanks, randomMembers } from "./members/random.ts";
 import { scanMembers } from "./members/scan.ts";
+import { OptionCursor } from "./options.ts";
 
 /** Redis keeps a set of up to this many integers in ascending order, and programs have come to rely on that. */
 const ORDERED_INTEGERS_MAX = 512;
@@ -131,9 +132,9 @@ function* sintercard(session: Session, args: Args): Steps<Reply> {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
   }
   let limit = 0;
-  for (let i = 2 + count; i < args.length; i += 2) {
-    if (args[i]!.toLowerCase() !== "limit" || i + 1 === args.length) throw syntaxError();
-    limit = parseCount(args[i + 1]!, "ERR LIMIT can't be negative");
+  for (const cursor = new OptionCursor(args, 2 + count); cursor.hasMore;) {
+    cursor.expect("limit", 1);
+    limit = parseCount(cursor.next(), "ERR LIMIT can't be negative");
   }
   return (yield* intersection(openAll(session, args.slice(2, 2 + count)), limit || Infinity)).length;
 }

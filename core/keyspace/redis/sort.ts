@@ -13,6 +13,7 @@ import { inReplyOrder } from "./sets.ts";
 import { doubleOf, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import { scoredOf } from "./zsets/encoding.ts";
+import { OptionCursor } from "./options.ts";
 
 const SORTED_AT_ONCE = 2048;
 const COMPARISON_UNITS = 1 / 16;
@@ -38,18 +39,18 @@ function parseOptions(args: Args, mayStore: boolean): Options {
     offset: 0,
     count: Infinity,
   };
-  for (let i = 2; i < args.length; i++) {
-    const [option, left] = [args[i]!.toLowerCase(), args.length - 1 - i];
-    if (option === "asc" || option === "desc") options.isDescending = option === "desc";
-    else if (option === "alpha") options.isAlpha = true;
-    else if (option === "get" && left >= 1) options.gets.push(args[++i]!);
-    else if (option === "store" && left >= 1 && mayStore) options.store = args[++i]!;
-    else if (option === "by" && left >= 1) {
-      options.by = args[++i]!;
+  for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
+    if (cursor.accept("asc")) options.isDescending = false;
+    else if (cursor.accept("desc")) options.isDescending = true;
+    else if (cursor.accept("alpha")) options.isAlpha = true;
+    else if (cursor.accept("get", 1)) options.gets.push(cursor.next());
+    else if (mayStore && cursor.accept("store", 1)) options.store = cursor.next();
+    else if (cursor.accept("by", 1)) {
+      options.by = cursor.next();
       options.sorts &&= options.by.includes("*");
-    } else if (option === "limit" && left >= 2) {
-      options.offset = Math.max(0, parseInteger(args[++i]!));
-      const count = parseInteger(args[++i]!);
+    } else if (cursor.accept("limit", 2)) {
+      options.offset = Math.max(0, parseInteger(cursor.next()));
+      const count = parseInteger(cursor.next());
       options.count = count < 0 ? Infinity : count;
     } else throw syntaxError();
   }
@@ -159,10 +160,11 @@ function* sort(session: Session, args: Args, mayStore: boolean): Steps<Reply> {
 
 function findKeys(args: Args): readonly string[] {
   let store: string[] = [];
-  for (let i = 2; i < args.length - 1; i++) {
-    const option = args[i]!.toLowerCase();
-    if (option === "store") store = [args[++i]!];
-    else i += option === "limit" ? 2 : Number(option === "by" || option === "get");
+  for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
+    if (cursor.accept("store", 1)) store = [cursor.next()];
+    else if (cursor.accept("limit", 2)) cursor.take(2);
+    else if (cursor.accept("by", 1) || cursor.accept("get", 1)) cursor.take(1);
+    else cursor.next();
   }
   return [...args.slice(1, 2), ...store];
 }

@@ -11,6 +11,7 @@ import { membersNear } from "./cover.ts";
 import { type Point, pointOf } from "./grid.ts";
 import { type Area, box, circle, distanceBetween } from "./shapes.ts";
 import { distanceReply, parsePoint, parseUnit, pointReply } from "./text.ts";
+import { OptionCursor } from "../options.ts";
 
 /** What the arguments ask for. The options fill it in. */
 class Query {
@@ -104,10 +105,10 @@ const SEARCH_OPTIONS = new Map<string, Option>([
 const SEARCH_STORE_OPTIONS = new Map<string, Option>([...SEARCH_OPTIONS, flag("storedist")]);
 
 function applyOptions(query: Query, words: Args, options: ReadonlyMap<string, Option>): void {
-  for (let i = 0; i < words.length;) {
-    const option = options.get(words[i++]!.toLowerCase());
-    if (option === undefined || i + option.words > words.length) throw syntaxError();
-    option.apply(query, words.slice(i, i += option.words));
+  for (const cursor = new OptionCursor(words); cursor.hasMore;) {
+    const option = options.get(cursor.nextName());
+    if (option === undefined) throw syntaxError();
+    option.apply(query, cursor.take(option.words));
   }
 }
 
@@ -188,8 +189,9 @@ function* find(session: Session, { set, center, shape, flags, count, order }: Qu
 /** The source, and the destination that the last STORE or STOREDIST names. */
 function radiusKeys(args: Args, optionsAt: number): string[] {
   const keys = args.slice(1, 2);
-  for (let i = optionsAt; i + 1 < args.length; i++) {
-    if (/^store(dist)?$/i.test(args[i]!)) keys[1] = args[++i]!;
+  for (const cursor = new OptionCursor(args, optionsAt); cursor.hasMore;) {
+    if (cursor.accept("store", 1) || cursor.accept("storedist", 1)) keys[1] = cursor.next();
+    else cursor.next();
   }
   return keys;
 }

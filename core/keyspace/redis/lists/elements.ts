@@ -8,6 +8,7 @@ import { noSuchKey, syntaxError } from "../errors.ts";
 import { parseCount, parseInteger } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { elementsOf, insert, ONE_LIST, openList } from "./list.ts";
+import { OptionCursor } from "../options.ts";
 
 /** A negative index counts from the end. The result may be out of range. */
 function rankOf({ count }: Tree, index: number): number {
@@ -114,9 +115,8 @@ function parseMatchNumber(word: string): number {
 function* lpos(session: Session, args: Args): Steps<Reply> {
   let [nth, within] = [1, Infinity];
   let count: number | undefined;
-  for (let i = 3; i < args.length; i += 2) {
-    const [option, word] = [args[i]!.toLowerCase(), args[i + 1]];
-    if (word === undefined) throw syntaxError();
+  for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
+    const [option, word] = [cursor.nextName(), cursor.next()];
     if (option === "rank") nth = parseMatchNumber(word);
     else if (option === "count") count = parseCount(word, "ERR COUNT can't be negative");
     else if (option === "maxlen") within = parseCount(word, "ERR MAXLEN can't be negative") || Infinity;

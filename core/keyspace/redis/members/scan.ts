@@ -5,6 +5,7 @@ import { syntaxError } from "../errors.ts";
 import { matchesGlob } from "../glob.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
+import { OptionCursor } from "../options.ts";
 
 const DEFAULT_COUNT = 10;
 
@@ -31,9 +32,8 @@ export function parseCursor(text: string): number {
 /** The words behind the cursor. */
 export function parseScanOptions(words: Args, allowsType: boolean): ScanOptions {
   const options: ScanOptions = { count: DEFAULT_COUNT };
-  for (let i = 0; i < words.length; i += 2) {
-    const [option, value] = [words[i]!.toLowerCase(), words[i + 1]];
-    if (value === undefined) throw syntaxError();
+  for (const cursor = new OptionCursor(words); cursor.hasMore;) {
+    const [option, value] = [cursor.nextName(), cursor.next()];
     if (option === "match") options.pattern = value;
     else if (option === "type" && allowsType) options.type = value.toLowerCase();
     else if (option !== "count" || (options.count = parseInteger(value)) < 1) throw syntaxError();

@@ -21,6 +21,7 @@ import {
 import { entryReplies, Stream } from "./stream.ts";
 import { Trim } from "./trim.ts";
 import { encodeWords } from "./words.ts";
+import { OptionCursor } from "../options.ts";
 
 /** The ID that XADD is to use: the lowest one, and the highest if the sequence number is left to it. */
 type Wanted = readonly [lowest: Id, highest: Id];
@@ -50,16 +51,15 @@ function nextId({ lastId }: Stream, [lowest, highest]: Wanted): Id {
 
 function xadd(session: Session, args: Args): Reply {
   const trim = new Trim();
-  let [at, mayCreate] = [2, true];
-  while (at < args.length) {
-    const words = trim.parse(args, at);
-    if (words === 0 && args[at]!.toLowerCase() !== "nomkstream") break;
-    mayCreate &&= words > 0;
-    at += words || 1;
+  const cursor = new OptionCursor(args, 2);
+  let mayCreate = true;
+  while (cursor.hasMore) {
+    if (cursor.accept("nomkstream")) mayCreate = false;
+    else if (!trim.accept(cursor)) break;
   }
-  const wanted = parseWanted(args[at] ?? "*", session.nowMs);
+  const wanted = parseWanted(cursor.hasMore ? cursor.next() : "*", session.nowMs);
   trim.check(false);
-  const fields = args.slice(at + 1);
+  const fields = cursor.rest();
   if (fields.length === 0 || fields.length % 2 !== 0) throw wrongArity("xadd");
   if (wanted[1] === ID_MIN) throw new CommandError("ERR The ID specified in XADD must be greater than 0-0");
   const stream = new Stream(session, args[1]!);
@@ -74,10 +74,8 @@ function xadd(session: Session, args: Args): Reply {
 
 function xtrim(session: Session, args: Args): Reply {
   const trim = new Trim();
-  for (let at = 2; at < args.length;) {
-    const words = trim.parse(args, at);
-    if (words === 0) throw syntaxError();
-    at += words;
+  for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
+    if (!trim.accept(cursor)) throw syntaxError();
   }
   trim.check(true);
   const stream = new Stream(session, args[1]!);
@@ -104,9 +102,9 @@ function range(isReverse: boolean): RedisCommand["run"] {
   return (session, args) => {
     const [start, end] = [parseStart(args[isReverse ? 3 : 2]!), parseEnd(args[isReverse ? 2 : 3]!)];
     let count = Infinity;
-    for (let at = 4; at < args.length; at += 2) {
-      if (args[at]!.toLowerCase() !== "count" || at + 1 === args.length) throw syntaxError();
-      count = parseInteger(args[at + 1]!);
+    for (const cursor = new OptionCursor(args, 4); cursor.hasMore;) {
+      cursor.expect("count", 1);
+      count = parseInteger(cursor.next());
     }
     const stream = new Stream(session, args[1]!);
     if (!stream.exists) return [];
@@ -119,13 +117,12 @@ function xsetid(session: Session, args: Args): Reply {
   const tooSmall = (what: string, than: string) =>
     new CommandError(`ERR The ${what} specified in XSETID is smaller than the ${than}`);
   let [added, maxDeletedId]: [bigint | undefined, Id] = [undefined, ID_MIN];
-  for (let at = 3; at < args.length; at += 2) {
-    const [option, value] = [args[at]!.toLowerCase(), args[at + 1]];
-    if (option === "entriesadded" && value !== undefined) {
-      added = parseInt64(value);
+  for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
+    if (cursor.accept("entriesadded", 1)) {
+      added = parseInt64(cursor.next());
       if (added < 0n) throw new CommandError("ERR entries_added must be positive");
-    } else if (option === "maxdeletedid" && value !== undefined) {
-      maxDeletedId = parseId(value);
+    } else if (cursor.accept("maxdeletedid", 1)) {
+      maxDeletedId = parseId(cursor.next());
       if (id < maxDeletedId) throw tooSmall("ID", "provided max_deleted_entry_id");
     } else throw syntaxError();
   }

@@ -9,6 +9,7 @@ import { Allowance } from "./allowance.ts";
 import { type Consumer, Group, type Pending, requireGroup } from "./group.ts";
 import { formatId, type Id, ID_MIN, idOf, parseEnd, parseId, parseStart } from "./ids.ts";
 import { entryReply, Stream } from "./stream.ts";
+import { OptionCursor } from "../options.ts";
 
 const AUTOCLAIM_COUNT = 100;
 /** XAUTOCLAIM looks at this many pending entries for each that it may claim. */
@@ -108,20 +109,19 @@ class Claim {
 /** Sets the options of XCLAIM. Returns the ID of `LASTID`. */
 function parseClaimOptions(claim: Claim, words: Args, nowMs: number): Id {
   let lastId = ID_MIN;
-  for (let at = 0; at < words.length; at++) {
-    const option = words[at]!.toUpperCase();
-    const hasValue = at + 1 < words.length;
-    const integer = () => parseInt64(words[++at]!, `ERR Invalid ${option} option argument for XCLAIM`);
-    if (option === "FORCE") claim.isForced = true;
-    else if (option === "JUSTID") claim.isJustId = true;
-    else if (option === "LASTID" && hasValue) lastId = parseId(words[++at]!);
-    else if (option === "RETRYCOUNT" && hasValue) {
+  for (const cursor = new OptionCursor(words); cursor.hasMore;) {
+    const option = cursor.peek().toUpperCase();
+    const integer = () => parseInt64(cursor.next(), `ERR Invalid ${option} option argument for XCLAIM`);
+    if (cursor.accept("force")) claim.isForced = true;
+    else if (cursor.accept("justid")) claim.isJustId = true;
+    else if (cursor.accept("lastid", 1)) lastId = parseId(cursor.next());
+    else if (cursor.accept("retrycount", 1)) {
       const count = integer();
       claim.deliveries = count < 0n ? undefined : count;
-    } else if ((option === "IDLE" || option === "TIME") && hasValue) {
+    } else if (cursor.accept("idle", 1) || cursor.accept("time", 1)) {
       const ms = option === "IDLE" ? nowMs - Number(integer()) : Number(integer());
       claim.deliveredMs = ms < 0 || ms > nowMs ? nowMs : ms;
-    } else throw new CommandError(`ERR Unrecognized XCLAIM option '${words[at]}'`);
+    } else throw new CommandError(`ERR Unrecognized XCLAIM option '${cursor.next()}'`);
   }
   return lastId;
 }
@@ -154,11 +154,11 @@ function* xautoclaim(session: Session, args: Args): Steps<Reply> {
   const idleMsMin = parseInteger(args[4]!, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
   const start = parseStart(args[5]!);
   let [count, isJustId] = [AUTOCLAIM_COUNT, false];
-  for (let at = 6; at < args.length; at++) {
-    const option = args[at]!.toLowerCase();
-    if (option === "justid") isJustId = true;
-    else if (option !== "count" || at + 1 === args.length) throw syntaxError();
-    else count = parseIntegerIn(args[++at]!, 1, INT64_MAX / 16n, "ERR COUNT must be > 0");
+  for (const cursor = new OptionCursor(args, 6); cursor.hasMore;) {
+    if (cursor.accept("justid")) isJustId = true;
+    else if (cursor.accept("count", 1)) {
+      count = parseIntegerIn(cursor.next(), 1, INT64_MAX / 16n, "ERR COUNT must be > 0");
+    } else throw syntaxError();
   }
   const stream = new Stream(session, args[1]!);
   const group = requireGroup(stream, args[2]!);

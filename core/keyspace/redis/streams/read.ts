@@ -13,6 +13,7 @@ import { Group, requireGroup } from "./group.ts";
 import { formatId, type Id, ID_MAX, idAfter, parseId } from "./ids.ts";
 import { Progress } from "./progress.ts";
 import { entryReplies, entryReply, Stream } from "./stream.ts";
+import { OptionCursor } from "../options.ts";
 
 /** The most entries for a client that has blocked without `COUNT`, as in Redis. */
 const WOKEN_COUNT = 1000;
@@ -35,29 +36,28 @@ interface Request {
 
 function parseRequest(args: Args, isForGroup: boolean): Request {
   const request: Request = { count: Infinity, isNoAck: false, keys: [], ids: [] };
-  let at = 1;
-  while (args[at]?.toLowerCase() !== "streams") {
-    const option = args[at]?.toLowerCase() ?? "";
-    const words = 1 + (OPTIONS.get(option) ?? Infinity);
-    if (at + words > args.length) throw syntaxError();
-    if (option === "block") request.timeoutMs = parseTimeoutMs(args[at + 1]!);
-    else if (option === "count") request.count = Math.max(0, parseInteger(args[at + 1]!)) || Infinity;
+  const cursor = new OptionCursor(args, 1);
+  while (!cursor.accept("streams", 1)) {
+    const option = cursor.nextName();
+    if (!OPTIONS.has(option)) throw syntaxError();
+    const values = cursor.take(OPTIONS.get(option)!);
+    if (option === "block") request.timeoutMs = parseTimeoutMs(values[0]!);
+    else if (option === "count") request.count = Math.max(0, parseInteger(values[0]!)) || Infinity;
     else if (!isForGroup) {
       throw new CommandError(
         `ERR The ${option.toUpperCase()} option is only supported by XREADGROUP. You called XREAD instead.`,
       );
-    } else if (option === "group") request.reader = [args[at + 1]!, args[at + 2]!];
+    } else if (option === "group") request.reader = [values[0]!, values[1]!];
     else request.isNoAck = true;
-    at += words;
   }
-  const streams = (args.length - at - 1) / 2;
-  if (streams === 0) throw syntaxError();
+  const rest = cursor.rest();
+  const streams = rest.length / 2;
   if (!Number.isInteger(streams)) {
     throw new CommandError(
       "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
     );
   }
-  return { ...request, keys: args.slice(at + 1, -streams), ids: args.slice(-streams) };
+  return { ...request, keys: rest.slice(0, streams), ids: rest.slice(streams) };
 }
 
 function parseTimeoutMs(text: string): number {
@@ -67,12 +67,14 @@ function parseTimeoutMs(text: string): number {
 }
 
 function findKeys(args: Args): readonly string[] {
-  let at = 1;
-  while (OPTIONS.has(args[at]?.toLowerCase() ?? "")) at += 1 + OPTIONS.get(args[at]!.toLowerCase())!;
-  const streams = (args.length - at - 1) / 2;
-  return args[at]?.toLowerCase() === "streams" && Number.isInteger(streams)
-    ? args.slice(at + 1, at + 1 + streams)
-    : [];
+  const cursor = new OptionCursor(args, 1);
+  while (!cursor.accept("streams")) {
+    const values = OPTIONS.get(cursor.peek());
+    if (values === undefined || !cursor.accept(cursor.peek(), values)) return [];
+    cursor.take(values);
+  }
+  const rest = cursor.rest();
+  return rest.length % 2 === 0 ? rest.slice(0, rest.length / 2) : [];
 }
 
 /** A key that is named twice is opened once. */
@@ -219,11 +221,11 @@ function* deliverAgain(
 
 /** A group, a consumer or a key may be named "block" too. */
 function refusalInScript(args: Args): string | undefined {
-  for (let i = 1; i < args.length; i++) {
-    const option = args[i]!.toLowerCase();
+  for (const cursor = new OptionCursor(args, 1); cursor.hasMore;) {
+    const option = cursor.nextName();
     if (option === "streams") break;
     if (option === "block") return `ERR ${args[0]} command is not allowed with BLOCK option from scripts`;
-    if (option === "group") i += 2;
+    if (option === "group") cursor.take(Math.min(2, cursor.left));
   }
   return undefined;
 }

@@ -1,10 +1,10 @@
 /** The trimming options of XADD and XTRIM. */
 
-import type { Args } from "../command.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError } from "../reply.ts";
 import { type Id, parseId } from "./ids.ts";
 import type { Stream } from "./stream.ts";
+import type { OptionCursor } from "../options.ts";
 
 /** `~` trims in steps of the size of Redis' nodes: this many entries, or fewer if they exceed the bytes. */
 const STEP_ENTRIES_MAX = 100;
@@ -19,25 +19,24 @@ export class Trim {
   /** 0: none. */
   #limit: number | undefined;
 
-  /** Reads an option at this position. Returns the number of its words; 0 if there is none. */
-  parse(args: Args, at: number): number {
-    const [option, next] = [args[at]!.toLowerCase(), args[at + 1]];
-    if (next === undefined) return 0;
-    if (option === "limit") {
-      this.#limit = parseNonNegative(next, "LIMIT");
-      return 2;
+  /** Reads the next option, if it is one of trimming. */
+  accept(cursor: OptionCursor): boolean {
+    if (cursor.accept("limit", 1)) {
+      this.#limit = parseNonNegative(cursor.next(), "LIMIT");
+      return true;
     }
-    if (option !== "maxlen" && option !== "minid") return 0;
+    const isByLength = cursor.accept("maxlen", 1);
+    if (!isByLength && !cursor.accept("minid", 1)) return false;
     if (this.#keep !== undefined) {
       throw misuse("MAXLEN and MINID options at the same time are not compatible");
     }
-    const words = (next === "~" || next === "=") && at + 2 < args.length ? 3 : 2;
-    const threshold = args[at + words - 1]!;
-    this.#isApproximate = words === 3 && next === "~";
-    this.#keep = option === "maxlen"
+    this.#isApproximate = cursor.accept("~", 1);
+    if (!this.#isApproximate) cursor.accept("=", 1);
+    const threshold = cursor.next();
+    this.#keep = isByLength
       ? { length: parseNonNegative(threshold, "MAXLEN") }
       : { fromId: parseId(threshold) };
-    return words;
+    return true;
   }
 
   /** Refuses options that do not go together. */

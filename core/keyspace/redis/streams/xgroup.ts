@@ -9,6 +9,7 @@ import { withSubcommands } from "../subcommands.ts";
 import { Group, requireGroupOfKey } from "./group.ts";
 import { parseBound, parseId } from "./ids.ts";
 import { Stream } from "./stream.ts";
+import { OptionCursor } from "../options.ts";
 
 function open(session: Session, args: Args, mayCreate = false): Stream {
   const stream = new Stream(session, args[2]!);
@@ -21,10 +22,9 @@ function open(session: Session, args: Args, mayCreate = false): Stream {
 
 function parseOptions(args: Args, isCreate: boolean): { mayCreate: boolean; entriesRead: bigint | null } {
   let [mayCreate, entriesRead] = [false, -1n];
-  for (let at = 5; at < args.length; at++) {
-    const option = args[at]!.toLowerCase();
-    if (option === "mkstream" && isCreate) mayCreate = true;
-    else if (option === "entriesread" && at + 1 < args.length) entriesRead = parseInt64(args[++at]!);
+  for (const cursor = new OptionCursor(args, 5); cursor.hasMore;) {
+    if (isCreate && cursor.accept("mkstream")) mayCreate = true;
+    else if (cursor.accept("entriesread", 1)) entriesRead = parseInt64(cursor.next());
     else throw subcommandSyntaxError(args);
     if (entriesRead < -1n) throw new CommandError("ERR value for ENTRIESREAD must be positive or -1");
   }

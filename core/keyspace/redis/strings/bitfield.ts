@@ -6,6 +6,7 @@ import { parseInt64 } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { bitAt, parseBitOffset, putBit } from "./bitmaps.ts";
 import { EMPTY, grownCopy, readString, updateString } from "./value.ts";
+import { OptionCursor } from "../options.ts";
 
 interface Field {
   readonly isSigned: boolean;
@@ -41,17 +42,19 @@ function parseField(type: string, offset: string): Field {
 function parseOperations(args: Args): Operation[] {
   const operations: Operation[] = [];
   let overflow: Overflow = "wrap";
-  for (let at = 2; at < args.length;) {
-    const verb = args[at++]!.toLowerCase();
-    const left = args.length - at;
-    if (verb === "overflow" && left >= 1) {
-      const name = args[at++]!.toLowerCase();
+  for (const cursor = new OptionCursor(args, 2); cursor.hasMore;) {
+    const verb = cursor.peek();
+    if (cursor.accept("overflow", 1)) {
+      const name = cursor.nextName();
       const found = OVERFLOWS.find((each) => each === name);
       if (found === undefined) throw new CommandError("ERR Invalid OVERFLOW type specified");
       overflow = found;
-    } else if (verb === "get" && left >= 2 || (verb === "set" || verb === "incrby") && left >= 3) {
-      const field = parseField(args[at++]!, args[at++]!);
-      operations.push({ verb, field, operand: verb === "get" ? 0n : parseInt64(args[at++]!), overflow });
+    } else if (
+      verb === "get" && cursor.accept(verb, 2) ||
+      (verb === "set" || verb === "incrby") && cursor.accept(verb, 3)
+    ) {
+      const field = parseField(cursor.next(), cursor.next());
+      operations.push({ verb, field, operand: verb === "get" ? 0n : parseInt64(cursor.next()), overflow });
     } else throw syntaxError();
   }
   return operations;

@@ -7,6 +7,7 @@ import { syntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { EMPTY } from "./value.ts";
+import { OptionCursor } from "../options.ts";
 
 /** Of the table. With a command's budget this also bounds its memory, at one bit a cell. */
 const CELLS_PER_UNIT = 128;
@@ -49,10 +50,10 @@ function findMatches(a: Uint8Array, b: Uint8Array): Match[] {
 function parseOptions(args: Args): { flags: Set<string>; lengthMin: number } {
   const flags = new Set<string>();
   let lengthMin = 0;
-  for (let i = 3; i < args.length; i++) {
-    const name = args[i]!.toLowerCase();
+  for (const cursor = new OptionCursor(args, 3); cursor.hasMore;) {
+    const name = cursor.nextName();
     if (name === "idx" || name === "len" || name === "withmatchlen") flags.add(name);
-    else if (name === "minmatchlen" && i + 1 < args.length) lengthMin = parseInteger(args[++i]!);
+    else if (name === "minmatchlen") lengthMin = parseInteger(cursor.next());
     else throw syntaxError();
   }
   if (flags.has("len") && flags.has("idx")) {

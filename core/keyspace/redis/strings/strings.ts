@@ -9,6 +9,7 @@ import { parseExpiry, persist, setExpiry, TIME_FORMS, type TimeForm } from "../e
 import { parseInteger } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { clampRange, EMPTY, grownCopy, readString, updateString } from "./value.ts";
+import { OptionCursor } from "../options.ts";
 
 /** Beyond Redis' own limit the error is Redis', which does not roll a transaction back as kv's lower limit does. */
 const REDIS_STRING_BYTES_MAX = 512 << 20;
@@ -37,14 +38,12 @@ const SET_OPTIONS: OptionFields = new Map([
 
 function parseOptions(args: Args, from: number, fields: OptionFields): Options {
   const options: Options = {};
-  for (let i = from; i < args.length; i++) {
-    const name = args[i]!.toLowerCase();
+  for (const cursor = new OptionCursor(args, from); cursor.hasMore;) {
+    const name = cursor.nextName();
     const field = fields.get(name);
     if (field === undefined || (options[field] ??= name) !== name) throw syntaxError();
     const form = TIMES.get(name);
-    if (form === undefined) continue;
-    if (++i === args.length) throw syntaxError();
-    options.time = { text: args[i]!, form };
+    if (form !== undefined) options.time = { text: cursor.next(), form };
   }
   return options;
 }

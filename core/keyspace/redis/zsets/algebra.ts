@@ -12,6 +12,7 @@ import { CommandError, type Reply } from "../reply.ts";
 import { membersReply } from "./replies.ts";
 import { compareScored, type Scored } from "./encoding.ts";
 import { SortedSet, storeSortedSet } from "./sorted_set.ts";
+import { OptionCursor } from "../options.ts";
 
 interface Source extends Iterable<Scored> {
   readonly size: number;
@@ -67,11 +68,11 @@ function parseRequest(session: Session, args: Args, countAt: number, allowed: re
     weight: 1,
   }));
   const request: Request = { inputs, aggregate: AGGREGATES.get("sum")!, withScores: false, limit: 0 };
-  for (let at = countAt + 1 + count; at < args.length;) {
-    const option = args[at++]!.toLowerCase();
+  for (const cursor = new OptionCursor(args, countAt + 1 + count); cursor.hasMore;) {
+    const option = cursor.nextName();
     const needed = option === "weights" ? count : option === "withscores" ? 0 : 1;
-    if (!allowed.includes(option) || at + needed > args.length) throw syntaxError();
-    applyOption(request, option, args.slice(at, at += needed));
+    if (!allowed.includes(option)) throw syntaxError();
+    applyOption(request, option, cursor.take(needed));
   }
   return request;
 }

@@ -9,6 +9,7 @@ import { doubleReply, formatDouble, parseDouble } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import type { Scored } from "./encoding.ts";
 import { SortedSet } from "./sorted_set.ts";
+import { OptionCursor } from "../options.ts";
 
 type Options = ReadonlySet<string>;
 
@@ -17,11 +18,9 @@ const NO_OPTIONS: Options = new Set();
 /** Splits what follows the key into the options at its start, in lower case, and the rest. */
 export function leadingOptions(args: Args, known: readonly string[]): [Options, Args] {
   let options: Set<string> | undefined;
-  let at = 2;
-  for (; at < args.length && known.includes(args[at]!.toLowerCase()); at++) {
-    (options ??= new Set()).add(args[at]!.toLowerCase());
-  }
-  return [options ?? NO_OPTIONS, args.slice(at)];
+  const cursor = new OptionCursor(args, 2);
+  while (known.includes(cursor.peek())) (options ??= new Set()).add(cursor.nextName());
+  return [options ?? NO_OPTIONS, cursor.rest()];
 }
 
 function zadd(session: Session, args: Args, implied?: "incr"): Reply {

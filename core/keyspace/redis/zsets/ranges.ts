@@ -9,6 +9,7 @@ import { parseRange, type RangeKind } from "./bounds.ts";
 import { membersReply } from "./replies.ts";
 import type { Scored } from "./encoding.ts";
 import { SortedSet, storeSortedSet } from "./sorted_set.ts";
+import { OptionCursor } from "../options.ts";
 
 /** What a command's name says. Its options may say the rest. */
 interface Form {
@@ -29,14 +30,13 @@ interface Options {
 function parseOptions(words: Args, form: Form): Options {
   let { kind, isReversed } = form;
   let [withScores, offset, count] = [false, 0, -1];
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i]!.toLowerCase();
-    if (word === "withscores" && form.withScores === undefined) withScores = true;
-    else if (word === "limit" && i + 2 < words.length) {
-      [offset, count] = [parseInteger(words[++i]!), parseInteger(words[++i]!)];
-    } else if (word === "rev" && isReversed === undefined) isReversed = true;
-    else if (word === "byscore" && kind === undefined) kind = "score";
-    else if (word === "bylex" && kind === undefined) kind = "lex";
+  for (const cursor = new OptionCursor(words); cursor.hasMore;) {
+    if (form.withScores === undefined && cursor.accept("withscores")) withScores = true;
+    else if (cursor.accept("limit", 2)) {
+      [offset, count] = [parseInteger(cursor.next()), parseInteger(cursor.next())];
+    } else if (isReversed === undefined && cursor.accept("rev")) isReversed = true;
+    else if (kind === undefined && cursor.accept("byscore")) kind = "score";
+    else if (kind === undefined && cursor.accept("bylex")) kind = "lex";
     else throw syntaxError();
   }
   kind ??= "rank";
