@@ -4,7 +4,7 @@ import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "
 import { isIP } from "node:net";
 import { dirname } from "node:path";
 import { newKeyPair, selfIssuer, signCertificate } from "./cert/sign.ts";
-import { type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
+import { type Command, ExitCode, flag, printOutcome, UsageError } from "./framework/command.ts";
 import { CERTIFICATE_FILES, nameOfUser, SERVER_NAME } from "../core/platform/certificates.ts";
 import { chainOf, firstToExpire } from "../core/platform/certificates/chain.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../core/platform/certificates/pem.ts";
@@ -47,13 +47,15 @@ A certificate expires with its CA at the latest. kv up --tls has its own CA: use
       default: String(DEFAULT_DAYS),
     }),
   ],
-  run({ args: [kind, ...names], flags, io }) {
+  run(context) {
+    const { args: [kind, ...names], flags, io } = context;
+    const print = (text: string) => printOutcome(context, undefined, text);
     const directory = flags.required("dir");
     const days = Number(flags.required("days"));
     if (kind === "ca") {
       if (names.length > 0) throw new UsageError("kv cert ca takes no name");
       makeCa(directory, days);
-      io.out(`made ${directory}/${CERTIFICATE_FILES.ca} and ${directory}/${CA_KEY}; next: kv cert node\n`);
+      print(`made ${directory}/${CERTIFICATE_FILES.ca} and ${directory}/${CA_KEY}; next: kv cert node\n`);
       return Promise.resolve(ExitCode.done);
     }
     const { path, notAfterMs } = issue(
@@ -61,7 +63,7 @@ A certificate expires with its CA at the latest. kv up --tls has its own CA: use
       kind === "node" ? nodeHolder(names) : userHolder(names),
       days,
     );
-    io.out(
+    print(
       kind === "node"
         ? `made ${path}: copy it to each server, and set tls: ${path} in cfg.yaml\n`
         : `made ${path}: give it to the user, who sets KV_TLS=${path}. Next: kv user add ${names[0]}\n`,

@@ -8,7 +8,7 @@ import {
   flag,
   type FlagValues,
   outputFlag,
-  printResult,
+  printOutcome,
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, quoted, readValue } from "./framework/io.ts";
@@ -17,7 +17,7 @@ import { warnOfWildcard } from "./listing.ts";
 import { confirmed } from "./admin/steps.ts";
 import type { TtlOptions, WriteOptions, WriteResult } from "../core/client/api.ts";
 import { PartialFailure } from "../core/client/bulk.ts";
-import { KvError, messageOf } from "../core/platform/errors.ts";
+import { KvError } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
 const ttlFlag = flag("ttl DURATION", "expire the key after this duration, such as 30s, 1h30m or 2d");
@@ -81,7 +81,7 @@ The TTL counts from the add that creates the key.`,
     const [amount, options] = [amountOf(by), ttlOptions(context.flags)];
     const client = await context.connect();
     const { sum, version } = await client.add(bytesOf(key!), amount, options);
-    printResult(context, { ...keyField(key!), sum, version }, `${sum}\n`);
+    printOutcome(context, { ...keyField(key!), sum, version }, `${sum}\n`, `the sum is now ${sum}`);
     return ExitCode.done;
   },
 };
@@ -141,11 +141,11 @@ async function deleteAll(context: Context, prefix: string): Promise<number> {
   const field = jsonField("prefix", bytesOf(prefix));
   try {
     const deleted = await client.deleteAll(bytesOf(prefix));
-    printResult(context, { ...field, deleted }, `${deleted} deleted\n`);
+    printOutcome(context, { ...field, deleted }, `${deleted} deleted\n`);
     return ExitCode.done;
   } catch (error) {
     if (!(error instanceof PartialFailure)) throw error;
-    printResult(context, { ...field, deleted: error.count, incomplete: true }, `${error.count} deleted\n`);
+    printOutcome(context, { ...field, deleted: error.count, incomplete: true }, `${error.count} deleted\n`);
     throw new KvError(error.code, `${error.message}. Run the command again to delete the rest`);
   }
 }
@@ -168,13 +168,7 @@ function writeOptions(flags: FlagValues): WriteOptions {
 function report(context: Context, key: string, result: WriteResult): number {
   const { outcome, version } = result;
   if (outcome === "condition-failed") context.io.conditionFailed?.();
-  try {
-    printResult(context, { ...keyField(key), outcome, version }, outcomeText(result) + "\n");
-  } catch (error) {
-    // A script must stop here. A single write keeps its own exit code.
-    if (context.io.isLineByLine) throw error;
-    context.io.err(`${outcomeText(result)}, but writing to standard output failed: ${messageOf(error)}`);
-  }
+  printOutcome(context, { ...keyField(key), outcome, version }, outcomeText(result) + "\n");
   return outcome === "not-found" || outcome === "condition-failed" ? ExitCode.notFound : ExitCode.done;
 }
 

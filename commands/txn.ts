@@ -6,13 +6,14 @@ import {
   type Context,
   ExitCode,
   outputFlag,
+  printOutcome,
+  printResult,
   UsageError,
 } from "./framework/command.ts";
-import { bytesOf, jsonLine, oneLine, readValue } from "./framework/io.ts";
+import { bytesOf, oneLine, readValue } from "./framework/io.ts";
 import { foundDocument } from "./get.ts";
 import type { Transaction, Versioned } from "../core/client/api.ts";
 import { readBinary } from "../core/platform/bytes.ts";
-import { messageOf } from "../core/platform/errors.ts";
 import { parseDuration } from "../core/platform/quantities.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 
@@ -76,15 +77,10 @@ With --output json it prints {"outcome": "committed" or "condition-failed", "fai
   async run(context) {
     const plan = await planOf(context);
     const result = await (await context.connect()).transact((tx) => carryOut(tx, plan));
-    const { io } = context;
-    if (result.failed.length > 0) io.conditionFailed?.();
-    try {
-      io.out(context.flags.text("output") === "json" ? resultJson(plan, result) : resultText(plan, result));
-    } catch (error) {
-      // As for put: the exit code must say whether the writes were applied.
-      if (io.isLineByLine || plan.writes.length === 0) throw error;
-      io.err(`${verdict(result)}, but writing to standard output failed: ${messageOf(error)}`);
-    }
+    if (result.failed.length > 0) context.io.conditionFailed?.();
+    const [document, text] = [resultDocument(plan, result), resultText(plan, result)];
+    if (plan.writes.length === 0) printResult(context, document, text);
+    else printOutcome(context, document, text, verdict(result));
     return result.failed.length > 0 ? ExitCode.notFound : ExitCode.done;
   },
 };
@@ -165,12 +161,12 @@ async function carryOut(tx: Transaction, { conditions, gets, writes }: Plan): Pr
   return { failed, found };
 }
 
-function resultJson({ gets }: Plan, { failed, found }: Result): string {
-  return jsonLine({
+function resultDocument({ gets }: Plan, { failed, found }: Result): object {
+  return {
     outcome: failed.length === 0 ? "committed" : "condition-failed",
     failed: failed.map(({ key, version }) => ({ ...jsonField("key", bytesOf(key)), version })),
     values: gets.map((key, i) => foundDocument(key, found[i])),
-  });
+  };
 }
 
 /** Gets alone need no verdict, so that a script can read their lines as those of `kv get`. */

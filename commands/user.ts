@@ -7,10 +7,12 @@ import {
   ExitCode,
   flag,
   outputFlag,
+  printOutcome,
   printResult,
   UsageError,
 } from "./framework/command.ts";
 import { bytesOf, oneLine } from "./framework/io.ts";
+import { messageOf } from "../core/platform/errors.ts";
 import { excerpt, jsonField } from "../core/platform/text.ts";
 import { systemRandom } from "../core/platform/system.ts";
 import { hashOfToken } from "../core/platform/certificates.ts";
@@ -92,21 +94,30 @@ function rightsOf({ admin, rules }: User): string[] {
 }
 
 async function add(context: Context, name: string): Promise<number> {
-  const token = context.flags.boolean("token")
-    ? systemRandom.bytes(TOKEN_BYTES).toBase64({ alphabet: "base64url", omitPadding: true })
-    : undefined;
-  const hash = token === undefined ? "" : hashOfToken(token);
-  return await send(context, { name, change: { $case: "add", add: hash } }, token);
+  if (!context.flags.boolean("token")) {
+    return await send(context, { name, change: { $case: "add", add: "" } });
+  }
+  const token = systemRandom.bytes(TOKEN_BYTES).toBase64({ alphabet: "base64url", omitPadding: true });
+  const client = await context.connect();
+  await client.admin.changeUser({ name, change: { $case: "add", add: hashOfToken(token) } });
+  try {
+    printResult(context, { name, token }, `KV_TOKEN=${token}\n`);
+  } catch (error) {
+    // The output is the only copy of the token, so this is no success.
+    throw new Error(
+      `the user ${name} was added, but the token is lost, because writing to standard output failed: ` +
+        `${messageOf(error)}. Run kv user remove ${name}, and add the user again`,
+    );
+  }
+  return ExitCode.done;
 }
 
-async function send(context: Context, request: ChangeUserRequest, token?: string): Promise<number> {
+async function send(context: Context, request: ChangeUserRequest): Promise<number> {
   const client = await context.connect();
   const { users = [] } = await client.admin.changeUser(request);
   const user = users.find(({ name }) => name === request.name);
-  const text = token === undefined
-    ? `${[request.name, ...user === undefined ? ["removed"] : rightsOf(user)].join("\t")}\n`
-    : `KV_TOKEN=${token}\n`;
-  printResult(context, { name: request.name, token }, text);
+  const text = `${[request.name, ...user === undefined ? ["removed"] : rightsOf(user)].join("\t")}\n`;
+  printOutcome(context, { name: request.name }, text, `the change of the user ${request.name} was made`);
   return ExitCode.done;
 }
 

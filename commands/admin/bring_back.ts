@@ -15,7 +15,7 @@ import {
 import { keyFields } from "../../core/bulk/json.ts";
 import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../../core/bulk/limits.ts";
 import { inBatches } from "../../core/bulk/put.ts";
-import { type Context, ExitCode, exitCodeOf, printResult } from "../framework/command.ts";
+import { type Context, ExitCode, exitCodeOf, printOutcome } from "../framework/command.ts";
 import { type Io, oneLine } from "../framework/io.ts";
 import type { Client, Listed, WriteOptions } from "../../core/client/api.ts";
 import { countOf } from "../../core/console/cluster_view.ts";
@@ -77,7 +77,7 @@ export async function bringBack(context: Context): Promise<number> {
     ...damaged.length === 0 ? {} : { damaged: named(damaged) },
   };
   const text = lines("as it is", left) + lines("damaged", damaged);
-  printResult(context, document, `${text}${countOf(broughtBack, "key")} brought back\n`);
+  printOutcome(context, document, `${text}${countOf(broughtBack, "key")} brought back\n`);
   return report(io, failed([...plans, ...done]), broughtBack > 0);
 }
 

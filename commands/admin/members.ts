@@ -1,7 +1,7 @@
 /** `kv admin drain`, `can-stop` and `rebalance`: removing servers, and balancing their load. */
 
 import { confirmed, untilDone } from "./steps.ts";
-import { type Context, ExitCode, printResult } from "../framework/command.ts";
+import { type Context, ExitCode, printOutcome, printResult } from "../framework/command.ts";
 import { movesText } from "../plan.ts";
 import { type ClusterView, countOf, memberNamed, viewOf } from "../../core/console/cluster_view.ts";
 import { reasonsAgainstMasterStop, reasonsAgainstStop } from "../../core/console/health.ts";
@@ -25,7 +25,7 @@ export async function drain(context: Context): Promise<number> {
     await untilDone(() => client.ring(), left, io);
   }
   const state = wait ? "drained" : "draining";
-  printResult(context, { address, state }, `${state} ${address}\n`);
+  printOutcome(context, { address, state }, `${state} ${address}\n`);
   return ExitCode.done;
 }
 
@@ -82,7 +82,7 @@ export async function rebalance(context: Context): Promise<number> {
     await untilDone(() => client.ring(), left, io);
   }
   const state = wait ? "rebalanced" : "rebalancing";
-  printResult(context, { state }, `${state}\n`);
+  printOutcome(context, { state }, `${state}\n`);
   return ExitCode.done;
 }
 

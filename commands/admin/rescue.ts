@@ -5,7 +5,7 @@
 
 import { confirmed, untilDone } from "./steps.ts";
 import { keyFields } from "../../core/bulk/json.ts";
-import { type Context, ExitCode, printResult, UnfinishedError, UsageError } from "../framework/command.ts";
+import { type Context, ExitCode, printOutcome, UnfinishedError, UsageError } from "../framework/command.ts";
 import { oneLine } from "../framework/io.ts";
 import { size } from "../../core/platform/quantities.ts";
 import type { Client } from "../../core/client/api.ts";
@@ -216,7 +216,7 @@ function printReports(
     ...(unusable === "" ? {} : { unusable }),
   }));
   const text = reports.map((report, i) => `slot ${slots[i]}: ${reportText(report)}`).join("");
-  printResult(context, { address, slots: documents }, `${text}${slotsName(slots)}: served by ${address}\n`);
+  printOutcome(context, { address, slots: documents }, `${text}${slotsName(slots)}: served by ${address}\n`);
 }
 
 function reportText(
@@ -270,6 +270,6 @@ export async function acceptRing(context: Context): Promise<number> {
   ].join("\n");
   if (!await confirmed(context, explanation)) return ExitCode.notFound;
   const { version } = await client.admin.acceptRing(from?.ref);
-  printResult(context, { ring: version }, `accepted, as ring ${version}\n`);
+  printOutcome(context, { ring: version }, `accepted, as ring ${version}\n`);
   return ExitCode.done;
 }

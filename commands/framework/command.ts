@@ -70,6 +70,25 @@ export function printResult({ io, flags }: Context, document: unknown, text: str
   io.out(flags.text("output") === "json" ? jsonLine(document) : text);
 }
 
+/**
+ * As {@link printResult}, after a change. A failure of the output does not become the exit code, which must say whether
+ * the change was made: a caller that took it for failed would repeat it. `summary` then goes to standard error.
+ */
+export function printOutcome(
+  context: Context,
+  document: unknown,
+  text: string,
+  summary = text.trimEnd(),
+): void {
+  try {
+    printResult(context, document, text);
+  } catch (error) {
+    // A script must stop here: nobody would see the results of its further lines.
+    if (context.io.isLineByLine) throw error;
+    context.io.err(`${summary}, but writing to standard output failed: ${messageOf(error)}`);
+  }
+}
+
 /** The flags of one run, checked. An absent flag has its default, or is undefined. */
 export class FlagValues {
   constructor(private readonly flags: readonly Flag[], private readonly typed: Record<string, unknown>) {}
