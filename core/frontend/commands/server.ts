@@ -57,15 +57,10 @@ function refused(name: string, arity: number, error: string, options?: RegExp): 
   return { name, arity, flags: ["admin", "noscript"], group: "refused", run };
 }
 
-/** Every acknowledged write is on disk, so there is nothing left to save. */
-function saved(name: string, arity: number, text: string): SessionCommand {
-  const run = (_: ClientSession, args: Args): Reply => {
-    if (args.length > 2 || !/^schedule$/i.test(args[1] ?? "schedule")) throw syntaxError();
-    return { type: "status", text };
-  };
-  return { name, arity, flags: ["admin", "noscript"], group, run };
-}
-
+/** A success would make a backup job copy a file that is missing, or that an earlier Redis has left. */
+const NO_RDB =
+  "kv writes no RDB file, and every acknowledged write is on disk already: use kv backup for a backup";
+const NO_PAYLOADS = "kv has no DUMP format: use COPY within kv, and kv export and kv import to move keys";
 const NO_CLUSTER = "This instance has cluster support disabled";
 const OWN_REPLICATION = "kv replicates by itself: use kv import and kv export to move data";
 const container = (name: string) => ({ name, arity: -2, flags: ["noscript"], group }) as const;
@@ -76,16 +71,16 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait, runInMulti: waitInMulti },
   { name: "time", arity: 1, flags: ["fast"], group, run: ({ world }) => timeReply(world.clock.wallMs()) },
   { name: "role", arity: 1, flags: ["noscript", "fast"], group, run: () => ["master", 0, []] },
+  // No file was ever saved.
+  { name: "lastsave", arity: 1, flags: ["fast"], group, run: () => 0 },
+  // Compaction always runs in the background.
   {
-    name: "lastsave",
+    name: "bgrewriteaof",
     arity: 1,
-    flags: ["fast"],
+    flags: ["admin", "noscript"],
     group,
-    run: ({ world }) => Math.floor(world.clock.wallMs() / 1000),
+    run: () => ({ type: "status", text: "Background append only file rewriting started" }),
   },
-  saved("save", 1, "OK"),
-  saved("bgsave", -1, "Background saving started"),
-  saved("bgrewriteaof", 1, "Background append only file rewriting started"),
   withSubcommands(container("acl"), {
     whoami: { arity: 2, run: ({ account }) => account.name },
     users: { arity: 2, run: users },
@@ -101,6 +96,10 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
     reset: { arity: -2, usage: "[<event> ...]", run: () => 0 },
   }),
   withSubcommands(container("module"), { list: { arity: 2, run: nothing } }),
+  refused("save", 1, NO_RDB),
+  refused("bgsave", -1, NO_RDB, /^schedule$/i),
+  refused("dump", 2, NO_PAYLOADS),
+  refused("restore", -4, NO_PAYLOADS),
   refused("cluster", -2, NO_CLUSTER),
   refused("readonly", 1, NO_CLUSTER),
   refused("readwrite", 1, NO_CLUSTER),
