@@ -14,6 +14,9 @@ export const DRAIN_TIMEOUT_MS = 1000;
 /** Clients send first. The server closes a connection on which nothing has arrived after this time. */
 const FIRST_BYTE_MS = 10_000;
 
+/** Connections that the kernel queues. A pool opens all of its own at once, and one that does not fit waits a second. */
+const BACKLOG = 4096;
+
 /** The listening socket of a server, and its accepted connections. */
 export interface Connections {
   /** Includes the port that was actually bound. */
@@ -75,7 +78,7 @@ export function listenAt(server: Server, address: Address): Promise<Address> {
   const { host, port } = splitAddress(address);
   return new Promise((resolve, reject) => {
     server.on("error", (error) => reject(cannotListen(address, error)));
-    server.listen({ host, port }, () => {
+    server.listen({ host, port, backlog: BACKLOG }, () => {
       const bound = server.address();
       resolve(joinAddress({ host, port: typeof bound === "object" && bound !== null ? bound.port : port }));
     });

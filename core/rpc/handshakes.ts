@@ -11,8 +11,8 @@ import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
 const BUSY_MAX = 32;
 /** A handshake that takes longer is waiting for a slow client. It uses no CPU, so it stops counting as busy. */
 const BUSY_MS = 250;
-/** Pending handshakes per host. Further connections are closed, because each takes a file descriptor. */
-const PER_HOST_MAX = 256;
+/** Pending handshakes per host: enough for a large pool. Further connections are closed, to save file descriptors. */
+const PER_HOST_MAX = 2048;
 /** Limits the log: a rejected client reconnects ten times per second. */
 const LOG_PERIOD_MS = 60_000;
 
@@ -27,7 +27,8 @@ const KV_PROTOCOL: tls.TlsOptions = {
 /** A connection without a finished handshake. */
 interface Handshake {
   readonly socket: Socket;
-  readonly cancelTimeout: Cancel;
+  /** Undefined if it has not begun: the wait for its turn is not the client's fault. */
+  cancelTimeout: Cancel | undefined;
   /** Frees its place among the busy ones. Undefined if it has not begun, or is slow. */
   release: Cancel | undefined;
 }
@@ -41,7 +42,7 @@ export class Handshakes {
   /** By host, then by port. */
   readonly #pending = new Map<string, Map<number, Handshake>>();
   /** The handshakes that have not begun, by host. The next host in turn comes first. */
-  readonly #waiting = new Map<string, Handshake[]>();
+  readonly #waiting = new Map<string, Set<Handshake>>();
   #busy = 0;
   #loggedMs = -Infinity;
   readonly #unsubscribe: Cancel;
@@ -73,11 +74,10 @@ export class Handshakes {
     if (host === undefined || port === undefined) return void socket.destroy(); // already disconnected
     const others = this.#pending.get(host) ?? new Map<number, Handshake>();
     if (others.size >= PER_HOST_MAX) return void socket.destroy();
-    const cancelTimeout = this.world.clock.after(TLS_HANDSHAKE_TIMEOUT_MS, () => socket.destroy());
-    const handshake = { socket, cancelTimeout, release: undefined };
+    const handshake = { socket, cancelTimeout: undefined, release: undefined };
     this.#pending.set(host, others.set(port, handshake));
     socket.once("close", () => this.#ended(host, port));
-    this.#waiting.set(host, [...this.#waiting.get(host) ?? [], handshake]);
+    this.#waiting.set(host, (this.#waiting.get(host) ?? new Set()).add(handshake));
     this.#next();
   }
 
@@ -91,15 +91,21 @@ export class Handshakes {
     while (this.#busy < BUSY_MAX) {
       const [first] = this.#waiting;
       if (first === undefined) return;
-      const [host, [handshake, ...others]] = first;
+      const [host, queue] = first, [handshake] = queue;
       this.#waiting.delete(host);
-      if (others.length > 0) this.#waiting.set(host, others);
-      if (handshake !== undefined && !handshake.socket.destroyed) this.#begin(handshake);
+      if (handshake === undefined) continue;
+      queue.delete(handshake);
+      if (queue.size > 0) this.#waiting.set(host, queue);
+      if (!handshake.socket.destroyed) this.#begin(handshake);
     }
   }
 
   #begin(handshake: Handshake): void {
     this.#busy++;
+    handshake.cancelTimeout = this.world.clock.after(
+      TLS_HANDSHAKE_TIMEOUT_MS,
+      () => handshake.socket.destroy(),
+    );
     const release = () => {
       handshake.release = undefined;
       cancel();
@@ -117,8 +123,9 @@ export class Handshakes {
     const handshake = others?.get(port);
     if (others === undefined || handshake === undefined) return;
     others.delete(port);
+    this.#waiting.get(host)?.delete(handshake);
     if (others.size === 0) this.#pending.delete(host);
-    handshake.cancelTimeout();
+    handshake.cancelTimeout?.();
     handshake.release?.();
   }
 
