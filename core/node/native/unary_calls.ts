@@ -3,8 +3,8 @@
 import { keyOfTransaction, type OwnKeys } from "../../cluster/key_calls.ts";
 import type { Command, WriteCommand } from "../../keyspace/native/command.ts";
 import { COMMANDS, conditionFrom } from "../../keyspace/native/table.ts";
-import { known } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
 import type { Call, Caller, Clock } from "../../platform/ports.ts";
 import { NO_IDENTITY, type WriteIdentity } from "../../replication/write.ts";
 import { asKvError, errorToDetail } from "../../rpc/errors.ts";
@@ -59,7 +59,11 @@ export class UnaryCalls implements OwnKeys {
   async add({ by, ...request }: AddRequest, call: Call): Promise<AddReply> {
     const operand = { value: bytesFromBinary(String(by)), condition: undefined };
     const { value, version } = await this.#write(COMMANDS.add, { ...request, ...operand }, call);
-    return { sum: Number(readBinary(known(value, "the sum"))), version };
+    // Deduplication compares only hashes of requests, so it can return the result of a put.
+    if (value === undefined) {
+      throw new KvError("invalid", "another write has used this write ID; nothing was done");
+    }
+    return { sum: Number(readBinary(value)), version };
   }
 
   txn(request: TxnRequest, call: Call, caller: Caller): Promise<TxnReply> {
