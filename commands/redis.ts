@@ -11,7 +11,7 @@ import {
 } from "./framework/command.ts";
 import { ignoringOutputErrors } from "./framework/io.ts";
 import { REDIS_PORT, redisAddress } from "./redis/address.ts";
-import { openMonitor, stopRequest } from "./servers.ts";
+import { announcePage, openMonitor, stopRequest } from "./servers.ts";
 import { clusterAddresses } from "../core/platform/address.ts";
 
 export const redisCommand: Command = {
@@ -58,6 +58,7 @@ the environment variable KV_REDIS_PASSWORD can set a password.`,
     await port.open(servers);
     const monitor = await openMonitor(context, [port.source], () => servers, port.certificates);
     cleanup.defer(async () => await monitor?.close());
+    announcePage(monitor, io);
     ignoringOutputErrors(io).out(`ready redis ${port.address}\n`);
     await stop;
     return ExitCode.done;

@@ -139,7 +139,7 @@ function withRedis(node: Server, redis: RedisPort): Server {
       return node.hasListened;
     },
     get isReady() {
-      return node.isReady;
+      return node.isReady && redis.isOpen;
     },
     access: node.access,
     stopped: node.stopped,
@@ -239,6 +239,7 @@ async function serve(
   const signal = stopRequest(context);
   const cluster = () => server.hasListened ? [server.address] : [];
   const monitor = await openMonitor(context, [server], cluster, certificates);
+  announcePage(monitor, io);
   const running = start().then(() => server.stopped);
   // Rejects when the start fails, but not when it fails because a signal came first.
   const ended = await Promise.race([signal, running]);
@@ -264,7 +265,7 @@ export const PAGE_LINE = "the cluster on a page: ";
 
 /** The HTTP port that --http asks for. */
 export async function openMonitor(
-  { io, flags, config }: Pick<Context, "io" | "flags" | "config">,
+  { flags, config }: Pick<Context, "flags" | "config">,
   servers: readonly Monitored[],
   cluster: () => readonly Address[],
   certificates?: Certificates,
@@ -276,9 +277,11 @@ export async function openMonitor(
   const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
   checkProtected(address, flags, isEncrypted);
   const { Monitor } = await import("./monitor/http.ts");
-  const monitor = await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
-  io.err(PAGE_LINE + monitor.url);
-  return monitor;
+  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
+}
+
+export function announcePage(monitor: Monitor | undefined, io: Io): void {
+  if (monitor !== undefined) io.err(PAGE_LINE + monitor.url);
 }
 
 /** What a server with --end-with-stdin says when it stops. */

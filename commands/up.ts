@@ -10,8 +10,8 @@ import {
   insecureFlag,
 } from "./framework/command.ts";
 import { ignoringOutputErrors, stopSignal } from "./framework/io.ts";
-import type { Monitored } from "./monitor/http.ts";
-import { openMonitor } from "./servers.ts";
+import type { Monitor } from "./monitor/http.ts";
+import { announcePage, openMonitor } from "./servers.ts";
 import { checkFlags, directoryOf, holdDirectory, howToReach, planOf, Started } from "./up/cluster.ts";
 import { checkRedis, openRedis } from "./up/redis.ts";
 import { REDIS_PORT } from "./redis/address.ts";
@@ -93,15 +93,23 @@ async function open(context: Context): Promise<number> {
   const say = (line: string) => io.stdinIsTerminal && io.err(line);
   say(`starting a cluster in the directory ${plan.directory}`);
   const started = new Started();
+  const running = { ...context, config: plan.config };
+  let reachableAt: readonly Address[] = [];
+  let page: Monitor | undefined;
+  const ensurePage = async () => page ??= await openPage(running, started, () => reachableAt);
+  // Probes need their port during a long recovery. The default port comes last, so that it takes none from a server.
+  const checked = async () => {
+    if (context.typed["http"] !== undefined) await ensurePage();
+  };
   const starting = flags.boolean("zookeeper")
-    ? import("./up/processes.ts").then(({ startProcesses }) => startProcesses(plan, started))
-    : import("./up/in_process.ts").then(({ startInProcess }) => startInProcess(plan, started));
+    ? import("./up/processes.ts").then(({ startProcesses }) => startProcesses(plan, started, checked))
+    : import("./up/in_process.ts").then(({ startInProcess }) => startInProcess(plan, started, checked));
   try {
     const masters = await Promise.race([starting, signal, started.failed]);
     if (typeof masters === "string") return ExitCode.done;
-    const running = { ...context, config: plan.config };
     const redisLine = await openRedis(plan, flags, masters, started);
-    started.add(await openPage(running, started.servers, masters));
+    reachableAt = masters;
+    announcePage(await ensurePage(), io);
     if (redisLine !== undefined) io.err(redisLine);
     return await Promise.race([run(running, masters, signal, script), started.failed]);
   } finally {
@@ -110,19 +118,20 @@ async function open(context: Context): Promise<number> {
   }
 }
 
-/** Opens the status page, and returns its closer. Only a port that the user named must be free. */
+/** Opens the status page. Only a port that the user named must be free. */
 async function openPage(
   context: Context,
-  servers: readonly Monitored[],
-  masters: readonly Address[],
-): Promise<() => Promise<void>> {
+  started: Started,
+  cluster: () => readonly Address[],
+): Promise<Monitor | undefined> {
   const open = (typed: Record<string, unknown>) =>
-    openMonitor({ ...context, flags: new FlagValues(upCommand.flags, typed) }, servers, () => masters);
+    openMonitor({ ...context, flags: new FlagValues(upCommand.flags, typed) }, started.servers, cluster);
   const isNamed = context.typed["http"] !== undefined;
   const monitor = await open(context.typed).catch((error) =>
     isNamed ? Promise.reject(error) : open({ http: "127.0.0.1:" })
   );
-  return async () => await monitor?.close();
+  started.add(async () => await monitor?.close());
+  return monitor;
 }
 
 /** Resolves with the exit code when the cluster is to stop. */

@@ -1,5 +1,6 @@
 /** The HTTP port of a server: metrics for Prometheus, health checks for load balancers, and the console. */
 
+import process from "node:process";
 import { ConsoleRoutes } from "../../core/console/routes.ts";
 import type { HttpReply, HttpRequest } from "../../core/console/http.ts";
 import { HttpListener } from "./listener.ts";
@@ -7,7 +8,7 @@ import { type Monitored, type Source, sourceOf } from "./sources.ts";
 import { VERSION } from "../../core/platform/version.ts";
 import { type Certificates, certificatesIn } from "../../core/platform/certificates.ts";
 import { messageOf } from "../../core/platform/errors.ts";
-import { gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
+import { counter, gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
@@ -80,9 +81,12 @@ export class Monitor {
     if (path === "/livez") return { status: 200, body: "ok\n" };
     if (path === "/readyz") {
       const states = await Promise.all(this.#sources.map((source) => source.isReady()));
-      return states.includes(true) && !states.includes(false)
+      return this.options.cluster().length > 0 && states.includes(true) && !states.includes(false)
         ? { status: 200, body: "ready\n" }
-        : { status: 503, body: "not ready: the server has not joined the cluster yet, or is stopping\n" };
+        : {
+          status: 503,
+          body: "not ready: the server is starting or stopping, or cannot reach the cluster\n",
+        };
     }
     const token = tokenIn(authorization);
     if (!await this.#admits(token)) {
@@ -123,16 +127,40 @@ export class Monitor {
       const help = "Unix time at which the server's certificate, or a CA in its chain, expires.";
       own.push(gauge("kv_certificate_expires_seconds", help, this.#certificates.expiresAtMs / 1000));
     }
-    return textOf(own) + mergeTexts(texts, own.map(({ name }) => name));
+    const usage = { text: textOf(processMetrics()), labels: {} };
+    return textOf(own) + mergeTexts([usage, ...texts], own.map(({ name }) => name));
   }
+}
+
+/** Under the names that Prometheus' own libraries use. */
+function processMetrics(): Metric[] {
+  const { user, system } = process.cpuUsage();
+  return [
+    gauge(
+      "process_resident_memory_bytes",
+      "Memory of the process that is in RAM.",
+      process.memoryUsage().rss,
+    ),
+    counter(
+      "process_cpu_seconds_total",
+      "CPU time of the process, in user and kernel mode.",
+      (user + system) / 1e6,
+    ),
+    gauge(
+      "process_start_time_seconds",
+      "Unix time at which the process started.",
+      performance.timeOrigin / 1000,
+    ),
+  ];
 }
 
 /** Prometheus sends a bearer token. A browser sends it as the password of basic authentication. */
 function tokenIn(authorization: string): string {
-  const [scheme = "", credentials = ""] = authorization.split(/ +/);
+  const [, scheme = "", credentials = ""] = /^([^ ]+) +(.*)$/.exec(authorization) ?? [];
   if (scheme.toLowerCase() !== "basic") return credentials;
   try {
-    return atob(credentials).replace(/^[^:]*:/, "").trim();
+    // These are bytes: `trim` would take the last one of "à" for a space.
+    return /^(?:[^:]*:)?[ \t\r\n]*(.*[^ \t\r\n])?/s.exec(atob(credentials))?.[1] ?? "";
   } catch {
     return "";
   }

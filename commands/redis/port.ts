@@ -12,6 +12,7 @@ import type { Address, Transport } from "../../core/platform/ports.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { DEFAULT_USER } from "../../core/frontend/accounts.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
+import { Readiness } from "../../core/frontend/readiness.ts";
 import { startFrontEnd } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
@@ -20,7 +21,6 @@ import type { ServerTransport } from "../../core/rpc/transport.ts";
 
 /** The search for a free port gives up after this many. */
 const PORTS_TRIED_MAX = 1000;
-const READY_TIMEOUT_MS = 200;
 
 /** The transports of the nodes that run in this process, by their addresses in the ring. */
 type LocalNodes = ReadonlyMap<Address, ServerTransport>;
@@ -42,6 +42,7 @@ export class RedisPort {
   readonly #password = environment("KV_REDIS_PASSWORD") || undefined;
   #frontEnd: Promise<FrontEnd> | undefined;
   #listening: FrontEnd | undefined;
+  #readiness: Readiness | undefined;
   #isStopped = false;
 
   /** @throws KvError `invalid` */
@@ -74,6 +75,11 @@ export class RedisPort {
   async open(servers: readonly Address[], local: LocalNodes = new Map()): Promise<void> {
     if (this.#isStopped) return;
     this.#listening = await (this.#frontEnd = this.#start(servers, local));
+    this.#readiness = new Readiness(this.#listening.accounts, servers, this.#transportOf(undefined));
+  }
+
+  get isOpen(): boolean {
+    return this.#listening !== undefined && !this.#isStopped;
   }
 
   metrics(): Metric[] {
@@ -92,11 +98,7 @@ export class RedisPort {
       get redis() {
         return { address: address(), hasTls };
       },
-      // With users, the front end cannot reach the cluster before one of them has authenticated.
-      isReady: async () =>
-        accounts() !== undefined &&
-        (await accounts()?.anonymous?.client.ring({ timeoutMs: READY_TIMEOUT_MS }).catch(() => false)) !==
-          false,
+      isReady: async () => this.isOpen && await this.#readiness?.check() === true,
       admits: async (token) =>
         await accounts()?.login(DEFAULT_USER, token).then(
           (account) => account !== undefined,
@@ -109,7 +111,12 @@ export class RedisPort {
   async close(): Promise<void> {
     this.#isStopped = true;
     await this.#frontEnd?.then((frontEnd) => frontEnd.stop(), () => {});
+    this.#readiness?.close();
     this.certificates?.close();
+  }
+
+  #transportOf(token: string | undefined): Transport {
+    return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
   }
 
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
@@ -136,12 +143,7 @@ export class RedisPort {
       order: redisOrder,
       hasUsers: certificates !== undefined,
       password: this.#password,
-      transportOf: (token) =>
-        withShortcut(
-          clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
-          local,
-          token,
-        ),
+      transportOf: (token) => withShortcut(this.#transportOf(token), local, token),
       process: {
         id: process.pid,
         version: VERSION,

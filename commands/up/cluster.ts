@@ -220,6 +220,9 @@ export async function checkDirectories(plan: Plan, ring?: Ring): Promise<Directo
   return directories;
 }
 
+/** Runs after {@link checkDirectories}, and before the steps that can take any time. */
+export type Checked = () => Promise<void>;
+
 /**
  * Existing nodes start together, because they need each other to serve. New data nodes start in
  * turn, so that the first gets label 0, the second 68, and so on. Standbys get no labels.

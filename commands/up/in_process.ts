@@ -2,7 +2,7 @@
 
 import { parseRing } from "../directories.ts";
 import { announceMaster, announceNode, realWorld } from "../servers.ts";
-import { checkDirectories, type Plan, type Started, startNodes } from "./cluster.ts";
+import { checkDirectories, type Checked, type Plan, type Started, startNodes } from "./cluster.ts";
 import { pathsBelow } from "../../core/cluster/registry.ts";
 import type { Coordinator } from "../../core/coordination/coordinator.ts";
 import { EmbeddedCoordinator, readSavedNode } from "../../core/coordination/embedded.ts";
@@ -18,12 +18,13 @@ import { routing } from "../../core/rpc/messages.ts";
 const PING_TIMEOUT_MS = 1000;
 
 /** Resolves with the masters' addresses when one is active and all nodes are ready; rejects if a server cannot start. */
-export async function startInProcess(plan: Plan, started: Started): Promise<Address[]> {
+export async function startInProcess(plan: Plan, started: Started, checked: Checked): Promise<Address[]> {
   const directory = `${plan.directory}/coordinator`;
   const saved = readSavedNode(systemDisk, directory, pathsBelow(plan.config.root).ring);
   const ring = saved && parseRing(saved.data);
   using directories = await checkDirectories(plan, ring);
   if (ring !== undefined) await refuseRunningCopy(plan, ring);
+  await checked();
   const { disk, log } = await realWorld(plan.config, "coordinator");
   const coordinator = new EmbeddedCoordinator({ disk, log, directory, failed: started.fail });
   started.add(() => coordinator.close());

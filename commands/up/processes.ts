@@ -5,7 +5,15 @@ import { resolve } from "node:path";
 import { type Io, quietly } from "../framework/io.ts";
 import type { ChildServer } from "../monitor/sources.ts";
 import { INPUT_ENDED, PAGE_LINE, realWorld, zookeeper } from "../servers.ts";
-import { checkDirectories, ownName, type Plan, shellWord, type Started, startNodes } from "./cluster.ts";
+import {
+  checkDirectories,
+  type Checked,
+  ownName,
+  type Plan,
+  shellWord,
+  type Started,
+  startNodes,
+} from "./cluster.ts";
 import { type Config, settingFlags } from "../../core/platform/config.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import type { Address } from "../../core/platform/ports.ts";
@@ -14,8 +22,9 @@ import { environment } from "../../core/platform/system.ts";
 import { readLines } from "../../core/platform/text_input.ts";
 
 /** Resolves when a master is active and all nodes are ready; rejects if a server cannot start. */
-export async function startProcesses(plan: Plan, started: Started): Promise<Address[]> {
+export async function startProcesses(plan: Plan, started: Started, checked: Checked): Promise<Address[]> {
   using directories = await checkDirectories(plan);
+  await checked();
   const ensemble = openEnsemble(plan);
   started.add(() => ensemble.then((stop) => stop(), () => {}));
   await ensemble;
@@ -154,7 +163,8 @@ class Child {
 
   /** Children must not outlive an abrupt exit of `kv up`. */
   readonly #kill = () => {
-    if (this.#running) this.#process.kill("SIGKILL");
+    // It may have exited while its last output is still being read.
+    if (this.#running) quietly(() => this.#process.kill("SIGKILL"));
   };
 
   #onLine(line: string): void {

@@ -5,11 +5,12 @@ import type { Account } from "./command.ts";
 import type { ClientOptions } from "../client/api.ts";
 import { createClient } from "../client/client.ts";
 import { CommandError } from "../keyspace/redis/reply.ts";
+import { bytesFromText, readBinary } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import type { Address, Cancel, Transport } from "../platform/ports.ts";
-import { membersOf } from "../ring/ring.ts";
+import { membersOf, type Ring } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import type { Identity } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -26,8 +27,13 @@ const CHECKS_MAX = 64;
 export interface Accounts {
   /** The account of a connection that has not authenticated. Undefined: it must. */
   readonly anonymous: Account | undefined;
-  /** Resolves with undefined if the password is wrong. Rejects with a `CommandError` if that cannot be told now. */
+  /**
+   * Takes binary strings, with one character for each byte. Resolves with undefined if the password is wrong. Rejects with
+   * a `CommandError` if that cannot be told now.
+   */
   login(name: string, password: string): Promise<Account | undefined>;
+  /** The ring that an account has. Undefined before the first login; rejects if it does not arrive in time. */
+  ring(timeoutMs: number): Promise<Ring | undefined>;
   /** The listener is called when an account's user has been removed. */
   onRevoked(listener: (account: Account) => void): Cancel;
   /** See `Backend.isWriting`. */
@@ -68,11 +74,13 @@ class OpenAccount implements Account {
 /** For a cluster without TLS, which has no users: one account with all rights, behind a password if there is one. */
 export function singleAccount(options: AccountOptions, password?: string): Accounts {
   const account = new OpenAccount(DEFAULT_USER, true, options.transportOf(undefined), options);
+  const wanted = password === undefined ? undefined : hashOfToken(readBinary(bytesFromText(password)));
   // Hashes are compared, so that the time of a comparison tells nothing about the password.
-  const isRight = (given: string) => password === undefined || hashOfToken(given) === hashOfToken(password);
+  const isRight = (given: string) => wanted === undefined || hashOfToken(given) === wanted;
   return {
     anonymous: password === undefined ? account : undefined,
     login: (name, given) => Promise.resolve(name === DEFAULT_USER && isRight(given) ? account : undefined),
+    ring: (timeoutMs) => account.client.ring({ timeoutMs }),
     onRevoked: () => () => {},
     isWriting: () => account.backend.isWriting,
     close: () => account.close(),
@@ -109,6 +117,11 @@ export class UserAccounts implements Accounts {
 
   isWriting(): boolean {
     return this.#accounts.values().some(({ backend }) => backend.isWriting);
+  }
+
+  async ring(timeoutMs: number): Promise<Ring | undefined> {
+    const [oldest] = this.#accounts.values();
+    return await oldest?.client.ring({ timeoutMs });
   }
 
   close(): void {

@@ -1,5 +1,6 @@
 /** The real clock, random numbers and log; identifiers and backoff derived from them. */
 
+import { KvError } from "./errors.ts";
 import type { Cancel, Clock, Log, LogLevel, Random } from "./ports.ts";
 import { printable } from "./text.ts";
 
@@ -106,9 +107,15 @@ export function timeOfUuidV7(id: Uint8Array): number {
 
 /** An environment variable without surrounding whitespace or a byte order mark; undefined if that leaves nothing. */
 export function environment(name: string): string | undefined {
-  // Deno has `process`, too, but loads much of Node for it.
-  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-  return value?.trim() || undefined;
+  try {
+    // Deno has `process`, too, but loads much of Node for it.
+    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+    return value?.trim() || undefined;
+  } catch (error) {
+    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
+    // Deno's own message quotes the value, which may be a secret.
+    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
+  }
 }
 
 const ORDER: readonly LogLevel[] = ["debug", "info", "warn", "error"];

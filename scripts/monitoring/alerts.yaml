@@ -46,6 +46,28 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} has event loop stalls or lapsed leases: it needs more CPU or memory"
+      - alert: KvRedisCommandsFail
+        expr: sum by (instance) (rate(kv_redis_errors_total{code=~"TRYAGAIN|UNKNOWN"}[2m])) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "Redis commands at {{ $labels.instance }} fail because of the cluster"
+      - alert: KvRedisSlow
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_redis_command_duration_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The p99 latency of Redis commands at {{ $labels.instance }} is above 500 ms"
+      - alert: KvRedisDropsClients
+        expr: increase(kv_redis_connections_refused_total[10m]) + increase(kv_redis_connections_evicted_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has refused or closed Redis connections at a limit"
+      - alert: KvRestarts
+        expr: changes(process_start_time_seconds{job="kv"}[30m]) > 2
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} restarts again and again: see its log and its memory"
       - alert: KvCertificateEnds
         expr: kv_certificate_expires_seconds - time() < 14 * 86400
         labels: { severity: ticket }

@@ -96,3 +96,36 @@ tests:
             exp_annotations: { summary: "No backup has succeeded in the last 26 hours" }
       - { eval_time: 70m, alertname: KvBackupMissing, exp_alerts: [] }
       - { eval_time: 76m, alertname: KvBackupMissing, exp_alerts: *missing }
+  - name: a front end in trouble, and one with a client's errors and a single restart
+    interval: 15s
+    input_series:
+      - { series: 'kv_redis_errors_total{instance="a",code="TRYAGAIN"}', values: "0+5x80" }
+      - { series: 'kv_redis_errors_total{instance="b",code="WRONGTYPE"}', values: "0+5x80" }
+      - { series: 'kv_redis_command_duration_seconds_bucket{instance="a",le="0.5"}', values: "0+1x80" }
+      - { series: 'kv_redis_command_duration_seconds_bucket{instance="a",le="1"}', values: "0+9x80" }
+      - { series: 'kv_redis_command_duration_seconds_bucket{instance="a",le="+Inf"}', values: "0+9x80" }
+      - { series: 'kv_redis_connections_refused_total{instance="a"}', values: "0x80" }
+      - { series: 'kv_redis_connections_evicted_total{instance="a"}', values: "0x40 1x40" }
+      - { series: 'process_start_time_seconds{instance="a",job="kv"}', values: "0+15x80" }
+      - { series: 'process_start_time_seconds{instance="b",job="kv"}', values: "0x40 600x40" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: KvRedisCommandsFail
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations: { summary: "Redis commands at a fail because of the cluster" }
+      - eval_time: 15m
+        alertname: KvRedisSlow
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: "The p99 latency of Redis commands at a is above 500 ms" }
+      - eval_time: 15m
+        alertname: KvRedisDropsClients
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: "a has refused or closed Redis connections at a limit" }
+      - eval_time: 15m
+        alertname: KvRestarts
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, job: kv }
+            exp_annotations: { summary: "a restarts again and again: see its log and its memory" }

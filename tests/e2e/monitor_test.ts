@@ -7,6 +7,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { History } from "../../core/console/api.ts";
 import { eventually, KvProcess, runKv, settles, TempDirectory } from "./harness/process.ts";
 import { needs } from "../runner/tools.ts";
+import { redisReplies } from "./redis/inline.ts";
 
 const PROJECT = `${import.meta.dirname}/../../`;
 
@@ -24,7 +25,7 @@ async function output(program: string, args: string[], input = ""): Promise<stri
 
 async function withCluster(
   flags: string[],
-  test: (url: string, addr: string, directory: string) => Promise<void>,
+  test: (url: string, addr: string, directory: string, redis: string) => Promise<void>,
 ) {
   await using directory = await TempDirectory.make();
   const args = [
@@ -41,7 +42,7 @@ async function withCluster(
   const addr = await up.ready("master");
   await up.errorLine(/^kv is ready/);
   const [, url] = await up.errorLine(/^the cluster on a page: (\S+)$/);
-  await test(url!, addr, directory.path);
+  await test(url!, addr, directory.path, await up.ready("redis"));
   up.signal("SIGTERM");
   assertEquals(await up.ended(), 0, up.err);
 }
@@ -55,11 +56,12 @@ async function fetched(
 }
 
 Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
-  await withCluster([], async (url, addr) => {
+  await withCluster([], async (url, addr, _, redis) => {
     assertEquals(await fetched(`${url}livez`), [200, "ok\n"]);
     await eventually("all servers are ready", async () => (await fetched(`${url}readyz`))[1] === "ready\n");
     assertEquals((await fetched(`${url}other`))[0], 404);
     assertEquals((await runKv(["put", "a", "1", "--addr", addr])).code, 0);
+    assertMatch(await redisReplies(redis, "INCR a b", "PING"), /^-ERR .* \+PONG$/);
     // The master learns what is served from its periodic probes.
     const metrics = await eventually("the master counts all slots as served", async () => {
       const [, all] = await fetched(`${url}metrics`);
@@ -73,8 +75,8 @@ Deno.test("HTTP: health, metrics, and the console's data", async (t) => {
         await output("promtool", ["check", "metrics"], metrics);
         await output("promtool", ["test", "rules", `${PROJECT}scripts/monitoring/alerts_test.yaml`]);
         const files = ["alerts.yaml", "dashboard.json"].map((name) => `${PROJECT}scripts/monitoring/${name}`);
-        const asked = files.flatMap((file) => Deno.readTextFileSync(file).match(/\bkv_[a-z_]+/g)!);
-        const known = new Set(metrics.match(/\bkv_[a-z_]+/g));
+        const asked = files.flatMap((file) => Deno.readTextFileSync(file).match(/\b(kv|process)_[a-z_]+/g)!);
+        const known = new Set(metrics.match(/\b(kv|process)_[a-z_]+/g));
         known.add("kv_certificate_expires_seconds").add("kv_backup_last_success_seconds");
         assertEquals(asked.filter((name) => !known.has(name)), []);
         // A fixed window is empty if Prometheus scrapes less often.

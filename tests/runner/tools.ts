@@ -27,6 +27,12 @@ const TABLE = {
     advice: "or name Java 11 or later in JAVA_HOME, and an unpacked ZooKeeper 3.8 in ZOOKEEPER_HOME",
     use: /\b(Ensemble\.start|ZooKeepers\.start|temporaryEnsemble|startStage)\(/,
   },
+  "debian-zookeeper": {
+    title: "Java and ZooKeeper at the paths of the systemd unit",
+    probe: "test -x /usr/bin/java && test -e /usr/share/java/zookeeper.jar",
+    packages: ["default-jre-headless", "zookeeper"],
+    use: /\bmachine\.startZooKeeper\(/,
+  },
   redis: {
     title: "Redis",
     probe: "command -v redis-server && command -v redis-cli",

@@ -27,7 +27,13 @@ class Port implements AsyncDisposable {
   private constructor(readonly monitor: Monitor, private readonly certificates: Certificates | undefined) {}
 
   static async open(servers: Monitored[], certificates?: Certificates): Promise<Port> {
-    const options = { address: "127.0.0.1:0", servers, cluster: () => [], tls: "off", certificates };
+    const options = {
+      address: "127.0.0.1:0",
+      servers,
+      cluster: () => ["127.0.0.1:0"],
+      tls: "off",
+      certificates,
+    };
     return new Port(await Monitor.open(options), certificates);
   }
 

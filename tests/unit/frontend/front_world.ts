@@ -126,6 +126,7 @@ export class FrontWorld {
     const accounts: Accounts = {
       anonymous: hasUsers ? undefined : world.#account("default", true),
       login: (_, password) => Promise.resolve(users.find(({ name }) => name === password)),
+      ring: () => Promise.resolve(undefined),
       onRevoked: () => () => {},
       isWriting: () => false,
       close() {},

@@ -1,0 +1,45 @@
+/** Whether a load balancer should send clients to a front end. */
+
+import type { Accounts } from "./accounts.ts";
+import type { Address, Transport } from "../platform/ports.ts";
+import { membersOf } from "../ring/ring.ts";
+import { health } from "../rpc/server_messages.ts";
+import { HealthCheckResponse_ServingStatus as ServingStatus } from "../../proto/gen/grpc/health/v1/health.ts";
+
+const RING_TIMEOUT_MS = 200;
+const CHECK_TIMEOUT_MS = 2000;
+
+/**
+ * A front end is ready while it reaches a node that is ready. One is enough: if some slots are unavailable, no other front
+ * end does better. With TLS only users may read the ring, so until one has logged in, `servers` stand in for the nodes.
+ */
+export class Readiness {
+  /** Concurrent probes share it, because they need no token. */
+  #checking: Promise<boolean> | undefined;
+
+  /** `transport` needs no identity, and is closed with this object. */
+  constructor(
+    private readonly accounts: Pick<Accounts, "ring">,
+    private readonly servers: readonly Address[],
+    private readonly transport: Transport,
+  ) {}
+
+  check(): Promise<boolean> {
+    return this.#checking ??= this.#reachAny().then(() => true, () => false).finally(() => {
+      this.#checking = undefined;
+    });
+  }
+
+  close(): void {
+    this.transport.close();
+  }
+
+  async #reachAny(): Promise<void> {
+    const ring = await this.accounts.ring(RING_TIMEOUT_MS);
+    const addresses = ring === undefined ? this.servers : membersOf(ring).map(({ address }) => address);
+    await Promise.any(addresses.map(async (address) => {
+      const { status } = await this.transport.call(address, health.check, { service: "" }, CHECK_TIMEOUT_MS);
+      if (status !== ServingStatus.SERVING) throw new Error(`${address} is not ready`);
+    }));
+  }
+}
