@@ -48,12 +48,17 @@ export interface Rows {
 
 /**
  * Bounds on a slot's clock, in whole milliseconds. They are equal, or nearly, for the slot that runs the command. Set and
- * report TTLs from `latestMs`, and take what remains of one from `earliestMs`: then no key expires early.
+ * report TTLs from `latestMs`, and expire keys by `earliestMs`: then no key expires early.
  */
 export interface ClockReading {
   readonly earliestMs: number;
   readonly latestMs: number;
+  /** Bounds on how far it is ahead of this node's wall clock. They compare clocks that were read at different times. */
+  readonly skew: { readonly leastMs: number; readonly mostMs: number };
 }
+
+/** Of a clock that goes by this node's wall clock. */
+export const NO_SKEW: ClockReading["skew"] = { leastMs: 0, mostMs: 0 };
 
 export interface Context {
   readonly rows: Rows;

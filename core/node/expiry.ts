@@ -33,7 +33,7 @@ export class Expiry {
     const startMs = this.clock.monotonicMs();
     // Slot clocks may differ, so each owner checks again by its own.
     const latestMs = Math.max(...owners.keys().map((slot) => clocks.now(slot)));
-    // Once the clocks have been read, a step is known, and TTLs depend on its offset. Followers save it here too.
+    // TTLs depend on the offsets, so followers save them here too.
     clocks.save();
     do {
       const { keys, next } = this.engine.expiredKeys(this.#row, STEP_ROWS, latestMs);

@@ -9,6 +9,8 @@ export const RPC_TIMEOUT_MS = 1000;
 export const HEARTBEATS_PER_LEASE = 4;
 /** The clocks of two machines run at rates that differ by no more than this. */
 export const CLOCK_DRIFT = 0.1;
+/** Wall clocks that differ by no more than this count as synchronized: a key keeps its Unix expiry time between them. */
+export const SKEW_MS = 50;
 /** The share of a lease that the owner relies on. */
 export const LEASE_SHARE = 0.8;
 

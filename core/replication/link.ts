@@ -115,6 +115,8 @@ export class Link implements Incoming<ReplicateReply> {
   /** Heartbeats in flight, by number. */
   readonly #heartbeats = new Map<number, SentHeartbeat>();
   #heartbeatNumber = 0;
+  /** By its last reply, the follower's wall clock is at least this far ahead of this node's. */
+  #wallAheadMs: number | undefined;
   readonly #patience = new AdaptiveTimeout();
   #blocked = false;
   #flushing = false;
@@ -276,9 +278,9 @@ export class Link implements Incoming<ReplicateReply> {
     const slots = copies.map(({ slot }) => slot);
     const epochs = copies.map(({ owner }) => owner.epoch);
     const committedLsns = copies.map(({ owner }) => owner.committedLsn);
-    const clocksMs = slots.map((slot) => ownership.clocks.now(slot, sentMs, sentWallMs));
+    const clocks = ownership.clocks.forHeartbeat(slots, this.#wallAheadMs);
     const { transfer } = this;
-    this.#send({ heartbeat: { number, slots, epochs, committedLsns, comparedSlot, transfer, clocksMs } });
+    this.#send({ heartbeat: { number, epochs, committedLsns, comparedSlot, transfer, ...clocks } });
   }
 
   #leaseRenewed(reply: HeartbeatReply): void {
@@ -308,7 +310,15 @@ export class Link implements Incoming<ReplicateReply> {
       if (digest?.slot === slot) this.parts.compared(progress, digest);
     }
     if (stopping) this.parts.wake();
+    if (reply.wallMs !== undefined) this.#heardWallClock(reply.wallMs);
     this.confirm();
+  }
+
+  /** The follower cannot tell skew from delay without this bound, so it gets the first one at once. */
+  #heardWallClock(wallMs: number): void {
+    const isFirst = this.#wallAheadMs === undefined;
+    this.#wallAheadMs = wallMs - this.parts.clock.wallMs();
+    if (isFirst) this.#beat();
   }
 
   // Catching up.

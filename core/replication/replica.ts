@@ -369,7 +369,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
 
   #heartbeat(from: NodeRef, heartbeat: Heartbeat): void {
     const { replica, parts: { ownership } } = this;
-    const { number, slots, epochs, committedLsns, clocksMs, comparedSlot, transfer } = heartbeat;
+    const { number, slots, epochs, committedLsns, comparedSlot, transfer } = heartbeat;
     replica.transfers.heard(from.id, transfer);
     const reply: HeartbeatReply = {
       number,
@@ -378,13 +378,14 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       releasedSlots: [],
       digest: undefined,
       stopping: replica.isStopping,
+      wallMs: this.parts.clock.wallMs(),
     };
     const nowMs = this.parts.clock.monotonicMs();
     for (const [i, slot] of slots.entries()) {
       const epoch = epochs[i]!;
       if (ownership.heard(slot, epoch)) {
         ownership.grantLease(slot, nowMs);
-        ownership.clocks.heard(slot, clocksMs[i]!, nowMs);
+        ownership.clocks.heard(heartbeat, i);
         if (ownership.wasEntitledBefore(slot, epoch)) reply.releasedSlots.push(slot);
         replica.committed(this, slot, epoch, committedLsns[i]!);
         if (slot === comparedSlot) reply.digest = replica.digest(this, slot, epoch);

@@ -3,11 +3,18 @@
 import { messageOf } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 import { readWhole, replaceFileNow } from "../platform/replace_file.ts";
+import { SKEW_MS } from "../platform/timing.ts";
+import { WallClock } from "./wall_clock.ts";
+import type { Heartbeat } from "../../proto/gen/kv/v1/cluster.ts";
 
-/** A slot clock slews towards its reference by this share of the elapsed time. */
-const SLEW_RATE = 1 / 100;
-/** A larger difference from the reference is taken for a step of the wall clock. It is not slewed, but becomes an offset. */
-const STEP_MS = 1000;
+/** A lag shrinks by this share of the elapsed time. */
+const SLEW_RATE = 1 / 1000;
+/** A larger difference from the reference changes the offset. It exceeds SKEW_MS, so that jitter causes no saves. */
+const LAG_MS_MAX = 2 * SKEW_MS;
+/** A follower that has drifted ahead of its owner goes back this much further than it is proven to be ahead. */
+const MARGIN_MS = 10;
+/** Where nothing bounds the delay of a heartbeat, a larger difference is taken for skew. */
+const DELAY_MS_MAX = 1000;
 /** After the disk has refused the offsets, the next attempt waits this long. */
 const SAVE_RETRY_MS = 1000;
 const OFFSETS_FILE = "clocks.json";
@@ -18,74 +25,94 @@ interface SlotClocksParts extends Pick<World, "clock" | "disk" | "log"> {
   readonly msn: number;
 }
 
+/** What a heartbeat says of the clocks. */
+export type HeartbeatClocks = Pick<Heartbeat, "slots" | "clocksMs" | "offsetsMs" | "followerWallMs">;
+
 /**
- * A slot clock advances with the monotonic clock, and heartbeats carry it to the followers. So a new owner continues it:
- * by its own wall clock, which may be a minute ahead, it would expire every lock a minute early.
+ * A slot clock is its *reference*, less a small *lag*. The reference is the wall clock plus an *offset*, which is kept in the
+ * data directory, and which converts between Unix time and stored expiry times.
  *
- * A process that has heard no heartbeat starts the clock at its *reference*: the wall clock plus an offset that is kept in
- * the data directory. The offset absorbs steps of the wall clock and skew between nodes, so a restart measures only the
- * downtime by the wall clock.
+ * So a change of the offset moves every expiry time that clients see. Only two things change it: a step of the wall clock,
+ * and a heartbeat that proves the owner's clock to differ. A pause or a delay proves nothing.
  */
 export class SlotClocks {
-  /** By slot: the last reading, and its monotonic time. 0: the clock has not started. */
-  readonly #readingMs: Float64Array;
-  readonly #atMs: Float64Array;
-  /** By slot. |reading - (wall clock + offset)| <= STEP_MS */
+  readonly #wall: WallClock;
+  /** By slot; integers. */
   readonly #offsetMs: Float64Array;
+  /** By slot: the monotonic time at which the lag is gone. 0 <= lag <= LAG_MS_MAX, so no clock is ahead of its reference. */
+  readonly #caughtUpAtMs: Float64Array;
+  /** The slots whose clocks this process has sent, or has checked against an owner's. */
+  readonly #shared = new Set<number>();
   /** The offsets differ from the file; undefined: they do not. Otherwise the earliest time to write it. */
   #saveAtMs: number | undefined;
 
   constructor(private readonly parts: SlotClocksParts) {
-    this.#readingMs = new Float64Array(parts.msn);
-    this.#atMs = new Float64Array(parts.msn);
     this.#offsetMs = loadOffsets(parts);
+    this.#caughtUpAtMs = new Float64Array(parts.msn);
+    this.#wall = new WallClock(parts.clock, (byMs) => {
+      for (const [slot, offsetMs] of this.#offsetMs.entries()) this.#setOffset(slot, offsetMs - byMs);
+    });
   }
 
   /** Never decreases under one owner. */
-  now(slot: number, atMs = this.parts.clock.monotonicMs(), wallMs = this.parts.clock.wallMs()): number {
-    const referenceMs = wallMs + this.#offsetMs[slot]!;
-    const before = this.#readingMs[slot]!;
-    if (before === 0) return this.#set(slot, referenceMs, atMs, wallMs);
-    const elapsedMs = atMs - this.#atMs[slot]!;
-    const lagMs = referenceMs - (before + elapsedMs);
-    const slewMs = Math.abs(lagMs) > STEP_MS ? 0 : Math.min(Math.abs(lagMs), elapsedMs * SLEW_RATE);
-    return this.#set(slot, before + elapsedMs + Math.sign(lagMs) * slewMs, atMs, wallMs);
+  now(slot: number): number {
+    return this.#wall.read() + this.#aheadMs(slot);
   }
 
-  /**
-   * The expiry time of a value that is written now. A restart resumes at the reference, so that counts if it is ahead: a
-   * value may expire a little late, never early.
-   */
+  /** The expiry time of a value that is written now. */
   expiryAfter(slot: number, ttlMs: number): number {
-    const wallMs = this.parts.clock.wallMs();
-    const nowMs = this.now(slot, undefined, wallMs);
-    this.save();
-    return Math.max(nowMs, wallMs + this.#offsetMs[slot]!) + ttlMs;
+    const expiresAtMs = this.#latestMs(slot) + ttlMs;
+    if (this.#saveAtMs !== undefined) this.save();
+    return expiresAtMs;
   }
 
-  /** The slot's clock less Unix time. It is 0 unless a clock has stepped, or the nodes' clocks differ. */
+  /** What remains of a TTL: at most what was set, and 0 only if it has expired. */
+  ttlMs(slot: number, expiresAtMs: number): number {
+    return expiresAtMs <= this.now(slot) ? 0 : Math.max(1, expiresAtMs - this.#latestMs(slot));
+  }
+
+  /** The reference less Unix time. It is 0 unless a clock has stepped, or the nodes' clocks differ. */
   offsetMs(slot: number): number {
-    this.now(slot);
+    this.#wall.read();
     return this.#offsetMs[slot]!;
   }
 
   /** Converts a time of the slot's clock to this machine's wall clock. */
   toWallMs(slot: number, slotMs: number): number {
-    const wallMs = this.parts.clock.wallMs();
-    return slotMs - this.now(slot, undefined, wallMs) + wallMs;
+    return slotMs - this.offsetMs(slot);
   }
 
-  /** Adopts the owner's reading. It lags by the heartbeat's latency, so no value expires early after a failover. */
-  heard(slot: number, ownerMs: number, atMs: number, wallMs = this.parts.clock.wallMs()): void {
-    this.#set(slot, ownerMs, atMs, wallMs);
+  /** @param followerAheadMs the follower's wall clock is at least this far ahead of this node's */
+  forHeartbeat(slots: number[], followerAheadMs: number | undefined): HeartbeatClocks {
+    const wallMs = this.#wall.read();
+    const offsetsMs = slots.map((slot) => this.#offsetMs[slot]!);
+    for (const slot of slots) this.#shared.add(slot);
+    return {
+      slots,
+      clocksMs: slots.map((slot) => wallMs + this.#aheadMs(slot)),
+      offsetsMs: offsetsMs.some((offsetMs) => offsetMs !== 0) ? offsetsMs : [],
+      followerWallMs: followerAheadMs === undefined ? 0 : wallMs + followerAheadMs,
+    };
+  }
+
+  /** Corrects the clock of the heartbeat's `i`th slot, so that this node can continue it after a failover. */
+  heard({ slots, clocksMs, offsetsMs, followerWallMs }: HeartbeatClocks, i: number): void {
+    const slot = slots[i]!, ownersOffsetMs = Math.floor(offsetsMs[i] ?? 0);
+    const aheadMs = this.#correctedAheadMs(slot, clocksMs[i]!, followerWallMs);
+    if (!Number.isSafeInteger(Math.floor(aheadMs))) return;
+    if (followerWallMs !== 0) this.#shared.add(slot);
+    if (Math.abs(ownersOffsetMs - aheadMs) <= SKEW_MS) this.#setOffset(slot, ownersOffsetMs);
+    else if (Math.abs(this.#offsetMs[slot]! - aheadMs) > LAG_MS_MAX) {
+      this.#setOffset(slot, Math.floor(aheadMs));
+    }
+    this.#caughtUpAtMs[slot] = this.#wall.readAtMs + (this.#offsetMs[slot]! - aheadMs) / SLEW_RATE;
   }
 
   /** Makes changed offsets durable. It blocks, but only once after each step of a clock. */
   save(): void {
     const { clock, disk, directory, log } = this.parts;
+    this.#wall.read();
     if (this.#saveAtMs === undefined || clock.monotonicMs() < this.#saveAtMs) return;
-    // A step affects every slot, also those that nobody has read since: one write covers them all.
-    for (const [slot, reading] of this.#readingMs.entries()) if (reading !== 0) this.now(slot);
     const text = JSON.stringify({ offsetsMs: [...this.#offsetMs] });
     try {
       replaceFileNow(disk, directory, OFFSETS_FILE, new TextEncoder().encode(`${text}\n`));
@@ -98,13 +125,36 @@ export class SlotClocks {
     }
   }
 
-  #set(slot: number, readingMs: number, atMs: number, wallMs: number): number {
-    if (Math.abs(readingMs - wallMs - this.#offsetMs[slot]!) > STEP_MS) {
-      this.#offsetMs[slot] = Math.floor(readingMs - wallMs);
-      this.#saveAtMs ??= 0;
-    }
-    this.#atMs[slot] = atMs;
-    return this.#readingMs[slot] = readingMs;
+  /**
+   * The owner read `ownerMs` between `sentMs` and now, by this node's wall clock. A clock that fits those bounds stays as it
+   * is. Any other moves towards the lower one, by which no value expires early.
+   */
+  #correctedAheadMs(slot: number, ownerMs: number, sentMs: Heartbeat["followerWallMs"]): number {
+    const leastMs = ownerMs - this.#wall.read(), aheadMs = this.#aheadMs(slot);
+    if (aheadMs <= leastMs) return leastMs;
+    const isNear = aheadMs - leastMs <= DELAY_MS_MAX, isShared = this.#shared.has(slot);
+    // This owner never sends a bound, so the clock sinks until it meets the fastest heartbeats.
+    if (sentMs === undefined) return isShared && isNear ? Math.max(leastMs, aheadMs - MARGIN_MS) : leastMs;
+    // A bound follows within a round trip.
+    if (sentMs === 0) return isShared || isNear ? aheadMs : leastMs;
+    const mostMs = ownerMs - sentMs;
+    if (aheadMs <= mostMs) return aheadMs;
+    return aheadMs - mostMs <= SKEW_MS ? Math.max(leastMs, mostMs - MARGIN_MS) : leastMs;
+  }
+
+  /** The slot's clock less the last reading of the wall clock. */
+  #aheadMs(slot: number): number {
+    return this.#offsetMs[slot]! - Math.max(0, this.#caughtUpAtMs[slot]! - this.#wall.readAtMs) * SLEW_RATE;
+  }
+
+  /** TTLs count from the reference, at which a restart resumes, and from the end of the current millisecond. */
+  #latestMs(slot: number): number {
+    return this.#wall.read() + 1 + this.#offsetMs[slot]!;
+  }
+
+  #setOffset(slot: number, offsetMs: number): void {
+    if (offsetMs !== this.#offsetMs[slot]) this.#saveAtMs ??= 0;
+    this.#offsetMs[slot] = offsetMs;
   }
 }
 

@@ -319,7 +319,7 @@ export class SlotOwner implements Owner {
 
   /** The remaining TTL; Infinity: none; 0: the value has expired, and must be deleted by {@link expire}. */
   ttlMs(expiresAtMs: number): number {
-    return expiresAtMs === 0 ? Infinity : Math.max(0, expiresAtMs - this.#parts.clocks.now(this.slot));
+    return expiresAtMs === 0 ? Infinity : this.#parts.clocks.ttlMs(this.slot, expiresAtMs);
   }
 
   /** The remaining TTL for a message, where 0 means none. An expired value exists until it is deleted. */

@@ -15,7 +15,7 @@ import {
   STUCK_MS,
   toForeignRow,
 } from "./slot.ts";
-import { timesOf } from "./grantor_clock.ts";
+import { notBeforeMs, timesOf } from "./grantor_clock.ts";
 import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A recall is repeated this often while a command waits for it. */
@@ -149,14 +149,15 @@ export class Grantor {
     const position = { epoch: owner.epoch, number: owner.appender.pendingLsn };
     const appendedMs = position.number > owner.committedLsn ? clock.monotonicMs() : undefined;
     const reply = () => {
-      if (appendedMs !== undefined) pace.committed(clock.monotonicMs() - appendedMs);
+      const keptMs = appendedMs === undefined ? 0 : clock.monotonicMs() - appendedMs;
+      if (appendedMs !== undefined) pace.committed(keptMs);
       this.#dropEnded();
       const { slot } = owner;
-      const times = timesOf(this.parts, slot);
+      const times = { sentMs: notBeforeMs(exchange.sentMs, keptMs), ...timesOf(this.parts, slot) };
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
         this.#rivals(readBinary(name), holder).some(isOverdue)
       );
-      const exchangeReply = { id: exchange.id, grant, position, sentMs: exchange.sentMs, overdue, ...times };
+      const exchangeReply = { id: exchange.id, grant, position, overdue, ...times };
       this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
     };
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });

@@ -1,6 +1,6 @@
 /** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
 
-import { Abort, type ClockReading, Refusal, type Rows } from "../keyspace/context.ts";
+import { Abort, type ClockReading, NO_SKEW, Refusal, type Rows } from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import {
   type Effect,
@@ -154,7 +154,7 @@ export class RunRows implements Rows {
     if (slot === owner.slot || !isValid(key)) {
       const offsetMs = this.#offsetMs(owner.slot);
       const latestMs = Math.ceil(clocks.expiryAfter(owner.slot, 0) - offsetMs);
-      const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs };
+      const reading = { earliestMs: Math.floor(clocks.now(owner.slot) - offsetMs), latestMs, skew: NO_SKEW };
       if (slot === owner.slot) readings.set(slot, reading);
       return reading;
     }
@@ -164,7 +164,7 @@ export class RunRows implements Rows {
     if (reading !== undefined) return readings.set(slot, reading).get(slot)!;
     if (holds) this.misses.push(this.#clockMiss(slot));
     // Any time will do for a trial.
-    return { earliestMs: clock.wallMs(), latestMs: clock.wallMs() };
+    return { earliestMs: clock.wallMs(), latestMs: clock.wallMs(), skew: NO_SKEW };
   }
 
   version(space: number, key: string): number {

@@ -1,5 +1,6 @@
 /** RENAME, MOVE and COPY: commands that give a key's value, with its TTL, to another key. */
 
+import { SKEW_MS } from "../../platform/timing.ts";
 import { type Row, RowType } from "../rows.ts";
 import { copyCollection } from "../tree/copy.ts";
 import { discardPages, readAll, replaceKey } from "./access.ts";
@@ -12,10 +13,12 @@ import { OptionCursor } from "./options.ts";
 
 const SAME_KEY = "ERR source and destination objects are the same";
 
-/** The row's expiry time by the clock of another key's slot. What remains of the TTL is never cut short. */
+/** The row's expiry time by the clock of another key's slot. It changes only if the two clocks provably differ. */
 function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toDb: number): number {
   if (row.expiresAtMs === 0 || rows.shareSlot(from, to)) return row.expiresAtMs;
-  return row.expiresAtMs - rows.clock(db, from).earliestMs + rows.clock(toDb, to).latestMs;
+  const [source, target] = [rows.clock(db, from).skew, rows.clock(toDb, to).skew];
+  const [leastMs, mostMs] = [target.leastMs - source.mostMs, target.mostMs - source.leastMs];
+  return leastMs > SKEW_MS || mostMs < -SKEW_MS ? row.expiresAtMs + mostMs : row.expiresAtMs;
 }
 
 /** Stores a copy of the row of `from`, and of its pages, under another key. */

@@ -15,6 +15,7 @@
  * - A list omits the slots that have no owner in a stale ring.
  */
 
+import { CLOCK_MUTANTS } from "./clocks.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...CLOCK_MUTANTS,
   {
     name: "an in-sync replica is discarded",
     file: "core/replication/progress.ts",
@@ -561,7 +563,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a new owner expires keys by its own clock",
     file: "core/replication/replica.ts",
-    find: "ownership.clocks.heard(slot, clocksMs[i]!, nowMs);",
+    find: "ownership.clocks.heard(heartbeat, i);",
     replace: "",
     why: "a key expires early when its owner changes",
     profile: "clocks",

@@ -9,10 +9,11 @@ import { TIMEOUTS_MS, type WorkloadClient } from "../client.ts";
 import type { TransactionPlan, WayName } from "../plan.ts";
 import type { Calls } from "./calls.ts";
 import { ExpiringKeys } from "./expiring.ts";
+import { ExpiryTimes } from "./expiry_times.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 /** In runs with TTLs, this share of the operations goes to keys that expire. */
-const EXPIRING_SHARE = 0.25;
+const EXPIRING_SHARE = 0.35;
 /** A client whose operation has failed waits about this long, so that an outage does not use up the run's operations. */
 const BACKOFF_MS = 100;
 /** These send all their commands without waiting for a reply. */
@@ -29,6 +30,7 @@ interface Pipelined {
 export class TransactionLoad {
   readonly #ledger: Ledger;
   readonly #expiring: ExpiringKeys;
+  readonly #expiryTimes: ExpiryTimes;
   #position = 0;
   #pipelines = 0;
 
@@ -44,6 +46,7 @@ export class TransactionLoad {
       (ended) => this.#kept(ended),
     );
     this.#expiring = new ExpiringKeys(shape.prefix, around);
+    this.#expiryTimes = new ExpiryTimes(shape.prefix, around);
   }
 
   /** Starts the loops of a client process. They share the run's operations with its other loops. */
@@ -68,7 +71,7 @@ export class TransactionLoad {
     const anomalies = this.#ledger.anomalies().map((each) =>
       `not strictly serializable: ${anomalyText(each)}`
     );
-    return [...anomalies, ...this.#expiring.violations];
+    return [...anomalies, ...this.#expiring.violations, ...this.#expiryTimes.violations];
   }
 
   /** Once acknowledged writes may be lost, replies prove nothing. The history before that is still checked. */
@@ -139,7 +142,9 @@ export class TransactionLoad {
   }
 
   async #useExpiring(by: WorkloadClient, way: WayName, timeoutMs: number): Promise<boolean> {
-    const using = isNative(way)
+    const using = by.random.chance(0.4)
+      ? this.calls.withRedis(by, (redis) => this.#expiryTimes.use(by, redis))
+      : isNative(way)
       ? this.#expiring.useNative(by, way, timeoutMs)
       : this.calls.withRedis(by, (redis) => this.#expiring.useRedis(by, way, redis));
     return await this.calls.track(by, using).then(() => true, () => false);

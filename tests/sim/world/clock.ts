@@ -18,7 +18,7 @@ export interface ClockSettings {
 }
 
 /** 2026-01-01T00:00:00Z */
-const WALL_START_MS = 1_767_225_600_000;
+export const WALL_START_MS = 1_767_225_600_000;
 /** Exceeds the rounding error of the conversions, so that no timer fires early. */
 const ROUNDING_MS = 1e-6;
 

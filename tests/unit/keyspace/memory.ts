@@ -20,6 +20,8 @@ export class MemoryKeyspace {
   nowMs = 1_800_000_000_000;
   /** By how much the clock's latest reading is ahead of its earliest, as for a key of another slot. */
   clockSpreadMs = 0;
+  /** By key: how far the clock of its slot is ahead. */
+  readonly skewMs = new Map<string, number>();
   readonly limits = { keyBytesMax: 4096, valueBytesMax: 1 << 20 };
   /** What one command may spend. */
   budget = 300_000;
@@ -156,7 +158,10 @@ export class MemoryKeyspace {
       ) => (this.context.spend(2), this.#set(this.pages, inSlot(key, page), value)),
       writeGarbage: (_, key, { name, value }) => this.#set(this.garbage, inSlot(key, name), value),
       shareSlot: (a, b) => this.slotOf(a) === this.slotOf(b),
-      clock: () => ({ earliestMs: this.nowMs, latestMs: this.nowMs + this.clockSpreadMs }),
+      clock: (_, key) => {
+        const leastMs = this.skewMs.get(key) ?? 0, mostMs = leastMs + this.clockSpreadMs;
+        return { earliestMs: this.nowMs + leastMs, latestMs: this.nowMs + mostMs, skew: { leastMs, mostMs } };
+      },
       version: (space, key) => rows.read(space, key) === undefined ? 0 : writtenAt(space, key),
       position: (space, key) => Math.max(writtenAt(space, key), this.#position),
       isUnchangedSince: (space, key, position) => writtenAt(space, key) <= position,

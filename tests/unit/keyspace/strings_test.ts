@@ -59,7 +59,10 @@ Deno.test("expiry: with an uncertain clock no key expires early, and a TTL of 0 
   assertEquals([expiry("a"), redis.call("pttl a")], [130, 100]);
   assert(redis.slotOf("a") !== redis.slotOf("b"));
   redis.call("rename a b");
-  assertEquals(expiry("b"), 160);
+  assertEquals(expiry("b"), 130);
+  redis.skewMs.set("a", 5000);
+  redis.call("copy b a");
+  assertEquals(expiry("a"), 5160);
   redis.call("pexpireat", "b", redis.nowMs + 10);
   assertEquals([redis.call("exists b"), redis.call("pttl b")], [1, 0]);
   assertEquals([redis.call("expire b 0"), redis.call("exists b")], [1, 0]);

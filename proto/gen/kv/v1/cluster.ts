@@ -183,6 +183,13 @@ export interface Heartbeat {
     | undefined;
   /** The clock of each slot, by which its keys expire. */
   clocksMs: number[];
+  /** What the owner adds to a Unix time to get a time of each clock. Empty if all are 0. */
+  offsetsMs: number[];
+  /**
+   * When the clocks were read, the follower's wall clock showed at least this. 0 before its first reply.
+   * Release a188a6f sends neither field.
+   */
+  followerWallMs?: number | undefined;
 }
 
 /** Asks where the follower's log of the slot ends. It supersedes earlier messages about the slot. */
@@ -256,6 +263,8 @@ export interface HeartbeatReply {
     | undefined;
   /** The node is about to stop, and can be removed from its slots. */
   stopping: boolean;
+  /** The follower's wall clock. */
+  wallMs?: number | undefined;
 }
 
 /** A digest of a replica's committed state. Replicas committed through the same LSN have the same digest. */
@@ -1252,6 +1261,8 @@ function createBaseHeartbeat(): Heartbeat {
     comparedSlot: undefined,
     transfer: undefined,
     clocksMs: [],
+    offsetsMs: [],
+    followerWallMs: undefined,
   };
 }
 
@@ -1286,6 +1297,14 @@ export const Heartbeat = {
       writer.double(v);
     }
     writer.ldelim();
+    writer.uint32(66).fork();
+    for (const v of message.offsetsMs) {
+      writer.double(v);
+    }
+    writer.ldelim();
+    if (message.followerWallMs !== undefined) {
+      writer.uint32(73).double(message.followerWallMs);
+    }
     return writer;
   },
 
@@ -1397,6 +1416,33 @@ export const Heartbeat = {
           }
 
           break;
+        case 8:
+          if (tag === 65) {
+            reader.countElement();
+            message.offsetsMs.push(reader.double());
+
+            continue;
+          }
+
+          if (tag === 66) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.offsetsMs.push(reader.double());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 9:
+          if (tag !== 73) {
+            break;
+          }
+
+          message.followerWallMs = reader.double();
+          continue;
       }
       reader.skip(tag);
     }
@@ -1763,7 +1809,15 @@ export const ReplicateReply = {
 };
 
 function createBaseHeartbeatReply(): HeartbeatReply {
-  return { number: 0, refusedSlots: [], refusedEpochs: [], releasedSlots: [], digest: undefined, stopping: false };
+  return {
+    number: 0,
+    refusedSlots: [],
+    refusedEpochs: [],
+    releasedSlots: [],
+    digest: undefined,
+    stopping: false,
+    wallMs: undefined,
+  };
 }
 
 export const HeartbeatReply = {
@@ -1791,6 +1845,9 @@ export const HeartbeatReply = {
     }
     if (message.stopping !== false) {
       writer.uint32(48).bool(message.stopping);
+    }
+    if (message.wallMs !== undefined) {
+      writer.uint32(57).double(message.wallMs);
     }
     return writer;
   },
@@ -1882,6 +1939,13 @@ export const HeartbeatReply = {
           }
 
           message.stopping = reader.bool();
+          continue;
+        case 7:
+          if (tag !== 57) {
+            break;
+          }
+
+          message.wallMs = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -104,7 +104,10 @@ export interface ExchangeReply {
     | Grant
     | undefined;
   /** In the grantor's log; committed. */
-  position: Mark | undefined;
+  position:
+    | Mark
+    | undefined;
+  /** That of the exchange, plus the time for which the grantor has certainly kept it. */
   sentMs: number;
   /** The grantor's slot clock, the earliest expiry time that it would give a new value, and its offset from Unix time. */
   nowMs: number;
