@@ -1,6 +1,6 @@
 /** Today's program on what released versions have left: their directories after kill -9, a backup, and a client program. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
 import { ExitCode } from "../../commands/framework/command.ts";
 import { zookeeperCoordinator } from "../../core/coordination/zookeeper.ts";
@@ -8,6 +8,9 @@ import { systemDisk } from "../../core/platform/disk.ts";
 import { systemClock, systemRandom } from "../../core/platform/system.ts";
 import { kv } from "../../core/rpc/messages.ts";
 import { binary, bytesOf, filesIn, type Fixture, loadFixture, unpack } from "../releases/fixtures.ts";
+import { Connection } from "../releases/connection.ts";
+import { assertWholeQueue, QueueLoad } from "../releases/queue.ts";
+import { describe, type Description } from "../releases/redis_data.ts";
 import { openClient, openObserver } from "./harness/load.ts";
 import { builtPackage, NPM_INSTALL, output, PROJECT } from "./harness/package.ts";
 import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
@@ -41,6 +44,15 @@ async function assertVersionsRise(address: string, { entries, deleted }: Fixture
   await Promise.all([...entries, ...deleted].map(async ({ key, version }) => {
     assert((await client.put(bytesOf(key), "later")).version > version, key);
   }));
+}
+
+async function restore({ notes }: Fixture, directory: string, address: string): Promise<void> {
+  const path = `${directory}/backup.kv`;
+  Deno.writeFileSync(path, bytesOf(notes["backup"]!));
+  for (const args of [["backup", path, "--verify"], ["restore", path, "--addr", address]]) {
+    const { code, err } = await runKv(args);
+    assertEquals(code, 0, err);
+  }
 }
 
 /** kv exits with this message, and every file in the directory is as before. */
@@ -152,12 +164,7 @@ Deno.test("kv up, backup and client program of 5211838", needs("node"), async (t
   await t.step("the backup is verified and restored", async () => {
     using client = openClient([address]);
     await client.deleteAll("");
-    const path = `${temp.path}/backup.kv`;
-    Deno.writeFileSync(path, bytesOf(fixture.notes["backup"]!));
-    for (const args of [["backup", path, "--verify"], ["restore", path, "--addr", address]]) {
-      const { code, err } = await runKv(args);
-      assertEquals(code, 0, err);
-    }
+    await restore(fixture, temp.path, address);
     await assertEntries(address, fixture, true);
   });
 
@@ -169,4 +176,48 @@ Deno.test("kv up, backup and client program of 5211838", needs("node"), async (t
     const printed = await output(["node", "program.mjs"], app, { KV_ADDR: address });
     assertEquals(printed, "all calls behave as released\n");
   });
+});
+
+function upWithRedis(fixture: Fixture, directory: string): KvProcess {
+  unpack(fixture, systemDisk, directory);
+  return new KvProcess(upOn(directory, "--redis", "127.0.0.1:", ...fixture.flags));
+}
+
+Deno.test("kv up and backup of a188a6f, with all Redis types", async (t) => {
+  const fixture = loadFixture("a188a6f-up");
+  const expected: Description = JSON.parse(fixture.notes["description"]!);
+  await using temp = await TempDirectory.make();
+  await using up = upWithRedis(fixture, `${temp.path}/cluster`);
+  const address = await ready(up);
+  using redis = new Connection(await up.ready("redis"));
+
+  await t.step("the directory has its keys, expiry times, groups and functions", async () => {
+    assertEquals(await eventually("all slots are served", () => describe(redis)), expected);
+    assertEquals(await redis.send("FCALL", "round1", "0"), 1);
+  });
+
+  await t.step("the backup is verified and restored", async () => {
+    await redis.send("FLUSHALL");
+    await redis.send("FUNCTION", "FLUSH");
+    await restore(fixture, temp.path, address);
+    const { values, functions, expiryTimes } = await describe(redis);
+    assertEquals([values, functions], [expected.values, expected.functions]);
+    // The release has computed them from the remaining TTLs.
+    for (const [key, ms] of Object.entries(expiryTimes)) {
+      assertAlmostEquals(ms, expected.expiryTimes[key]!, 60_000, key);
+    }
+  });
+});
+
+Deno.test("a queue of a188a6f that was killed with grants and outbox rows is whole, and goes on", async () => {
+  const fixture = loadFixture("a188a6f-queue");
+  await using temp = await TempDirectory.make();
+  await using up = upWithRedis(fixture, `${temp.path}/cluster`);
+  await ready(up);
+  const address = await up.ready("redis");
+  const { added } = await assertWholeQueue(address, JSON.parse(fixture.notes["acknowledged"]!));
+  await using load = new QueueLoad(address);
+  await load.more(20);
+  await load.stop();
+  assertEquals((await assertWholeQueue(address, load.acknowledged)).added, added + load.adds);
 });

@@ -8,12 +8,15 @@
 
 import { eventually, KvProcess, runKv, TempDirectory } from "../e2e/harness/process.ts";
 import { binary, bytesOf, filesIn, type Fixture, packed, type Recorded, saveFixture } from "./fixtures.ts";
+import { Connection } from "./connection.ts";
+import { QueueLoad } from "./queue.ts";
+import { describe, writeAllTypes } from "./redis_data.ts";
 import { checkOut } from "./sources.ts";
 
 /** Ten years: the tests must find these keys alive. */
 const LONG_TTL_MS = 10 * 365 * 86_400_000;
 
-/** The part of the client that both releases have in their sources. */
+/** The part of the client that all releases have in their sources. */
 interface Client extends Disposable {
   put(key: Uint8Array, value: Uint8Array, options?: { ttlMs: number }): Promise<{ version: number }>;
   delete(key: Uint8Array): Promise<{ version: number }>;
@@ -157,11 +160,55 @@ async function upWithBackup(tree: string, cwd: string): Promise<Fixture> {
   return { files: filesIn(`${cwd}/kv-data`), flags, ...writes.recorded, notes };
 }
 
+const TWO_NODES = ["--msn", "13", "--masters", "1", "--standbys", "0"];
+
+/** Runs `kv up` with a Redis port during `use`. */
+async function withRedis<T>(tree: string, cwd: string, use: (up: KvProcess) => Promise<T>): Promise<T> {
+  const ports = ["--addr", "--http", "--redis"].flatMap((flag) => [flag, "127.0.0.1:"]);
+  await using up = new KvProcess(["up", ...ports, ...TWO_NODES], { program: `${tree}/scripts/kv`, cwd });
+  await up.errorLine(/^kv is ready/);
+  using _ = await connectTo(tree, await up.ready("master"), 2);
+  return await use(up);
+}
+
+/** All Redis types, and a backup of them. The first run ends with a checkpoint, the second with kill -9. */
+async function upWithAllTypes(tree: string, cwd: string): Promise<Fixture> {
+  const notes = { backup: "", description: "" };
+  for (const round of [0, 1]) {
+    await withRedis(tree, cwd, async (up) => {
+      using redis = new Connection(await up.ready("redis"));
+      await writeAllTypes(redis, round);
+      if (round === 0) return;
+      notes.description = JSON.stringify(await describe(redis));
+      const args = ["backup", "backup.kv", "--addr", await up.ready("master")];
+      const { code, err } = await runKv(args, { program: `${tree}/scripts/kv`, cwd });
+      if (code !== 0) throw new Error(err);
+      notes.backup = binary(Deno.readFileSync(`${cwd}/backup.kv`));
+      await up.kill();
+    });
+  }
+  return { files: filesIn(`${cwd}/kv-data`), flags: TWO_NODES, entries: [], deleted: [], notes };
+}
+
+/** kill -9 under a queue's load. tests/unit/upgrade/fixtures_test.ts tells whether it has left grants and outbox rows. */
+function busyQueue(tree: string, cwd: string): Promise<Fixture> {
+  return withRedis(tree, cwd, async (up) => {
+    const load = new QueueLoad(await up.ready("redis"));
+    await load.more(100);
+    await up.kill();
+    await load.stop();
+    const notes = { acknowledged: JSON.stringify(load.acknowledged) };
+    return { files: filesIn(`${cwd}/kv-data`), flags: TWO_NODES, entries: [], deleted: [], notes };
+  });
+}
+
 const MAKERS: Readonly<Record<string, (tree: string, cwd: string) => Promise<Fixture>>> = {
   "0fc5017-up": oldUp,
   "0fc5017-servers": oldServers,
   "0fc5017-power-losses": oldPowerLosses,
   "5211838-up": upWithBackup,
+  "a188a6f-up": upWithAllTypes,
+  "a188a6f-queue": busyQueue,
 };
 
 /** Runs this script again with the release's deno.json, so that the release's modules find their libraries. */
