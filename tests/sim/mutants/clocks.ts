@@ -3,7 +3,7 @@
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
 export const CLOCK_MUTANTS: readonly Mutant[] = [
-  ...mutantsOf("core", { profile: "transactions" }, [
+  ...mutantsOf("core", { test: "tests/unit/txn/expiry_test.ts" }, [
     [
       "clocks: the delay of a heartbeat is taken for skew",
       "replication/slot_clocks.ts",
@@ -11,6 +11,22 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
       "if (aheadMs !== leastMs) return leastMs;",
       "expiry times move after a failover",
     ],
+    [
+      "clocks: a holder counts a TTL from its upper bound",
+      "txn/grantor_clock.ts",
+      "leastMs > 0 ? mostMs : Math.min(0, mostMs)",
+      "mostMs",
+      "TTLs grow by the latency",
+    ],
+    [
+      "clocks: a holder uses a reading that a pause has delayed",
+      "txn/grantor_clock.ts",
+      "this.#delayed !== 1 && ",
+      "",
+      "TTLs grow by the pause",
+    ],
+  ]),
+  ...mutantsOf("core", { profile: "transactions" }, [
     [
       "clocks: every rename rounds the TTL up",
       "keyspace/redis/rename.ts",

@@ -38,7 +38,7 @@ export class ExpiryTimes {
       trace?.(`${name}: ${words.join(" ")}`);
       if (random.chance(0.5)) return await redis.send(...words);
       // So the command mostly runs at another slot than its key's.
-      const commands = [["MULTI"], ["DEL", this.#newKey()], words, ["EXEC"]];
+      const commands: typeof words[] = [["MULTI"], ["DEL", this.#newKey()], words, ["EXEC"]];
       const reply = ((await Promise.all(commands.map((each) => redis.send(...each))))[3] as unknown[])[1];
       if (reply instanceof Error) throw reply;
       return reply;
