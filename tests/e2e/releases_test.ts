@@ -204,7 +204,7 @@ Deno.test("kv up and backup of a188a6f, with all Redis types", async (t) => {
     assertEquals([values, functions], [expected.values, expected.functions]);
     // The release has computed them from the remaining TTLs.
     for (const [key, ms] of Object.entries(expiryTimes)) {
-      assertAlmostEquals(ms, expected.expiryTimes[key]!, 60_000, key);
+      assertAlmostEquals(ms, expected.expiryTimes[key]!, 60_000);
     }
   });
 });
