@@ -50,11 +50,12 @@ export function recover(
   const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places));
   const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels, options.cacheBytesMax);
   const entries = new Entries(files, places, log);
-  loadCheckpoint(manifest, entries, slots, log);
+  const suspects = loadCheckpoint(manifest, entries, slots, log);
   files.removeAllBut(new Set());
   const logDirectory = makeLogDirectory(disk, directory, identity);
   const read = readLog(disk, logDirectory, salt, manifest.segment, manifest.position, manifest.synced);
   const tornAt = replay(read, manifest, entries, slots, log);
+  judgeSuspects(suspects, entries, slots, log);
   for (const { slot, damage } of slots) {
     if (damage !== undefined) log("error", `slot ${slot} is corrupt: ${damage.reason}`, { ...damage });
   }
@@ -109,7 +110,7 @@ function makeLogDirectory(disk: Disk, directory: string, identity: Identity): st
   return path;
 }
 
-/** A record with a corrupt value. It matters only if it is still live when all files are loaded. */
+/** A record with a corrupt value. It matters only if neither a data file nor the log supersedes it. */
 interface Suspect {
   readonly record: ScannedData;
   readonly file: DataFile;
@@ -124,7 +125,7 @@ function loadCheckpoint(
   entries: Entries,
   slots: readonly SlotState[],
   log: Log,
-): void {
+): Suspect[] {
   const suspects: Suspect[] = [];
   const broken: Damage[] = [];
   for (const { index, generation, size } of manifest.files) {
@@ -134,11 +135,23 @@ function loadCheckpoint(
     log("warn", `corrupt data file: ${reason}`, { file, offset });
   }
   for (const saved of manifest.slots) restoreSlot(slots[saved.slot]!, saved, broken);
-  for (const { record, file } of suspects) {
-    const damage = { file: file.path, offset: record.offset, reason: "the value of a record is corrupt" };
-    log("warn", "corrupt data file", damage);
-    const slot = slots[record.slot]!;
-    if (entries.liveRow(slot, file, record) >= 0) slot.damage ??= damage;
+  return suspects;
+}
+
+function judgeSuspects(
+  suspects: readonly Suspect[],
+  entries: Entries,
+  slots: readonly SlotState[],
+  log: Log,
+): void {
+  for (const [slot, ofSlot] of Map.groupBy(suspects, ({ record }) => slots[record.slot]!)) {
+    const superseded = entries.supersededRows(slot);
+    for (const { record, file } of ofSlot) {
+      const damage = { file: file.path, offset: record.offset, reason: "the value of a record is corrupt" };
+      log("warn", "corrupt data file", damage);
+      const row = entries.liveRow(slot, file, record);
+      if (row >= 0 && !superseded.has(row)) slot.damage ??= damage;
+    }
   }
 }
 

@@ -52,17 +52,26 @@ export class Entries {
     queueMicrotask(() => this.damages.emit(slot.slot, damage));
   }
 
-  /** Marks as corrupt every slot with a live record that starts in this range of the file. */
+  /** Marks as corrupt every slot that needs a record which starts in this range of the file. */
   damagedIn(slots: readonly SlotState[], file: DataFile, from = 0, end = Infinity): void {
     const { places } = this;
     file.damaged = true;
     const isLost = (row: number) =>
       places.file(row) === file.id && places.offset(row) >= from && places.offset(row) < end;
     for (const slot of slots) {
-      const row = slot.allRows().find(isLost);
+      const superseded = this.supersededRows(slot);
+      const row = slot.allRows().find((each) => isLost(each) && !superseded.has(each));
       if (row === undefined) continue;
       this.damaged(slot, { file: file.path, offset: places.offset(row), reason: "a record cannot be read" });
     }
+  }
+
+  /**
+   * The rows that the slot's tail overwrites or deletes. Their corruption costs nothing once it commits. If it is truncated
+   * instead, a read or the compaction of the corrupt file finds them.
+   */
+  supersededRows(slot: SlotState): Set<number> {
+    return new Set(slot.tail.flatMap(effectsOf).map(({ space, key }) => this.rowOf(slot, space, key)));
   }
 
   apply(slot: SlotState, record: LogRecord): void {

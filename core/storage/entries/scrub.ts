@@ -154,6 +154,7 @@ export class Scrub {
       : entries.isIntact(row);
     if (intact) return this.#markSeen(slot, row);
     file.damaged = true;
+    if (entries.supersededRows(slot).has(row)) return;
     const reason = "the checksum of a record does not match";
     entries.damaged(slot, { file: file.path, offset: record.offset, reason });
   }

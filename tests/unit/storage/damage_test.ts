@@ -7,9 +7,11 @@ import { fetched } from "./script.ts";
 import {
   commitAll,
   DIRECTORY,
+  effect,
   listed,
   logEnd,
   type LogLine,
+  many,
   openOn,
   put,
   recordFor,
@@ -221,8 +223,14 @@ Deno.test("storage: every truncation of the synced log is detected and never ser
   const inFiles = disk.paths().filter((each) => directoryOf(each) === "files");
   for (const path of inFiles) {
     for (let size = 0; size < disk.content(path).length; size++) {
-      const { damaged } = await openHarmed(disk, truth, (copy) => copy.open(path, "never").truncate(size));
-      assert(damaged.length > 0, `${path} cut to ${size}`);
+      const { damaged, reported, copy } = await openHarmed(
+        disk,
+        truth,
+        (copy) => copy.open(path, "never").truncate(size),
+      );
+      assert(reported, `${path} cut to ${size}`);
+      // The cut has taken only a value that the log supersedes.
+      if (damaged.length === 0) assertEquals((await openHarmed(copy, truth, () => {})).damaged, []);
     }
   }
   // The manifest proves that the rewritten tails existed, and each segment that the earlier ones did.
@@ -319,22 +327,58 @@ Deno.test("storage: a record that becomes corrupt at run time is not served", as
   await engine.close();
 });
 
-Deno.test("storage: a corrupt value that is overwritten unread matters only to a crash before the next checkpoint", async () => {
+/** Opens what a crash leaves when `write` has followed the corruption of a value. Its record is in the tail. */
+async function crashAfter(write: (engine: Engine) => void, valueBytes = 10_000) {
   const disk = newDisk();
   const engine = await openOn(disk, { cacheBytesMax: 0 });
-  await written(engine, () => put(engine, 1, "key", "x".repeat(10_000)));
+  await written(engine, () => put(engine, 1, "key", "x".repeat(valueBytes)));
   await engine.checkpoint();
-  const path = largest(disk);
-  disk.flip(path, 100, 0);
-  assertEquals(engine.rowInfo(1, 0, "key")?.valueBytes, 10_000);
-  await written(engine, () => put(engine, 1, "key", "new"));
-  const crashed = await openOn(disk.copy());
-  assertEquals(crashed.slot(1).damage?.file, path);
-  await crashed.close();
+  disk.flip(largest(disk), 100, 0);
+  await written(engine, () => write(engine));
+  const left = disk.copy();
   await engine.close();
-  const again = await openOn(disk);
-  assertEquals([again.slot(1).damage, textOf(again.read(1, "key", 0)!.value)], [undefined, "new"]);
-  await again.close();
+  const crashed = await openOn(left, { scrubBytesPerSecond: 1 << 30 });
+  await crashed.compacted();
+  return { left, crashed };
+}
+
+Deno.test("storage: a corrupt value that is overwritten or deleted unread costs no data after a crash", async () => {
+  const writes: [(engine: Engine) => void, string[]][] = [
+    [(engine) => put(engine, 1, "key", "new"), ["new"]],
+    [(engine) => remove(engine, 1, "key"), []],
+    [(engine) => engine.append(recordFor(engine, 1, many(effect("key", "new")))), ["new"]],
+    [(engine) => engine.append(recordFor(engine, 1, many(effect("key")))), []],
+  ];
+  for (const [write, values] of writes) {
+    // The start does not verify a long value, but the scrub does.
+    for (const valueBytes of [10_000, 100_000]) {
+      const { left, crashed } = await crashAfter(write, valueBytes);
+      for (let i = 0; i < 30; i++) (left.clock as TestClock).advance(1000);
+      await crashed.checkpoint();
+      await crashed.compacted();
+      for (const engine of [await openOn(left.copy()), crashed]) {
+        commitAll(engine);
+        assertEquals(engine.slot(1).damage, undefined);
+        assertEquals(listed(engine, 1).map(({ value }) => textOf(value)), values);
+        await engine.close();
+      }
+    }
+  }
+});
+
+Deno.test("storage: a corrupt value counts if another row was written, or if its successor is truncated", async () => {
+  const other = await crashAfter((engine) =>
+    engine.append(recordFor(engine, 1, many(effect("3#key", "new"))))
+  );
+  assert(other.crashed.slot(1).damage !== undefined);
+  await other.crashed.close();
+
+  const { crashed } = await crashAfter((engine) => put(engine, 1, "key", "new"));
+  await written(crashed, () => crashed.append(recordFor(crashed, 1, { kind: RecordKind.Truncate, lsn: 1 })));
+  await crashed.checkpoint();
+  await crashed.compacted();
+  assert(crashed.slot(1).damage !== undefined);
+  await crashed.close();
 });
 
 Deno.test("storage: a lost truncation record is detected", async () => {
