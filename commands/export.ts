@@ -3,23 +3,23 @@
 import { partToJson } from "../core/bulk/collections/json.ts";
 import { inTurn, readLive } from "../core/bulk/collections/live.ts";
 import { isCollectionType } from "../core/bulk/collections/parts.ts";
-import type { Entry } from "../core/bulk/entry.ts";
+import { type Entry, ttlOf } from "../core/bulk/entry.ts";
 import { keyFields } from "../core/bulk/json.ts";
 import { keyName } from "../core/bulk/key_list.ts";
-import { cappedTtlMs } from "../core/bulk/limits.ts";
+import { keysIn, type ListedKey, type Scope } from "../core/bulk/listing.ts";
 import { RedisCalls } from "../core/router/calls.ts";
 import { Bar } from "./framework/bar.ts";
-import { clientFlags, type Command, ExitCode, flag } from "./framework/command.ts";
+import { clientFlags, type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { bytesOf, jsonLine } from "./framework/io.ts";
+import { isDatabaseUrl } from "./import/endpoint.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./listing.ts";
-import type { Client, KeyInfo, Listed } from "../core/client/api.ts";
-import { DATABASES } from "../core/keyspace/rows.ts";
+import type { Client } from "../core/client/api.ts";
 import { readBinary } from "../core/platform/bytes.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { jsonField } from "../core/platform/text.ts";
-import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
+import { TTL_MS_MAX } from "../core/platform/limits.ts";
 
 /** So many keys are read at once. */
 const KEYS_AT_ONCE = 32;
@@ -41,11 +41,12 @@ An export that fails after its first line prints a count and exits with 5.`,
     const [prefix, db] = [bytesOf(word), databaseOf(flags)];
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
-    let [lines, keys, capped] = [0, 0, 0];
+    let [lines, keys, expiring, capped] = [0, 0, 0, 0];
     try {
-      for await (const { space = 0, key, value, part, ttlMs: storedMs } of entries(client, prefix, db)) {
-        const ttlMs = storedMs === undefined ? undefined : cappedTtlMs(storedMs);
-        if (ttlMs !== storedMs) capped++;
+      for await (const { space = 0, key, value, part, expiresMs } of entries(client, { prefix, db })) {
+        const ttlMs = ttlOf(expiresMs, systemClock);
+        if (ttlMs !== undefined) expiring++;
+        if ((expiresMs ?? 0) - systemClock.wallMs() > TTL_MS_MAX) capped++;
         const content = part === undefined ? jsonField("value", value) : partToJson(part);
         io.out(jsonLine({ ...keyFields(space, key), ...content, ttlMs }));
         lines++;
@@ -59,6 +60,15 @@ An export that fails after its first line prints a count and exits with 5.`,
       bar.end();
     }
     if (capped > 0) io.err(`${capped} keys had their TTL cut to the limit of 100 years`);
+    if (expiring > 0) {
+      io.err(`${expiring} keys have a TTL, which will count from their import. kv backup keeps expiry times`);
+    }
+    if (keys === 0 && isDatabaseUrl(word)) {
+      throw new UsageError(
+        "kv export cannot copy to or from a URL: its argument is a prefix, and no key has this one. " +
+          "kv export > FILE writes JSON lines; kv import URL reads Redis or etcd",
+      );
+    }
     if (keys === 0 && word !== "") {
       const hint = /\.\w+$/.test(word)
         ? ". The argument is a prefix; to write a file, run kv export > FILE"
@@ -72,54 +82,24 @@ An export that fails after its first line prints a count and exits with 5.`,
   },
 };
 
-/** Sorted by database, then by key. */
-async function* entries(client: Client, prefix: Uint8Array, only: number | undefined): AsyncGenerator<Entry> {
-  const redis = new RedisCalls(client);
-  const count = (await client.ring()).level < TRANSACTIONS_LEVEL ? 1 : DATABASES;
-  // Unlike a list, browsing leaves out in silence what the user may not read.
-  if ((only ?? 0) > 0) await Array.fromAsync(client.list(prefix, { limit: 1, keysOnly: true }));
-  for (const db of only === undefined ? Array(count).keys() : [only]) {
-    yield* withContent(
-      redis,
-      db,
-      db === 0 ? client.list(prefix, { collections: true }) : browse(client, db, prefix),
-    );
-  }
-}
-
-/** Reads the collections among the keys, several at once. */
-async function* withContent(
-  redis: RedisCalls,
-  db: number,
-  keys: AsyncIterable<Listed>,
-): AsyncGenerator<Entry> {
-  const waiting: Listed[] = [];
+/** Sorted by database, then by key. Several collections are read at once. */
+async function* entries(client: Client, scope: Scope): AsyncGenerator<Entry> {
+  const [redis, waiting] = [new RedisCalls(client), [] as ListedKey[]];
   async function* flush(): AsyncGenerator<Entry> {
-    for await (const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, db, listed)))) {
+    for await (const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, listed)))) {
       yield* group;
     }
   }
-  for await (const listed of keys) {
-    if (listed.collection === undefined && waiting.length === 0) yield { ...listed, space: db };
+  for await (const listed of keysIn({ client, clock: systemClock }, scope)) {
+    if (listed.type === "string" && waiting.length === 0) yield listed;
     else if (waiting.push(listed) === KEYS_AT_ONCE) yield* flush();
   }
   yield* flush();
 }
 
-async function* browse(client: Client, db: number, prefix: Uint8Array): AsyncGenerator<Listed> {
-  let from: Uint8Array | undefined;
-  do {
-    const page = await client.databases.browse(db, prefix, { from, values: true });
-    for (const info of page.entries as KeyInfo[]) {
-      yield info.type === "string" ? info : { ...info, collection: info.type };
-    }
-    from = page.next;
-  } while (from !== undefined);
-}
-
-async function* entriesOf(redis: RedisCalls, space: number, listed: Listed): AsyncGenerator<Entry> {
-  const { key, value, collection: type } = listed;
-  if (type === undefined) return yield { ...listed, space };
+async function* entriesOf(redis: RedisCalls, listed: ListedKey): AsyncGenerator<Entry> {
+  const { space, key, value, type } = listed;
+  if (type === "string") return yield listed;
   try {
     if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");
     const reading = {
@@ -129,9 +109,7 @@ async function* entriesOf(redis: RedisCalls, space: number, listed: Listed): Asy
       nowMs: () => systemClock.wallMs(),
     };
     // A key that has gone meanwhile still needs its last line, and then expires at once.
-    for await (const { part, ttlMs } of readLive(reading)) {
-      yield { space, key, value, part, ttlMs: ttlMs === 0 ? 1 : ttlMs };
-    }
+    for await (const live of readLive(reading)) yield { space, key, value, ...live };
   } catch (cause) {
     if (!(cause instanceof KvError)) throw cause;
     throw new KvError(cause.code, `${keyName(key, space)}: ${cause.message}`, {}, { cause });

@@ -1,8 +1,6 @@
 /** `kv import`: puts the keys of a JSON lines file, of Redis or of etcd. The sources are in `import/`. */
 
-import { destinationOf } from "../core/bulk/collections/write.ts";
-import { type Entry, NO_VALUE, Sieve, sizesOf } from "../core/bulk/entry.ts";
-import { clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
+import { type Entry, Sieve } from "../core/bulk/entry.ts";
 import { BulkPut } from "../core/bulk/put.ts";
 import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
@@ -15,14 +13,12 @@ import {
   refuseTyped,
   UsageError,
 } from "./framework/command.ts";
-import { bytesOf } from "./framework/io.ts";
-import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
+import { type Endpoint, endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
-import type { Source, SourceKey } from "./import/source.ts";
-import { DATABASES } from "../core/keyspace/rows.ts";
+import type { Source } from "./import/source.ts";
+import { Target } from "./import/target.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
 export const importCommand: Command = {
@@ -30,12 +26,14 @@ export const importCommand: Command = {
   usage: "import [FILE | URL] [flags]",
   description:
     `Puts every key of the source, with its type, TTL and database. A key that exists gets the new value.
-A collection appears whole or not at all.
+A collection appears whole or not at all. Keys that only this cluster has are named, and stay.
+--replace deletes them, once the whole source has been put: under --prefix, in the database of --db,
+or else in all databases. For etcd and for a URL with /NUMBER, the default is database 0.
 
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
 lines before it have been put, and no later one.
 
-URL is redis://, rediss://, etcd:// or etcds:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
+URL is redis[s]://, valkey[s]:// or etcd[s]:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
 kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads
 that database only, into database 0 or that of --db. It changes nothing in the source. A first pass
 lists the keys that this cluster cannot store. If there are any, nothing is put without --skip.
@@ -45,6 +43,7 @@ An import that fails after its first write for any other reason prints a count a
     "kv import < all.jsonl",
     "kv import all.jsonl --prefix copy:",
     "kv import redis://127.0.0.1:6379",
+    "kv import redis://127.0.0.1:6379 --replace",
     "kv import etcds://root@127.0.0.1:2379 --source-ca ca.crt --source-password-file password --skip",
   ],
   arity: [0, 1],
@@ -53,6 +52,7 @@ An import that fails after its first write for any other reason prints a count a
     flag("prefix TEXT", "put this before each key"),
     flag("db NUMBER", "put all keys into this Redis database"),
     flag("skip", "leave out the keys that this cluster cannot store"),
+    flag("replace", "also delete the keys that the source does not have"),
     ...endpointFlags,
     verboseFlag,
   ],
@@ -63,65 +63,31 @@ An import that fails after its first write for any other reason prints a count a
   },
 };
 
-/** The cluster that receives the keys, under `--prefix` and in `--db`. */
-class Target {
-  private constructor(
-    readonly puts: (total: number) => BulkPut,
-    private readonly limits: Limits,
-    private readonly hasTypes: boolean,
-    private readonly prefix: Uint8Array,
-    private readonly db: number | undefined,
-  ) {}
-
-  static async connect({ io, flags, connect }: Context): Promise<Target> {
-    const db = databaseOf(flags);
-    const [client, prefix] = [await connect(), bytesOf(flags.text("prefix") ?? "")];
-    const limits = await clusterLimits(client, prefix);
-    const to = await destinationOf(client, limits);
-    const puts = (total: number) => new BulkPut(client, to, new Bar(io, total));
-    return new Target(puts, limits, (await client.ring()).level >= TRANSACTIONS_LEVEL, prefix, db);
-  }
-
-  /** Why the key cannot be stored; undefined if it can. */
-  obstacle({ space = 0, key, valueBytes, part, ttlMs, obstacle }: SourceKey): string | undefined {
-    if (obstacle !== undefined) return obstacle;
-    const db = this.db ?? space;
-    if (db >= DATABASES) {
-      return `kv has databases 0 to ${
-        DATABASES - 1
-      }. Import this one by itself, with /${db} in the URL and --db`;
-    }
-    if (!this.hasTypes && (db !== 0 || part !== undefined)) {
-      const what = part === undefined ? "lies outside database 0" : `is a ${part.type}`;
-      return `it ${what}, which older servers cannot store: upgrade all servers first`;
-    }
-    const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
-    return limitViolation(this.limits, { ...sizes, keyBytes: this.prefix.length + key.length, ttlMs });
-  }
-
-  placed({ space, key, value, part, ttlMs }: Entry): Entry {
-    const prefixed = this.prefix.length === 0 ? key : Buffer.concat([this.prefix, key]);
-    return { space: this.db ?? space, key: prefixed, value, part, ttlMs };
-  }
-}
-
 async function importLines(context: Context, path: string): Promise<void> {
   const { io, flags, typed } = context;
   refuseTyped(typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
   const lines = await linesAt(path, io);
-  const target = await Target.connect(context);
+  using target = await Target.connect(context, databaseOf(flags));
   const [skipped, sieve] = [keyList(context), new Sieve()];
   const accept = (entry: Entry, place: () => string): Entry | undefined => {
     if (!sieve.isOpenFor(entry)) return undefined;
     const obstacle = target.obstacle({ ...entry, valueBytes: entry.value.length });
-    if (obstacle === undefined) return target.placed(entry);
+    if (obstacle === undefined) return target.take(entry);
     if (!flags.boolean("skip")) throw new KvError("invalid", `${place()}: ${obstacle}`);
     sieve.drop();
+    target.skip(entry);
     skipped.add(place(), obstacle);
   };
-  const puts = target.puts(0);
+  const puts = new BulkPut(target.to, new Bar(io, 0));
   try {
     await puts.run(entriesOf(lines, accept, io));
+    if (flags.boolean("replace") && puts.written + skipped.count === 0) {
+      throw new UsageError(
+        "the input has no keys, as after a failed export, so --replace deletes nothing. " +
+          "To delete all keys, use kv del --prefix or FLUSHALL",
+      );
+    }
+    await target.extraKeys.settle(puts);
   } catch (error) {
     if (!(error instanceof InputError)) throw puts.interruptedBy(error, "To finish, run the import again");
     const done = puts.written === 0
@@ -135,34 +101,43 @@ async function importLines(context: Context, path: string): Promise<void> {
 }
 
 async function importDatabase(context: Context, url: string): Promise<void> {
-  const { flags } = context;
-  using source = await openSource(context, url);
-  const target = await Target.connect(context);
-  const { total, announced } = await inspect(context, source, target);
-  const [skipped, sieve] = [keyList(context), new Sieve()];
+  const { io, flags } = context;
+  const endpoint = endpointOf(url, flags);
+  using source = await openSource(context, endpoint);
+  const isOneDatabase = endpoint.kind === "etcd" || endpoint.database !== undefined;
+  using target = await Target.connect(context, databaseOf(flags) ?? (isOneDatabase ? 0 : undefined));
+  const { total, rejected } = await inspect(context, source, target);
+  const [skipped, differing, sieve] = [keyList(context), keyList(context), new Sieve()];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of source.read((key) => target.obstacle(key) === undefined)) {
       yield keys.flatMap((found) => {
-        const { key, space, value } = found;
+        const { key, space, value, difference } = found;
         if (!sieve.isOpenFor(found)) return [];
         const obstacle = target.obstacle(found);
-        if (obstacle === undefined && value !== undefined) return [target.placed({ ...found, value })];
+        if (obstacle === undefined && value !== undefined) {
+          if (difference !== undefined) differing.add(keyName(key, space), difference);
+          return [target.take({ ...found, value })];
+        }
         sieve.drop();
+        target.skip(found);
         skipped.add(keyName(key, space), obstacle ?? "its value could not be read");
         return [];
       });
     }
   }
-  const puts = target.puts(total);
+  const puts = new BulkPut(target.to, new Bar(io, total));
   try {
     await puts.run(entries());
-    if (skipped.count > announced) skipped.print();
+    differing.print();
+    if (differing.count > 0) io.err(`warning: ${differing.count} keys differ from the source in these ways`);
+    if (!skipped.readsAs(rejected)) skipped.print();
     if (skipped.count > 0 && !flags.boolean("skip")) {
       throw new KvError(
         "invalid",
         `${skipped.count} keys changed after the first pass, and cannot be stored`,
       );
     }
+    await target.extraKeys.settle(puts);
   } catch (error) {
     throw puts.interruptedBy(error, "To finish, run the import again");
   }
@@ -170,8 +145,7 @@ async function importDatabase(context: Context, url: string): Promise<void> {
 }
 
 /** Loads the library of a database only when it is needed. */
-async function openSource({ io, flags, config }: Context, url: string): Promise<Source> {
-  const endpoint = endpointOf(url, flags);
+async function openSource({ io, flags, config }: Context, endpoint: Endpoint): Promise<Source> {
   const warned = new Set<string>();
   const warn = (text: string) => {
     if (!warned.has(text)) io.err(`warning: ${text}`);
@@ -183,7 +157,11 @@ async function openSource({ io, flags, config }: Context, url: string): Promise<
   if ((endpoint.database ?? 0) !== 0 && databaseOf(flags) === undefined) {
     io.err(`the keys go into database 0; --db ${endpoint.database} would keep their database`);
   }
-  const options = { timeoutMs: config.timeoutMs, warn };
+  const warnOfMissedKeys = (text: string) => {
+    if (flags.boolean("replace")) throw new KvError("refused", `${text}. So --replace deletes nothing`);
+    warn(text);
+  };
+  const options = { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys };
   return endpoint.kind === "redis"
     ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
     : await (await import("./import/etcd.ts")).openEtcd(endpoint, options);
@@ -204,7 +182,7 @@ async function inspect(context: Context, source: Source, target: Target) {
     }
   }
   rejected.print();
-  if (rejected.count === 0 || context.flags.boolean("skip")) return { total, announced: rejected.count };
+  if (rejected.count === 0 || context.flags.boolean("skip")) return { total, rejected };
   throw new UsageError(
     `this cluster cannot store ${rejected.count} of ${total} keys. Nothing was put; --skip leaves them out`,
   );

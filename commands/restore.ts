@@ -1,15 +1,16 @@
 /** `kv restore`: checks a backup against a cluster, raises the versions, then writes the keys and the users. */
 
+import { restoreLibraries } from "./backup/libraries.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile } from "./backup/file.ts";
 import type { SavedKey, Summary } from "../core/bulk/backup/reader.ts";
 import { addUser, isSameUser } from "../core/bulk/backup/users.ts";
 import { raiseVersions } from "../core/bulk/backup/versions.ts";
-import { destinationOf } from "../core/bulk/collections/write.ts";
 import { type Entry, Sieve, sizesOf } from "../core/bulk/entry.ts";
-import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
-import { BulkPut, inBatches } from "../core/bulk/put.ts";
-import { keyList, verboseFlag } from "./bulk/options.ts";
+import { clusterLimits, type Limits, limitViolation } from "../core/bulk/limits.ts";
+import { BulkPut } from "../core/bulk/put.ts";
+import { ExtraKeys } from "./bulk/extra_keys.ts";
+import { destinationFor, keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
 import type { Client } from "../core/client/api.ts";
@@ -20,36 +21,44 @@ import { TTL_MS_MAX } from "../core/platform/limits.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { FINE_SKIPPING_LEVEL, TRANSACTIONS_LEVEL } from "../core/ring/ring.ts";
 import type { SlotStatus } from "../proto/gen/kv/v1/kv.ts";
-import { keyName } from "../core/bulk/key_list.ts";
+import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
 const POLL_MS = 200;
-/** Well below what one transaction may write. */
-const FUNCTION_BATCH_BYTES = 1 << 20;
 /** A cluster that has just started needs some time until it serves every slot. */
 const SERVED_TIMEOUT_MS = 60_000;
 
 export const restoreCommand: Command = {
-  summary: "write the keys and users of a backup into a new cluster",
+  summary: "write the keys and users of a backup into a cluster",
   usage: "restore FILE [flags]",
   description:
     `Verifies the whole backup and checks it against the cluster's size limits. Then it writes the keys and
 users into a cluster that has no keys. With --into-existing the cluster may have keys: they stay as
 they are, and only missing ones are written. That also finishes an interrupted restore.
+With --replace the keys and function libraries become those of the backup: all others are deleted.
 A collection appears whole or not at all. Keys expire when they would have expired.
 Existing users stay as they are.
 All new versions are higher than those of the lost cluster, so no old --if-version matches.
 A restore that fails after its first write prints a count and exits with 5.`,
-  examples: ["kv restore monday.kv", "kv restore monday.kv --into-existing"],
+  examples: [
+    "kv restore monday.kv",
+    "kv restore monday.kv --into-existing",
+    "kv restore monday.kv --replace",
+  ],
   arity: [1, 1],
   flags: [
     ...clientFlags,
     flag("into-existing", "write only the keys that do not exist now"),
+    flag("replace", "overwrite the keys that exist, and delete those that the backup does not have"),
     flag("skip", "leave out keys that exceed this cluster's size limits"),
     flag("users yes|no", "add missing users. Default: yes, unless the backup is of this same cluster"),
     verboseFlag,
   ],
   async run(context) {
     const { io, args: [path], flags, connect } = context;
+    const [replaces, keeps] = [flags.boolean("replace"), flags.boolean("into-existing")];
+    if (replaces && keeps) {
+      throw new UsageError("--into-existing keeps the keys that --replace overwrites: choose one");
+    }
     lowerPriority();
     using file = await BackupFile.open(path!);
     if (!file.isSeekable) {
@@ -63,30 +72,29 @@ A restore that fails after its first write prints a count and exits with 5.`,
       throw new KvError("refused", `${what}. Nothing was restored. Upgrade all servers first`);
     }
     const slots = await servedSlots(client);
-    const present = slots.reduce((sum, { keys, functionRows = 0 }) => sum + keys + functionRows, 0);
-    if (present > 0 && !flags.boolean("into-existing")) {
+    const present = slots.reduce((sum, { keys }) => sum + keys, 0);
+    const hasLibraries = slots.some(({ functionRows = 0 }) => functionRows > 0);
+    if (present > 0 && !keeps && !replaces) {
       throw new UsageError(
-        `the cluster has ${present} keys. Restore into a new cluster, or add --into-existing to keep them`,
+        `the cluster has ${present} keys. Restore into a new cluster, or add --into-existing to keep them, ` +
+          "or --replace to overwrite and delete them",
       );
     }
     const limits = await clusterLimits(client);
     await checkLimits(context, file, backup, limits);
-    const raised = await raiseVersions(client, systemClock, backup, present > 0);
+    const raised = await raiseVersions(client, systemClock, backup, present > 0 || hasLibraries);
     await servedSlots(client, raised.version);
-    const puts = new BulkPut(client, await destinationOf(client, limits), new Bar(io, backup.keys), {
-      ifAbsent: true,
-    });
+    const [to, kept] = [await destinationFor(context, client, limits), keyList(context)];
+    using extraKeys = await ExtraKeys.begin(context, to, { prefix: new Uint8Array(), db: undefined });
+    const puts = new BulkPut(to, new Bar(io, backup.keys), replaces ? undefined : kept);
     try {
-      const functions = await restoreKeys(context, file, limits, puts);
-      await restoreFunctions(
-        context,
-        client,
-        functions,
-        slots.some(({ functionRows = 0 }) => functionRows > 0),
-      );
+      const rows = await restoreKeys(context, file, limits, { puts, kept, extraKeys });
+      await extraKeys.settle(puts);
+      if (hasLibraries || rows.length > 0) await restoreLibraries(context, to.redis.callIn(0), rows);
       await restoreUsers(context, client, backup);
     } catch (error) {
-      throw puts.interruptedBy(error, "To finish, run kv restore again with --into-existing");
+      const again = replaces ? "--replace" : "--into-existing";
+      throw puts.interruptedBy(error, `To finish, run kv restore again with ${again}`);
     }
     if (raised.level < FINE_SKIPPING_LEVEL) {
       io.err("warning: with servers this old, two restores within 17 minutes may give out the same versions");
@@ -140,13 +148,14 @@ function violationOf(saved: SavedKey, limits: Limits): string | undefined {
 
 /** Returns the rows of the function libraries, which it does not write. */
 async function restoreKeys(
-  { io }: Context,
+  context: Context,
   file: BackupFile,
   limits: Limits,
-  puts: BulkPut,
+  { puts, kept, extraKeys }: { puts: BulkPut; kept: KeyList; extraKeys: ExtraKeys },
 ): Promise<SavedKey[]> {
   const [functions, sieve] = [[] as SavedKey[], new Sieve()];
-  let [expired, skipped, capped] = [0, 0, 0];
+  const capped = keyList(context);
+  let [expired, skipped] = [0, 0];
   async function* entries(): AsyncGenerator<Entry[]> {
     for await (const keys of file.keys()) {
       const [nowMs, group] = [systemClock.wallMs(), [] as Entry[]];
@@ -159,11 +168,13 @@ async function restoreKeys(
           expired++;
         } else if (violationOf(saved, limits) !== undefined) {
           sieve.drop();
+          extraKeys.exclude(saved);
           skipped++;
-        } else if (expiresMs === undefined) group.push(saved);
-        else {
-          if (expiresMs - nowMs > TTL_MS_MAX && (saved.part?.isLast ?? true)) capped++;
-          group.push({ ...saved, ttlMs: cappedTtlMs(expiresMs - nowMs) });
+        } else {
+          group.push(saved);
+          if (saved.part?.isLast === false) continue;
+          extraKeys.exclude(saved);
+          if ((expiresMs ?? 0) - nowMs > TTL_MS_MAX) capped.add(keyName(saved.key, space), "its TTL is cut");
         }
       }
       yield group;
@@ -171,34 +182,16 @@ async function restoreKeys(
   }
   await puts.run(entries());
   const others = [
-    [puts.unchanged, "had a value already"],
+    [kept.count, "had a value already"],
     [expired, "have expired"],
     [skipped, "were skipped"],
-    [capped, "had their TTL cut to the limit of 100 years"],
+    [capped.count, "had their TTL cut to the limit of 100 years"],
   ] as const;
   const details = others.filter(([count]) => count > 0).map(([count, what]) => `; ${count} ${what}`);
-  io.err(`${puts.written} keys were restored${details.join("")}`);
+  context.io.err(`${puts.written} keys were restored${details.join("")}`);
+  kept.print();
+  capped.print();
   return functions;
-}
-
-/** The rows of the libraries refer to each other, so they cannot be mixed with those that the cluster has. */
-async function restoreFunctions(
-  { io }: Context,
-  client: Client,
-  rows: readonly SavedKey[],
-  hasOwn: boolean,
-): Promise<void> {
-  if (rows.length === 0) return;
-  if (hasOwn) {
-    return io.err(
-      "the function libraries were not restored: the cluster has some. FUNCTION FLUSH removes those",
-    );
-  }
-  // Most often that is one transaction.
-  for (const batch of inBatches(rows, ({ value }) => value.length, FUNCTION_BATCH_BYTES)) {
-    await client.fill(batch);
-  }
-  io.err("the function libraries were restored");
 }
 
 /** Runs after the keys, so that a restored user does not see half of them. */
@@ -214,6 +207,10 @@ async function restoreUsers({ io, flags, config }: Context, client: Client, back
   for (const user of backup.users) {
     if (isSameUser(user, present.get(user.name) ?? user)) continue;
     io.err(`the user ${user.name} exists with another token or other rights, and stays as it is`);
+  }
+  const saved = new Set(backup.users.map(({ name }) => name));
+  for (const { name } of users) {
+    if (!saved.has(name)) io.err(`the user ${name} is not in the backup, and stays`);
   }
   const missing = backup.users.filter(({ name }) => !present.has(name));
   if (missing.length === 0) return;

@@ -4,14 +4,7 @@ import { readQuarantine } from "./quarantine_files.ts";
 import type { OldKey, OldWrite, Quarantine } from "../../core/bulk/quarantine.ts";
 import { confirmed } from "./steps.ts";
 import { readStored } from "../../core/bulk/collections/stored.ts";
-import {
-  CollectionWriter,
-  type Condition,
-  type Destination,
-  destinationOf,
-  putString,
-  runIf,
-} from "../../core/bulk/collections/write.ts";
+import { CollectionWriter, type Condition, putString, runIf } from "../../core/bulk/collections/write.ts";
 import { keyFields } from "../../core/bulk/json.ts";
 import { cappedTtlMs, clusterLimits, type Limits, limitViolation } from "../../core/bulk/limits.ts";
 import { inBatches } from "../../core/bulk/put.ts";
@@ -25,6 +18,8 @@ import { systemClock } from "../../core/platform/system.ts";
 import { fnv1a32, slotOf } from "../../core/ring/keys.ts";
 import { lastSharedVersion } from "../../core/ring/ring.ts";
 import { keyName } from "../../core/bulk/key_list.ts";
+import type { Destination } from "../../core/bulk/destination.ts";
+import { destinationFor } from "../bulk/options.ts";
 
 /** The command writes the key under a condition, or leaves it as it is for a reason. */
 type Plan = Planned | OldWrite & { readonly why: "same" | "absent" | "newer" };
@@ -64,7 +59,7 @@ export async function bringBack(context: Context): Promise<number> {
   ].join("\n");
   if (planned.length > 0 && !await confirmed(context, explanation)) return ExitCode.notFound;
   if (planned.length === 0) io.err(explanation);
-  const to = await destinationOf(client, limits);
+  const to = await destinationFor(context, client, limits);
   const done = await forEachKey(planned, (plan) => carryOut(client, to, plan));
   const left = [...kept("newer"), ...kept("newer", done), ...kept("absent")];
   const broughtBack = done.filter((plan) => "condition" in plan).length;
@@ -197,14 +192,14 @@ async function carryOut(client: Client, to: Destination, plan: Planned): Promise
 /** Resolves with whether the condition held. */
 async function writeByRedis(
   to: Destination,
-  { db, key, value, collection }: OldWrite,
+  { db, key, value, collection, expiresMs }: OldWrite,
   old: ReturnType<typeof effectNow>,
   condition: Condition,
 ): Promise<boolean> {
   const name = readBinary(key);
   if (old === undefined) return await runIf(to.redis, db, name, condition, [["DEL", name]]) !== undefined;
   if (collection === undefined) {
-    return await putString(to.redis, { space: db, key, value: value!, ...old }, condition);
+    return await putString(to, { space: db, key, value: value!, expiresMs }, condition);
   }
   const writer = new CollectionWriter(to, db, key, collection.type);
   try {
@@ -213,7 +208,7 @@ async function writeByRedis(
     await writer.discard();
     throw error;
   }
-  return await writer.write([], old.ttlMs, condition);
+  return await writer.write([], expiresMs, condition);
 }
 
 /** Gives a result for every key. A key that fails does not hold back the others. */

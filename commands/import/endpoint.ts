@@ -34,13 +34,18 @@ export const endpointFlags: readonly Flag[] = [
 ];
 
 const DEFAULT_PORTS = { redis: 6379, etcd: 2379 } as const;
-const FORM = "write redis://, rediss://, etcd:// or etcds://, then [USER:PASSWORD@]HOST[:PORT]";
+const FORM = "write redis[s]://, valkey[s]:// or etcd[s]://, then [USER:PASSWORD@]HOST[:PORT]";
 /** The login ends at the last @, so a password needs no escapes except for %. */
 const URL_PARTS =
-  /^(redis|etcd)(s?):\/\/(?:([^:]*)(?::(.*))?@)?(\[[\da-f:.]+\]|[\w.-]*)(?::(\d{1,5}))?([/?][^@]*)?$/is;
+  /^(redis|valkey|etcd)(s?):\/\/(?:([^:]*)(?::(.*))?@)?(\[[\da-f:.]+\]|[\w.-]*)(?::(\d{1,5}))?([/?][^@]*)?$/is;
 
 export function isUrl(word: string): boolean {
-  return /^\s*([a-z][a-z\d+.-]*:\/\/|(redis|etcd)s?:)/i.test(word);
+  return /^\s*([a-z][a-z\d+.-]*:\/\/|(redis|valkey|etcd)s?:)/i.test(word);
+}
+
+/** Unlike other URLs, these are unlikely as keys. */
+export function isDatabaseUrl(word: string): boolean {
+  return /^\s*(redis|valkey|etcd)s?:\/\//i.test(word);
 }
 
 /** @throws UsageError, or KvError if a file cannot be read */
@@ -48,7 +53,7 @@ export function endpointOf(url: string, flags: FlagValues): Endpoint {
   const parts = URL_PARTS.exec(url.trim());
   if (parts === null) throw new UsageError(`the URL of the source is not understood: ${FORM}`);
   const [, scheme, secure, user = "", inUrl = "", host = "", portText, rest = ""] = parts;
-  const kind = scheme!.toLowerCase() as Endpoint["kind"];
+  const kind = scheme!.toLowerCase() === "etcd" ? "etcd" : "redis";
   const port = Number(portText ?? DEFAULT_PORTS[kind]);
   if (port < 1 || port > 65_535) throw new UsageError("the port of the source is not from 1 to 65535");
   const passwordFile = flags.text("source-password-file");

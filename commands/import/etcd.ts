@@ -55,8 +55,9 @@ class EtcdSource implements Source {
     });
   }
 
-  inspect(): AsyncIterable<SourceKey[]> {
-    return this.#pages(false);
+  async *inspect(): AsyncIterable<SourceKey[]> {
+    yield* this.#pages(false);
+    if (this.#token) this.options.warn("the users and roles of etcd are left out: see kv help user");
   }
 
   read(): AsyncIterable<SourceKey[]> {

@@ -1,7 +1,7 @@
 /** Reads the lines of `kv export`, also as people and other programs write them. */
 
 import { PART_FIELDS, PartParser } from "../../core/bulk/collections/json.ts";
-import { type Entry, NO_VALUE } from "../../core/bulk/entry.ts";
+import { type Entry, expiryOf, NO_VALUE } from "../../core/bulk/entry.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
@@ -10,6 +10,8 @@ import { readBinary } from "../../core/platform/bytes.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import { excerpt } from "../../core/platform/text.ts";
 import { type Line, lineBatches } from "../../core/platform/text_input.ts";
+import { REDIS_SIGNATURE_BYTES, redisFileAdvice } from "../../core/bulk/redis_files.ts";
+import { systemClock } from "../../core/platform/system.ts";
 
 /** The input is wrong at some line. All entries before it have been yielded. */
 export class InputError extends Error {
@@ -28,7 +30,7 @@ const IGNORED_FIELDS_NAMED_MAX = 10;
 export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[]>> {
   if (path === "-") {
     if (io.stdinIsTerminal) io.err("reading JSON lines from the terminal; Ctrl-D ends the input");
-    return lineBatches(io.stdin(), "standard input");
+    return linesOf(io.stdin(), "standard input");
   }
   const found = await Deno.stat(path).catch(() => undefined);
   if (found === undefined) {
@@ -40,7 +42,20 @@ export async function linesAt(path: string, io: Io): Promise<AsyncIterable<Line[
   async function* chunks(): AsyncGenerator<Uint8Array> {
     yield* (await Deno.open(path)).readable;
   }
-  return lineBatches(chunks(), path);
+  return linesOf(chunks(), path);
+}
+
+function linesOf(chunks: AsyncIterable<Uint8Array>, name: string): AsyncIterable<Line[]> {
+  async function* checked(): AsyncGenerator<Uint8Array> {
+    let start = "";
+    for await (const chunk of chunks) {
+      start += readBinary(chunk.subarray(0, REDIS_SIGNATURE_BYTES - start.length));
+      const advice = redisFileAdvice(start);
+      if (advice !== undefined) throw new Error(`${name} is ${advice}`);
+      yield chunk;
+    }
+  }
+  return lineBatches(checked(), name);
 }
 
 /**
@@ -98,7 +113,7 @@ function entryOf(fields: Fields, parts: PartParser, ignore: (name: string) => vo
   }
   const ttlMs = fields["ttlMs"] ?? undefined;
   if (ttlMs === undefined || typeof ttlMs === "number" && ttlMs > 0) {
-    return { space, key, value, part, ttlMs };
+    return { space, key, value, part, expiresMs: expiryOf(ttlMs, systemClock) };
   }
   if (typeof ttlMs === "string") throw new FieldError('"ttlMs" is a string. Write a number, without quotes');
   throw new FieldError('"ttlMs" is not a number above 0. Leave it out for a key that does not expire');

@@ -1,7 +1,8 @@
-/** Reads the keys of Redis: from every database of a server, or every shard of a cluster, while they change. */
+/** Reads the keys of Redis: from every database of every shard, while they change. */
 
 import type { Endpoint, HostPort } from "./endpoint.ts";
-import { RedisConnection } from "./redis_connection.ts";
+import { RedisConnection, RedisError } from "./redis_connection.ts";
+import { FieldTtls } from "./redis_field_ttls.ts";
 import { type Keyspace, readKeys } from "./redis_keys.ts";
 import {
   checkReplica,
@@ -9,8 +10,10 @@ import {
   databasesWithKeys,
   modeOf,
   serverFacts,
+  type Shard,
   shardsOf,
 } from "./redis_layout.ts";
+import { warnOfLeftovers } from "./redis_leftovers.ts";
 import type { Source, SourceKey, SourceOptions } from "./source.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
@@ -40,62 +43,76 @@ export async function openRedis(endpoint: Endpoint, options: SourceOptions): Pro
   return { inspect: () => read(() => false), read, [Symbol.dispose]: () => connections.dispose() };
 }
 
-async function layoutOf(endpoint: Endpoint, connect: Connect, { warn }: SourceOptions): Promise<Layout> {
-  const seed = await connect(endpoint);
+async function layoutOf(endpoint: Endpoint, connect: Connect, options: SourceOptions): Promise<Layout> {
+  using seed = await connect(endpoint);
   const facts = await serverFacts(seed);
-  if ((await seed.optional<unknown[]>("FUNCTION", "LIST"))?.length) {
-    warn("the function libraries are left out: load them into kv with FUNCTION LOAD");
-  }
   if (modeOf(facts) === "sentinel") {
     throw new KvError("invalid", `${seed.address} is a Redis Sentinel, which has no keys. Name its master`);
   }
-  if (modeOf(facts) === "cluster" || facts.get("cluster_enabled") === "1") {
-    return await clusterLayout(endpoint, seed, connect);
+  const isCluster = modeOf(facts) === "cluster" || facts.get("cluster_enabled") === "1";
+  const servers: Layout[] = [];
+  for (const shard of isCluster ? await shardsOf(seed, endpoint) : [undefined]) {
+    servers.push(await serverLayout(() => connect(shard ?? endpoint), shard, endpoint.database, options));
   }
+  const check = async () => void await Promise.all(servers.map((server) => server.check()));
+  await check();
+  return { keyspaces: servers.flatMap(({ keyspaces }) => keyspaces), check };
+}
+
+/** All databases of one server, or `only` that one. In Valkey, a shard too may have several. */
+async function serverLayout(
+  connect: () => Promise<RedisConnection>,
+  shard: Shard | undefined,
+  only: number | undefined,
+  { warn, warnOfMissedKeys }: SourceOptions,
+): Promise<Layout> {
+  const server = await connect();
+  const facts = await serverFacts(server);
+  await warnOfLeftovers(server, warn);
   if (facts.size === 0) {
-    warn("INFO and HELLO are refused: if this is one shard or a stale replica, keys are missed");
+    warnOfMissedKeys("INFO and HELLO are refused: if this is one shard or a stale replica, keys are missed");
   }
   if (facts.get("role") === "replica") {
-    warn("this is a replica, and INFO is refused: if it is stale, keys are missed");
+    warnOfMissedKeys("this is a replica, and INFO is refused: if it is stale, keys are missed");
   }
-  checkReplica(seed, facts);
-  const filled = await databasesWithKeys(seed, facts);
-  if (filled === undefined && endpoint.database === undefined) {
-    warn("INFO and SELECT are refused: only database 0 is imported, and others may have keys");
+  const filled = only === undefined || facts.has("redis_version")
+    ? await databasesWithKeys(server, facts)
+    : [];
+  if (filled === undefined) {
+    warnOfMissedKeys("INFO and SELECT are refused: only database 0 is imported, and others may have keys");
   }
-  const databases = endpoint.database === undefined
-    ? [...new Set([0, ...filled ?? []])]
-    : [endpoint.database];
+  const databases = only === undefined ? [...new Set([0, ...filled ?? []])] : [only];
   const left = filled?.filter((database) => !databases.includes(database)) ?? [];
   if (left.length > 0) {
     warn(`the URL names one database, so the keys of database ${left.join(", ")} are left out`);
   }
   const keyspaces: Keyspace[] = [];
   for (const database of databases) {
-    const redis = await connect(endpoint);
-    if (database !== 0) await redis.send("SELECT", `${database}`);
-    keyspaces.push({ redis, space: endpoint.database === undefined ? database : 0 });
+    const redis = await connect();
+    if (database !== 0) await select(redis, database, shard !== undefined);
+    const fieldTtls = new FieldTtls(redis, facts.get(`db${database}`));
+    keyspaces.push({ redis, space: only === undefined ? database : 0, fieldTtls });
   }
   const check = async () => {
-    const { redis } = keyspaces.at(-1)!;
-    const now = await serverFacts(redis);
-    checkReplica(redis, now);
-    if (endpoint.database !== undefined || !now.has("redis_version")) return;
-    const added = (await databasesWithKeys(redis, now))?.find((database) => !databases.includes(database));
-    if (added !== undefined) warn(`database ${added} got its first keys during the import, and is left out`);
+    if (shard !== undefined) await checkShard(server, shard);
+    const now = await serverFacts(server);
+    checkReplica(server, now);
+    if (only !== undefined) return;
+    for (const database of await databasesWithKeys(server, now) ?? []) {
+      if (databases.includes(database)) continue;
+      warnOfMissedKeys(`database ${database} got its first keys during the import, and is left out`);
+    }
   };
   return { keyspaces, check };
 }
 
-async function clusterLayout(endpoint: Endpoint, seed: RedisConnection, connect: Connect): Promise<Layout> {
-  if ((endpoint.database ?? 0) !== 0) throw new KvError("invalid", "a Redis Cluster has only database 0");
-  const shards = await shardsOf(seed, endpoint);
-  const keyspaces: Keyspace[] = [];
-  for (const shard of shards) keyspaces.push({ redis: await connect(shard), space: 0 });
-  const check = async () =>
-    void await Promise.all(shards.map((shard, i) => checkShard(keyspaces[i]!.redis, shard)));
-  await check();
-  return { keyspaces, check };
+async function select(redis: RedisConnection, database: number, isCluster: boolean): Promise<void> {
+  try {
+    await redis.send("SELECT", `${database}`);
+  } catch (cause) {
+    if (!(isCluster && cause instanceof RedisError && cause.kind === "ERR")) throw cause;
+    throw new KvError("invalid", `this Redis Cluster has no database ${database}`, {}, { cause });
+  }
 }
 
 /** Yields every key that exists throughout. If Redis shrinks its table, SCAN repeats keys of the last page; they are dropped. */

@@ -24,6 +24,11 @@ export class RedisError extends KvError {
     super(code, `Redis at ${address} refused ${isLogin ? "the login" : command}: ${reply}${hint}`);
     this.kind = kind;
   }
+
+  /** The server does not have the command, or this user may not run it. */
+  get isRefusal(): boolean {
+    return this.kind === "ERR" || this.kind === "NOPERM";
+  }
 }
 
 export class RedisConnection implements Disposable {
@@ -84,7 +89,7 @@ export class RedisConnection implements Disposable {
     try {
       return await this.send<Reply>(command, ...words);
     } catch (error) {
-      if (error instanceof RedisError && ["ERR", "NOPERM"].includes(error.kind)) return undefined;
+      if (error instanceof RedisError && error.isRefusal) return undefined;
       throw error;
     }
   }

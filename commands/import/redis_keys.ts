@@ -1,6 +1,7 @@
 /** Reads the values of some keys of one Redis database, whatever their types. */
 
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
+import { FieldTtlError, type FieldTtls } from "./redis_field_ttls.ts";
 import type { SourceKey } from "./source.ts";
 import { GONE, inTurn, NO_TTL, readLive } from "../../core/bulk/collections/live.ts";
 import {
@@ -9,7 +10,7 @@ import {
   ITEM_WORDS_MAX,
   type Part,
 } from "../../core/bulk/collections/parts.ts";
-import { ChangedError } from "../../core/bulk/collections/read.ts";
+import { ChangedError, type Reading } from "../../core/bulk/collections/read.ts";
 import { NO_VALUE } from "../../core/bulk/entry.ts";
 import { inBatches } from "../../core/bulk/put.ts";
 import type { Call, Value } from "../../core/router/calls.ts";
@@ -30,6 +31,7 @@ export interface Keyspace {
   readonly redis: RedisConnection;
   /** The database in kv that its keys go to. */
   readonly space: number;
+  readonly fieldTtls: FieldTtls;
 }
 
 interface Described extends SourceKey {
@@ -75,7 +77,7 @@ async function describe(keyspace: Keyspace, key: Buffer): Promise<Described | un
       redis.send<number>("PTTL", key),
     ]);
     if (ttlMs === GONE || ttlMs === 0) return undefined;
-    return { space, key, valueBytes, ttlMs: ttlMs === NO_TTL ? undefined : ttlMs };
+    return { space, key, valueBytes, expiresMs: expiryByPttl(ttlMs) };
   } catch (error) {
     return unreadable(keyspace, key, error);
   }
@@ -96,7 +98,7 @@ async function withValue(keyspace: Keyspace, found: Described): Promise<SourceKe
       ]);
       if (value === null || after === GONE || after === 0) return undefined;
       if ((before === NO_TTL) !== (after === NO_TTL)) continue;
-      return { ...found, value, valueBytes: value.length, ttlMs: after === NO_TTL ? undefined : after };
+      return { ...found, value, valueBytes: value.length, expiresMs: expiryByPttl(after) };
     }
     return { ...found, obstacle: "its TTL changed at every attempt to read it" };
   } catch (error) {
@@ -104,20 +106,43 @@ async function withValue(keyspace: Keyspace, found: Described): Promise<SourceKe
   }
 }
 
+function expiryByPttl(reply: number): number | undefined {
+  return reply === NO_TTL ? undefined : systemClock.wallMs() + reply;
+}
+
 async function* partsOf(
   keyspace: Keyspace,
   found: Described,
   type: CollectionType,
 ): AsyncGenerator<SourceKey> {
-  const [{ redis, space }, { key }] = [keyspace, found];
+  const [{ redis, space, fieldTtls }, { key }] = [keyspace, found];
   const call: Call = async (command, ...words) =>
     binary(await redis.send(command, ...words.map((word) => Buffer.from(word, "latin1"))));
   const firstPageItems = found.valueBytes > LARGE_BYTES ? LARGE_FIRST_ITEMS : undefined;
-  const reading = { call, key: readBinary(key), type, nowMs: () => systemClock.wallMs(), firstPageItems };
+  const differences = new Set<string>();
+  const reading: Reading = {
+    call,
+    key: readBinary(key),
+    type,
+    firstPageItems,
+    nowMs: () => systemClock.wallMs(),
+    siftFields: (fields) => fieldTtls.sift(key, fields),
+    differs: (how) => differences.add(how),
+  };
   try {
-    for await (const { part, ttlMs } of readLive(reading)) {
-      if (ttlMs === 0) return;
-      yield { space, key, value: NO_VALUE, valueBytes: 0, part, ttlMs, obstacle: obstacleIn(part) };
+    for await (const { part, expiresMs } of readLive(reading)) {
+      if ((expiresMs ?? Infinity) <= systemClock.wallMs()) return;
+      const difference = part.isLast && differences.size > 0 ? [...differences].join("; ") : undefined;
+      yield {
+        space,
+        key,
+        value: NO_VALUE,
+        valueBytes: 0,
+        part,
+        expiresMs,
+        difference,
+        obstacle: obstacleIn(part),
+      };
     }
   } catch (error) {
     yield unreadable(keyspace, key, error);
@@ -140,7 +165,7 @@ function binary(reply: unknown): Value {
 /** Turns an error that concerns one key into its obstacle, and throws any other. */
 function unreadable({ redis, space }: Keyspace, key: Buffer, error: unknown): Described {
   const because = (obstacle: string) => ({ space, key, valueBytes: 0, obstacle });
-  if (error instanceof ChangedError) return because(error.message);
+  if (error instanceof ChangedError || error instanceof FieldTtlError) return because(error.message);
   if (!(error instanceof RedisError)) throw error;
   if (error.kind === "NOPERM" && /access/.test(error.message)) {
     return because("the Redis user may not read it");

@@ -52,7 +52,14 @@ export async function databasesWithKeys(
   }
   const found: number[] = [];
   for (let database = 0; database < DATABASES_PROBED_MAX; database++) {
-    if (await redis.optional("SELECT", `${database}`) === undefined) {
+    try {
+      await redis.send("SELECT", `${database}`);
+    } catch (error) {
+      if (!(error instanceof RedisError && error.isRefusal)) throw error;
+      // Valkey can deny a user single databases.
+      if (database > 0 && error.kind === "NOPERM") {
+        throw new KvError(error.code, `database ${database} may have keys: ${error.message}. Allow INFO`);
+      }
       return database === 0 ? undefined : found;
     }
     if (await redis.optional<number>("DBSIZE") !== 0) found.push(database);

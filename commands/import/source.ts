@@ -18,8 +18,10 @@ export interface SourceKey {
   /** A collection comes once for each of its parts. It may end early, with an obstacle, or because its key has gone. */
   readonly part?: Part | undefined;
   readonly value?: Uint8Array | undefined;
-  /** Above 0. Undefined: no TTL. Of a collection, that of the last part counts. */
-  readonly ttlMs?: number | undefined;
+  /** See `Entry`. */
+  readonly expiresMs?: number | undefined;
+  /** How the copy will differ from the key. Only with its last part. */
+  readonly difference?: string | undefined;
   /** Why no kv cluster can store the key, whatever its limits. */
   readonly obstacle?: string | undefined;
 }
@@ -29,4 +31,6 @@ export interface SourceOptions {
   readonly timeoutMs: number;
   /** Prints each text once. */
   warn(text: string): void;
+  /** As `warn`, if keys may be missed. It throws if those would be deleted in the target. */
+  warnOfMissedKeys(text: string): void;
 }

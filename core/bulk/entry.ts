@@ -1,7 +1,8 @@
 /** What import and restore write: strings, and the parts of collections. */
 
 import { largestElement, longestName, type Part } from "./collections/parts.ts";
-import type { Sizes } from "./limits.ts";
+import { cappedTtlMs, type Sizes } from "./limits.ts";
+import type { Clock } from "../platform/ports.ts";
 
 export interface Entry {
   /** The Redis database. Default: 0. */
@@ -10,8 +11,23 @@ export interface Entry {
   /** Empty for a collection. */
   readonly value: Uint8Array;
   readonly part?: Part | undefined;
-  /** Of a collection, that of its last part counts. */
-  readonly ttlMs?: number | undefined;
+  /**
+   * By this machine's wall clock: a TTL would grow by the time between its read and its write. Of a
+   * collection, that of its last part counts.
+   */
+  readonly expiresMs?: number | undefined;
+}
+
+/** When a TTL ends that was read just now. */
+export function expiryOf(ttlMs: number | undefined, clock: Clock): number | undefined {
+  return ttlMs === undefined ? undefined : clock.wallMs() + ttlMs;
+}
+
+/** The TTL to write now. A key that has expired on its way gets 1 ms: it must still replace an old value. */
+export function ttlOf(expiresMs: number | undefined, clock: Clock): number | undefined {
+  return expiresMs === undefined
+    ? undefined
+    : cappedTtlMs(Math.max(1, Math.ceil(expiresMs - clock.wallMs())));
 }
 
 export const NO_VALUE = new Uint8Array();

@@ -27,6 +27,11 @@ export class KeyList {
     else if (this.count <= KEYS_LISTED_MAX) this.#listed.push(`${where}: ${reason}`);
   }
 
+  /** Whether both print the same. */
+  readsAs(other: KeyList): boolean {
+    return this.count === other.count && this.#listed.every((line, i) => line === other.#listed[i]);
+  }
+
   print(): void {
     for (const line of this.#listed) this.say(line);
     if (this.isVerbose || this.count <= KEYS_LISTED_MAX) return;

@@ -1,10 +1,10 @@
 /** Puts a stream of keys with bounded memory, and counts what was written, for import and restore. */
 
 import { bytesOfItems } from "./collections/parts.ts";
-import { CollectionWriter, type Destination, putString } from "./collections/write.ts";
-import type { Entry } from "./entry.ts";
-import { keyName } from "./key_list.ts";
-import type { Client } from "../client/api.ts";
+import { CollectionWriter, putString, runIf } from "./collections/write.ts";
+import type { Destination } from "./destination.ts";
+import { type Entry, ttlOf } from "./entry.ts";
+import { type KeyList, keyName } from "./key_list.ts";
 import { rowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
@@ -14,6 +14,8 @@ const BATCH_KEYS_MAX = 128;
 const BATCH_BYTES_MAX = 4 * 2 ** 20;
 /** About two batches are in flight: a node works on one while the other waits for the disks. More would delay other clients. */
 const BATCHES_AHEAD = 1.5;
+/** A key that would expire later than it should by more than this gets its TTL again. */
+const LATE_MS_MAX = 500;
 
 /** Splits items into batches that are bounded in number and in bytes. A larger item gets a batch of its own. */
 export function* inBatches<T>(
@@ -53,20 +55,22 @@ interface Batch {
 export class BulkPut {
   /** Entries that were written, or replaced by a later entry of the same batch. */
   written = 0;
-  /** Entries whose condition did not hold. */
-  unchanged = 0;
-  /** Puts that may or may not have taken effect. */
+  #deleted = 0;
+  /** Writes that may or may not have taken effect. */
   #inDoubt = 0;
   #failure: KvError | undefined;
   /** The collection whose last part has yet to come. Undefined also if its key exists, and must stay. */
   #unfinished: CollectionWriter | undefined;
+  readonly #condition: { readonly ifAbsent?: boolean };
 
+  /** @param kept if it is given, keys that exist stay as they are, and are added to it */
   constructor(
-    private readonly client: Client,
     private readonly to: Destination,
     private readonly progress: Progress,
-    private readonly condition: { readonly ifAbsent?: boolean } = {},
-  ) {}
+    private readonly kept?: KeyList,
+  ) {
+    this.#condition = kept === undefined ? {} : { ifAbsent: true };
+  }
 
   /** Stops at the first failure of a put or of `groups`, and rejects once no put is in flight. */
   async run(groups: AsyncIterable<readonly Entry[]>): Promise<void> {
@@ -84,16 +88,34 @@ export class BulkPut {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
+  /** Deletes keys of any type. Stops at the first failure, and rejects once no delete is in flight. */
+  async delete(keys: Iterable<Pick<Entry, "space" | "key">>): Promise<void> {
+    const { to } = this;
+    for (const batch of inBatches(keys, ({ key }) => key.length)) {
+      await Promise.all(batch.map(async ({ space = 0, key }) => {
+        try {
+          if (space === 0) await to.client.delete(key, { timeoutMs: to.timeoutMs });
+          else await to.redis.callIn(space)("DEL", readBinary(key));
+          this.#deleted++;
+        } catch (cause) {
+          this.#fail(keyName(key, space), cause);
+        }
+      }));
+      if (this.#failure !== undefined) throw this.#failure;
+    }
+  }
+
   /**
    * The error to report for `cause`. Once a key may have been written it is `outcome-unknown`, with the counts: any other
    * code tells a script that nothing was done. `advice` says how to finish.
    */
   interruptedBy(cause: unknown, advice: string): unknown {
-    if (this.written + this.#inDoubt === 0) return cause;
+    if (this.written + this.#deleted + this.#inDoubt === 0) return cause;
     const more = this.#inDoubt === 0 ? "" : `, and perhaps ${this.#inDoubt} more`;
-    const message = `stopped partway: ${this.written} keys were written${more}. ${
-      messageOf(cause)
-    }. ${advice}`;
+    const done = `${this.written} keys were written${
+      this.#deleted === 0 ? "" : `, ${this.#deleted} deleted`
+    }`;
+    const message = `stopped partway: ${done}${more}. ${messageOf(cause)}. ${advice}`;
     return new KvError("outcome-unknown", message, {}, { cause });
   }
 
@@ -131,7 +153,8 @@ export class BulkPut {
       const puts = Promise.all(entries.values().map((entry) => this.#count(entry, this.#put(entry))));
       const settled = puts.then(() => {
         if (this.#failure === undefined) this.written += batch.length - entries.size;
-        this.progress.show(this.written + this.unchanged, this.written + this.unchanged);
+        const done = this.written + (this.kept?.count ?? 0);
+        this.progress.show(done, done);
       });
       const bytes = batch.reduce((sum, entry) => sum + sizeOf(entry), 0);
       const load = Math.max(batch.length / BATCH_KEYS_MAX, bytes / BATCH_BYTES_MAX);
@@ -141,46 +164,77 @@ export class BulkPut {
 
   /** Resolves with whether the condition held. */
   async #put(entry: Entry): Promise<boolean> {
-    const { space = 0, key, value, ttlMs, part } = entry;
-    const { condition } = this;
+    const { space = 0, key, value, expiresMs, part } = entry;
+    const [{ to }, condition] = [this, this.#condition];
     if (part !== undefined) {
-      return await new CollectionWriter(this.to, space, key, part.type).write(part.items, ttlMs, condition);
+      return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
-    if (space !== 0) return await putString(this.to.redis, entry, condition);
-    const { outcome } = await this.client.put(
+    if (space !== 0) return await putString(to, entry, condition);
+    const [options, ttlMs] = [{ ...condition, timeoutMs: to.timeoutMs }, ttlOf(expiresMs, to.clock)];
+    const { outcome } = await to.client.put(
       key,
       value,
-      ttlMs === undefined ? condition : { ...condition, ttlMs },
+      ttlMs === undefined ? options : { ...options, ttlMs },
     );
     return outcome !== "condition-failed";
   }
 
   /** As {@link #put}; undefined before the last part. */
-  async #putPart({ space = 0, key, ttlMs, part }: Entry): Promise<boolean | undefined> {
+  async #putPart({ space = 0, key, expiresMs, part }: Entry): Promise<boolean | undefined> {
     const { type, items, isFirst, isLast } = part!;
     if (isFirst) {
       await this.#unfinished?.discard();
-      const stays = this.condition.ifAbsent &&
+      const stays = this.#condition.ifAbsent &&
         await this.to.redis.callIn(space)("EXISTS", readBinary(key)) === 1;
       this.#unfinished = stays ? undefined : new CollectionWriter(this.to, space, key, type);
     }
     const writer = this.#unfinished;
     if (!isLast) return void await writer?.add(items);
     this.#unfinished = undefined;
-    return writer !== undefined && await writer.write(items, ttlMs, this.condition);
+    return writer !== undefined && await writer.write(items, expiresMs, this.#condition);
   }
 
-  async #count({ key, space }: Entry, put: Promise<boolean | undefined>): Promise<void> {
+  async #count(entry: Entry, put: Promise<boolean | undefined>): Promise<void> {
+    const [{ key, space }, { clock }] = [entry, this.to];
+    const startMs = clock.monotonicMs();
     try {
       const isWritten = await put;
-      if (isWritten) this.written++;
-      else if (isWritten === false) this.unchanged++;
+      if (isWritten === false) this.kept?.add(keyName(key, space), "it exists, and stays as it is");
+      if (!isWritten) return;
+      this.written++;
+      const tookMs = clock.monotonicMs() - startMs;
+      if (tookMs > LATE_MS_MAX) await correctTtl(this.to, entry, tookMs);
     } catch (cause) {
-      const code = cause instanceof KvError ? cause.code : "outcome-unknown";
-      if (code === "outcome-unknown") this.#inDoubt++;
-      this.#failure ??= new KvError(code, `${keyName(key, space)}: ${messageOf(cause)}`, {}, { cause });
+      this.#fail(keyName(key, space), cause);
     }
   }
+
+  #fail(name: string, cause: unknown): void {
+    const code = cause instanceof KvError ? cause.code : "outcome-unknown";
+    if (code === "outcome-unknown") this.#inDoubt++;
+    this.#failure ??= new KvError(code, `${name}: ${messageOf(cause)}`, {}, { cause });
+  }
+}
+
+/**
+ * A TTL begins when the owner runs the write, which may have waited for a failover. Writing an absolute time
+ * instead would rely on this machine's clock agreeing with the owner's.
+ */
+async function correctTtl(
+  to: Destination,
+  { space = 0, key, expiresMs }: Entry,
+  tookMs: number,
+): Promise<void> {
+  if (expiresMs === undefined || !to.hasTypes) return;
+  const askedMs = to.clock.wallMs();
+  const found = await to.client.databases.describe(space, key, { timeoutMs: to.timeoutMs });
+  if (found?.ttlMs === undefined) return;
+  const lateMs = askedMs + found.ttlMs - expiresMs;
+  // A TTL that the wait cannot explain is another client's.
+  if (lateMs <= LATE_MS_MAX || lateMs > tookMs + LATE_MS_MAX) return;
+  const name = readBinary(key);
+  const call = ["PEXPIRE", name, `${ttlOf(expiresMs, to.clock)}`, "LT"];
+  await runIf(to.redis, space, name, { unchangedSince: found.version }, [call]);
 }
 
 function sizeOf({ key, value, part }: Entry): number {

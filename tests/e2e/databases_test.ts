@@ -77,7 +77,6 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
   assertEquals(saved.code, 0, saved.err);
 
   assertEquals(await redis("FLUSHALL", "RANDOMKEY", "SELECT 3", "DBSIZE"), ["+OK", "$-1", "+OK", ":0"]);
-  assertMatch((await kv("restore", file)).err, /the cluster has \d+ keys/);
   await redis("FUNCTION FLUSH");
   const restored = await kv("restore", file);
   assertEquals(restored.code, 0, restored.err);
@@ -95,8 +94,21 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
   assertMatch((await redis("SELECT 3", "TTL ttl", "SET key7 newer"))[1]!, /^:\d{3,4}$/);
 
   const again = await kv("restore", file, "--into-existing");
-  assertMatch(again.err, /0 keys were restored; 202 had a value already\n.*libraries were not restored/);
+  assertMatch(again.err, /0 keys were restored; 202 had a value already\n.*: it exists, and stays/);
   assertEquals(await redis("SELECT 3", "GET key7"), ["+OK", "newer"]);
+
+  await redis("RPUSH extra a", "SELECT 9", "SADD extra a");
+  assertMatch(
+    (await kv("restore", file, "--replace")).err,
+    /^202 keys were restored\n[^]*^2 keys were deleted/m,
+  );
+  assertEquals(await redis("EXISTS extra", "SELECT 9", "EXISTS extra", "FLUSHALL"), [
+    ":0",
+    "+OK",
+    ":0",
+    "+OK",
+  ]);
+  assertEquals((await kv("restore", file)).err, "202 keys were restored\n");
 });
 
 Deno.test("all types go from Redis through import, backup, restore and export unchanged", {

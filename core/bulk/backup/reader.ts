@@ -6,6 +6,7 @@ import { PartParser } from "../collections/json.ts";
 import { type Entry, NO_VALUE, sizesOf } from "../entry.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../json.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../limits.ts";
+import { redisFileAdvice } from "../redis_files.ts";
 import { DATABASES, isKeySpace, rowName, Space } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
@@ -15,10 +16,7 @@ import { RAISED_VERSION_MAX } from "../../ring/ring.ts";
 import { newSha256 } from "../../platform/sha256.ts";
 
 /** Its space may also be `Space.System`. */
-export interface SavedKey extends Omit<Entry, "ttlMs"> {
-  /** In milliseconds since 1970. Undefined: no TTL. */
-  readonly expiresMs: number | undefined;
-}
+export type SavedKey = Entry;
 
 /** Facts about a complete backup. */
 export interface Summary extends Header {
@@ -105,7 +103,7 @@ function whyNotGzip(start: string, cause: unknown): string {
   if (start.startsWith('{"key')) return "it looks like the output of kv export, which kv import reads";
   return start.startsWith("\x1f")
     ? `it is cut off or corrupt (${messageOf(cause)})`
-    : "it is not a gzip file";
+    : `it is ${redisFileAdvice(start) ?? "not a gzip file"}`;
 }
 
 /** Checks the lines of a backup, in order. */

@@ -8,8 +8,8 @@ export const NO_TTL = -1, GONE = -2;
 
 export interface LivePart {
   readonly part: Part;
-  /** Only with the last part. 0: the key has gone. */
-  readonly ttlMs: number | undefined;
+  /** Only with the last part. If the key has gone, it is the present. */
+  readonly expiresMs: number | undefined;
 }
 
 /** Yields nothing if the key has gone before its first part. Throws `ChangedError` if its type or its groups change. */
@@ -21,7 +21,7 @@ export async function* readLive(reading: Reading): AsyncGenerator<LivePart> {
       const ttlMs = part.isLast ? await call("PTTL", key) as number : NO_TTL;
       if (!hasBegun && (ttlMs === GONE || ttlMs === 0)) return;
       hasBegun = true;
-      yield { part, ttlMs: ttlMs === NO_TTL ? undefined : Math.max(0, ttlMs) };
+      yield { part, expiresMs: ttlMs === NO_TTL ? undefined : reading.nowMs() + Math.max(0, ttlMs) };
     }
   } catch (error) {
     const { kind, message } = error as { kind?: string; message: string };

@@ -32,6 +32,10 @@ export interface Reading {
   readonly nowMs: () => number;
   /** The most items of the first page, if they may be very large. */
   readonly firstPageItems?: number | undefined;
+  /** Gets each page of a hash, and resolves with the fields to keep. */
+  readonly siftFields?: (fields: Item[]) => Promise<Item[]>;
+  /** Is told, perhaps repeatedly, what a stream has that its items cannot express. */
+  readonly differs?: (how: string) => void;
 }
 
 /** Yields nothing if the key does not exist. */
@@ -71,7 +75,7 @@ class Pager {
 }
 
 async function* scan(
-  { call, key, firstPageItems }: Reading,
+  { call, key, firstPageItems, siftFields }: Reading,
   type: keyof typeof SCANS,
 ): AsyncGenerator<Item[]> {
   const [pager, width] = [new Pager(PAGE_ITEMS_MAX, firstPageItems), type === "set" ? 1 : 2];
@@ -84,7 +88,10 @@ async function* scan(
       (_, i) => itemOf("members", words.slice(i * width, (i + 1) * width)),
     );
   };
-  do yield (await pager.next(readPage)).items; while (cursor !== "0");
+  do {
+    const { items } = await pager.next(readPage);
+    yield type === "hash" && siftFields !== undefined ? await siftFields(items) : items;
+  } while (cursor !== "0");
 }
 
 /** Each page begins with the last element of the one before, which shows that no element has moved. */
@@ -104,7 +111,7 @@ async function* readList({ call, key, firstPageItems }: Reading): AsyncGenerator
 }
 
 async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
-  const { call, key, nowMs } = reading;
+  const { call, key, differs } = reading;
   const groups = (await call("XINFO", "GROUPS", key) as Value[]).map(fieldsOf);
   yield groups.map((group) => itemOf("groups", ["name", "last-delivered-id", "entries-read"].map(group)));
   const names = groups.map((group) => group("name"));
@@ -114,24 +121,38 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
   }
   for (const name of names) {
     yield* byIds(new Pager(PAGE_ITEMS_MAX), 2, async (from, count) => {
-      const pending = await call("XPENDING", key, name, from, "+", `${count}`) as [
-        string,
-        string,
-        number,
-        number,
-      ][];
-      return pending.map(([id, consumer, idleMs, deliveries]) =>
-        itemOf("pending", [name, consumer, id, wordOf(Math.floor(nowMs() - idleMs)), wordOf(deliveries)])
-      );
+      const pending = await call("XPENDING", key, name, from, "+", `${count}`) as Pending[];
+      return pending.map((each) => pendingItem(reading, name, each));
     });
   }
+  let length = 0;
   yield* byIds(new Pager(PAGE_ITEMS_MAX, reading.firstPageItems), 0, async (from, count) => {
     const entries = await call("XRANGE", key, from, "+", "COUNT", `${count}`) as [string, string[]][];
+    length += entries.length;
     return entries.map(([id, fields]) => itemOf("entries", [id, ...fields]));
   });
   // At the end, so that it covers all entries that were read.
   const state = fieldsOf(await call("XINFO", "STREAM", key));
-  yield [itemOf("state", ["last-generated-id", "entries-added", "max-deleted-entry-id"].map(state))];
+  if (Number(state("pids-tracked")) > 0) {
+    differs?.("the IDs by which XADD IDMP finds duplicates are left out");
+  }
+  // Redis before 7 has no such counter, and the writer's stand-in entries must not count.
+  const added = state("entries-added") || `${length}`;
+  yield [itemOf("state", [state("last-generated-id"), added, state("max-deleted-entry-id")])];
+}
+
+type Pending = [id: string, consumer: string, idleMs: number, deliveries: number];
+
+/** An entry that XNACK has released has no consumer and no idle time. Any claim may take it. */
+function pendingItem({ nowMs, differs }: Reading, group: string, pending: Pending): Item {
+  const [id, consumer, idleMs, deliveries] = pending;
+  const isReleased = consumer === "" && idleMs < 0;
+  if (isReleased) {
+    differs?.('entries released by XNACK go to a consumer named "", and can be claimed at once');
+  }
+  if (deliveries > Number.MAX_SAFE_INTEGER) differs?.("a count of deliveries is cut to 2^53 - 1");
+  const deliveredMs = isReleased ? 0 : Math.floor(nowMs() - idleMs);
+  return itemOf("pending", [group, consumer, id, wordOf(deliveredMs), wordOf(deliveries)]);
 }
 
 /** Pages of items whose word number `idAt` is an ascending stream ID. */

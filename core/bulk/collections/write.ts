@@ -1,14 +1,12 @@
 /** Writes keys by Redis commands. A collection appears whole or not at all: it is built under a temporary key, and renamed. */
 
 import { type CollectionType, inRuns, type Item, type Section } from "./parts.ts";
-import type { Entry } from "../entry.ts";
-import type { Limits } from "../limits.ts";
-import { RedisCalls } from "../../router/calls.ts";
-import type { Client } from "../../client/api.ts";
+import type { Destination } from "../destination.ts";
+import { type Entry, ttlOf } from "../entry.ts";
+import type { RedisCalls } from "../../router/calls.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import { systemRandom } from "../../platform/system.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 
 /** Each step renews it. After `kill -9` the temporary key stays this long. */
@@ -25,24 +23,18 @@ export interface Condition {
   readonly unchangedSince?: number;
 }
 
-/** The cluster that is written to. */
-export interface Destination {
-  readonly redis: RedisCalls;
-  readonly slots: number;
-  readonly keyBytesMax: number;
-}
-
-export async function destinationOf(client: Client, { keyBytesMax }: Limits): Promise<Destination> {
-  return { redis: new RedisCalls(client), slots: (await client.ring()).slots.length, keyBytesMax };
-}
-
 /** Writes a string into any database. Resolves with whether the condition held. */
-export async function putString(redis: RedisCalls, entry: Entry, condition: Condition): Promise<boolean> {
-  const { space = 0, value, ttlMs } = entry;
+export async function putString(
+  { redis, clock }: Destination,
+  entry: Entry,
+  condition: Condition,
+): Promise<boolean> {
+  const { space = 0, value, expiresMs } = entry;
+  const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
   const options = [
     ...condition.ifAbsent ? ["NX"] : [],
-    ...ttlMs === undefined ? [] : ["PX", `${Math.ceil(ttlMs)}`],
+    ...ttlMs === undefined ? [] : ["PX", `${ttlMs}`],
   ];
   const replies = await runIf(redis, space, key, condition, [["SET", key, readBinary(value), ...options]]);
   return replies?.[0] === "OK";
@@ -85,13 +77,14 @@ export class CollectionWriter {
   }
 
   /** Gives the collection its key. Resolves with whether the condition held. */
-  async write(items: readonly Item[], ttlMs: number | undefined, condition: Condition): Promise<boolean> {
+  async write(items: readonly Item[], expiresMs: number | undefined, condition: Condition): Promise<boolean> {
     const [key, temporary] = [this.#key, this.#temporary];
     let isWritten = false;
     try {
       await this.add(items);
+      const ttlMs = ttlOf(expiresMs, this.to.clock);
       const replies = await runIf(this.to.redis, this.db, key, condition, [
-        ttlMs === undefined ? ["PERSIST", temporary] : ["PEXPIRE", temporary, `${Math.ceil(ttlMs)}`],
+        ttlMs === undefined ? ["PERSIST", temporary] : ["PEXPIRE", temporary, `${ttlMs}`],
         [condition.ifAbsent ? "RENAMENX" : "RENAME", temporary, key],
         // If the key exists, the temporary one must not stay without its TTL.
         ["DEL", temporary],
@@ -109,10 +102,10 @@ export class CollectionWriter {
 }
 
 /** It lies in the key's slot, so that RENAME copies no page. It begins like the key, so that the same rights cover it. */
-function temporaryKey(key: string, { slots, keyBytesMax }: Destination): string {
+function temporaryKey(key: string, { slots, keyBytesMax, random }: Destination): string {
   const slot = slotOf(fnv1a32Binary(key), slots);
   const stem = `${key}${MARKER}`.slice(0, Math.max(0, keyBytesMax - RANDOM_CHARS));
-  for (let number = Math.floor(systemRandom.number() * 2 ** 48);; number++) {
+  for (let number = Math.floor(random.number() * 2 ** 48);; number++) {
     const name = stem + (number % 2 ** 48).toString(16).padStart(RANDOM_CHARS, "0");
     if (slotOf(fnv1a32Binary(name), slots) === slot) return name;
   }

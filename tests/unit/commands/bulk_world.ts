@@ -41,7 +41,7 @@ export class MemoryCluster extends FakeClient {
   limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
   /** False: like an older server, it names its limits only in errors. */
   reportsLimits = true;
-  /** Runs while a put is in flight. It may throw. */
+  /** Runs while a put or a delete is in flight. It may throw. */
   onPut: (key: string) => unknown = () => {};
   /** All keys but the strings of database 0. Its clock runs. */
   readonly keyspace = new MemoryKeyspace();
@@ -113,6 +113,7 @@ export class MemoryCluster extends FakeClient {
 
   override async status() {
     const ring = await this.ring();
+    const functionRows = this.#typed(Space.System, "").length;
     const reply = {
       ...StatusReply.decode(NOTHING),
       role: "data",
@@ -121,7 +122,8 @@ export class MemoryCluster extends FakeClient {
         ...SlotStatus.decode(NOTHING),
         slot,
         serving: true,
-        keys: slot === 0 ? this.stored.size : 0,
+        keys: slot === 0 ? this.stored.size + this.keyspace.keys.size - functionRows : 0,
+        functionRows,
       })),
       ...this.reportsLimits ? this.limits : {},
     };
@@ -153,6 +155,12 @@ export class MemoryCluster extends FakeClient {
     }
     this.store(key, value, ttlMs);
     return { outcome: before === undefined ? "created" : "updated", version: 1, epoch: 1 };
+  }
+
+  override async delete(key: Key): Promise<WriteResult> {
+    await this.onPut(nameOf(key));
+    const wasThere = this.stored.delete(nameOf(key)) || this.redis(0, "DEL", nameOf(key)) === 1;
+    return { outcome: wasThere ? "deleted" : "not-found", version: 1, epoch: 1 };
   }
 
   /** Checks no limit. */

@@ -1,9 +1,9 @@
 /** `kv export`, `kv import` of JSON lines, and the URLs of other sources. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { drawCluster, MemoryCluster, tempDirectory } from "./bulk_world.ts";
 import { fuzz } from "../fuzz.ts";
-import { destinationOf } from "../../../core/bulk/collections/write.ts";
+import { destinationOf } from "../../../core/bulk/destination.ts";
 import { BulkPut } from "../../../core/bulk/put.ts";
 import { Bar } from "../../../commands/framework/bar.ts";
 import { FlagValues } from "../../../commands/framework/command.ts";
@@ -11,18 +11,22 @@ import type { Io } from "../../../commands/framework/io.ts";
 import { endpointOf } from "../../../commands/import/endpoint.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
+import { systemClock, systemRandom } from "../../../core/platform/system.ts";
 
 const line = (key: string, value = "x") => `${JSON.stringify({ key, value })}\n`;
 
 Deno.test("export then import gives back any keys, values and TTLs", () =>
   fuzz(15, async (random) => {
     const [source, target] = [drawCluster(random, random.below(300)), new MemoryCluster()];
+    const startMs = Date.now();
     const { err } = await target.kv(["import"], (await source.kv(["export"])).out);
     assertEquals(err, `${source.stored.size} keys were put\n`);
     assertEquals(target.stored.size, source.stored.size);
     for (const [name, { value, ttlMs }] of source.stored) {
       const imported = target.stored.get(name)!;
-      assertEquals([Buffer.compare(imported.value, value), imported.ttlMs], [0, ttlMs]);
+      assertEquals([Buffer.compare(imported.value, value), "ttlMs" in imported], [0, ttlMs !== undefined]);
+      const lostMs = (ttlMs ?? 0) - (imported.ttlMs ?? 0);
+      assert(lostMs >= 0 && lostMs <= Date.now() - startMs, `the TTL lost ${lostMs} ms`);
     }
   }));
 
@@ -32,7 +36,7 @@ Deno.test("export then import: 2 MiB of control bytes, and a stored TTL beyond t
   assertStringIncludes(err, "1 keys had their TTL cut");
   assertEquals((await target.kv(["import"], out)).code, 0);
   const { value, ttlMs } = target.stored.get("a")!;
-  assertEquals([value.length, ttlMs], [VALUE_BYTES_MAX, TTL_MS_MAX]);
+  assertEquals([value.length, ttlMs! > 0.999 * TTL_MS_MAX], [VALUE_BYTES_MAX, true]);
 });
 
 Deno.test("export: it says when a prefix matches nothing, and when its output is incomplete", async () => {
@@ -123,7 +127,8 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
   const cluster = new MemoryCluster();
   cluster.store = () => cluster;
   const value = new Uint8Array(VALUE_BYTES_MAX);
-  const puts = new BulkPut(cluster, await destinationOf(cluster, cluster.limits), new Bar({} as Io, 0));
+  const options = { ...cluster.limits, clock: systemClock, random: systemRandom, timeoutMs: 1000 };
+  const puts = new BulkPut(await destinationOf(cluster, options), new Bar({} as Io, 0));
   await puts.run(
     ReadableStream.from([Array.from({ length: 100 }, (_, i) => ({ key: Uint8Array.of(i), value }))]),
   );
@@ -139,6 +144,8 @@ Deno.test("import: URLs are read as people write them, and no error shows a pass
   assertEquals(read("rediss://:p@s/s#@[::1]:7/2"), ["::1", 7, undefined, "p@s/s#", true, 2]);
   assertEquals(read("redis://ada:a%40b@h/?db=1"), ["h", 6379, "ada", "a@b", false, 1]);
   assertEquals(read(" ETCDS://root:100%@h/"), ["h", 2379, "root", "100%", true, undefined]);
+  assertEquals(read("valkey://h/3"), read("redis://h/3"));
+  assertEquals(read("valkeys://h"), read("rediss://h"));
   const wrong = [
     "http://a:sesame@h",
     "a:sesame@h:1",
@@ -161,5 +168,26 @@ Deno.test("import: a source that accepts the connection but never completes the 
     const { code, err } = await new MemoryCluster().kv(["import", url, "--timeout-ms", "200"]);
     assertEquals(code, 3, err);
     assertStringIncludes(err, "does not answer: no reply for 200 ms (--timeout-ms)");
+  }
+});
+
+Deno.test("export: the URL of a database is refused, unless keys begin with it", async () => {
+  const cluster = new MemoryCluster().store("redis://known", "1");
+  const { code, err } = await cluster.kv(["export", "redis://:sesame@h"]);
+  assertEquals([code, err.includes("sesame")], [2, false]);
+  assertEquals((await cluster.kv(["export", "redis://"])).out, line("redis://known", "1"));
+});
+
+Deno.test("import and restore: a file of Redis is named as one, with a way out", async () => {
+  await using directory = await tempDirectory();
+  const file = `${directory.path}/dump`;
+  for (const start of ["REDIS0010\xfa\tredis-ver", "VALKEY080\xfa", "*2\r\n$6\r\nSELECT\r\n"]) {
+    const content = Buffer.from(start, "latin1");
+    await Deno.writeFile(file, content);
+    for (const words of [["import"], ["import", file], ["restore", file]]) {
+      const { code, err } = await new MemoryCluster().kv(words, content);
+      assertEquals(code, 2);
+      assertMatch(err, /is an (RDB|append-only) file .* kv import redis:/);
+    }
   }
 });

@@ -34,7 +34,8 @@ export function functionKey(name: string): string {
   return `function:${name.toLowerCase()}`;
 }
 
-function codeKey(sha: string): string {
+/** The key of the row that has this code. */
+export function codeKey(sha: string): string {
   return `library:${sha}`;
 }
 

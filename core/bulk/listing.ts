@@ -1,0 +1,54 @@
+/** Lists the keys of any type in any database of a cluster. */
+
+import { expiryOf } from "./entry.ts";
+import type { Client, KeyInfo, ListOptions } from "../client/api.ts";
+import { DATABASES } from "../keyspace/rows.ts";
+import type { Clock } from "../platform/ports.ts";
+import { TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+
+/** A part of the keyspace. */
+export interface Scope {
+  readonly prefix: Uint8Array;
+  /** Undefined: all databases. */
+  readonly db: number | undefined;
+}
+
+/** An `Entry`, but a collection has only its type. */
+export interface ListedKey {
+  readonly space: number;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly type: string;
+  readonly expiresMs: number | undefined;
+}
+
+/** Sorted by database, then by key. Rejects with `forbidden` unless the user may read all of them. */
+export async function* keysIn(
+  { client, clock }: { readonly client: Client; readonly clock: Clock },
+  { prefix, db }: Scope,
+  options: Pick<ListOptions, "keysOnly" | "timeoutMs"> = {},
+): AsyncGenerator<ListedKey> {
+  // Unlike a list, browsing leaves out in silence what the user may not read.
+  if ((db ?? 0) > 0) await Array.fromAsync(client.list(prefix, { ...options, limit: 1, keysOnly: true }));
+  else {
+    for await (const listed of client.list(prefix, { ...options, collections: true })) {
+      const { key, value, collection: type = "string", ttlMs } = listed;
+      yield { space: 0, key, value, type, expiresMs: expiryOf(ttlMs, clock) };
+    }
+  }
+  const last = db ?? ((await client.ring()).level < TRANSACTIONS_LEVEL ? 0 : DATABASES - 1);
+  for (let space = db || 1; space <= last; space++) {
+    let from: Uint8Array | undefined;
+    do {
+      const page = await client.databases.browse(space, prefix, {
+        ...options,
+        from,
+        values: !options.keysOnly,
+      });
+      yield* (page.entries as KeyInfo[]).map(({ key, value, type, ttlMs }) => (
+        { space, key, value, type, expiresMs: expiryOf(ttlMs, clock) }
+      ));
+      from = page.next;
+    } while (from !== undefined);
+  }
+}

@@ -1,0 +1,49 @@
+/** The difference of two sets of names that do not fit in memory, by partitioning as in a Grace hash join. */
+
+import type { Extent, ScratchFile } from "./scratch_file.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
+
+const PARTITIONS = 509;
+/** The names of a partition go to the file in runs of this size. */
+const RUN_BYTES = 8 << 10;
+/** What a name takes in a run beside its bytes. */
+const SEPARATOR_BYTES = 3;
+
+/** Binary strings. In memory are one run of each partition, and for a difference one whole partition. */
+export class NameSet {
+  /** Repeated names count again. */
+  added = 0;
+  readonly #partitions = Array.from(
+    { length: PARTITIONS },
+    () => ({ runs: [] as Extent[], names: [] as string[], bytes: 0 }),
+  );
+
+  constructor(private readonly file: ScratchFile, private readonly runBytes = RUN_BYTES) {}
+
+  /** @throws DiskError */
+  add(name: string): void {
+    const partition = this.#partitions[fnv1a32Binary(name) % PARTITIONS]!;
+    this.added++;
+    partition.names.push(name);
+    partition.bytes += name.length + SEPARATOR_BYTES;
+    if (partition.bytes < this.runBytes) return;
+    partition.runs.push(this.file.append(bytesFromBinary(JSON.stringify(partition.names))));
+    [partition.names, partition.bytes] = [[], 0];
+  }
+
+  /** The names that `other` lacks, in no order. */
+  *without(other: NameSet): Generator<string> {
+    for (let index = 0; index < PARTITIONS; index++) {
+      const names = new Set(this.#namesIn(index));
+      for (const name of other.#namesIn(index)) names.delete(name);
+      yield* names;
+    }
+  }
+
+  *#namesIn(index: number): Generator<string> {
+    const { runs, names } = this.#partitions[index]!;
+    for (const run of runs) yield* JSON.parse(readBinary(this.file.read(run))) as string[];
+    yield* names;
+  }
+}
