@@ -26,11 +26,17 @@ export interface ListContext extends Pick<World, "clock" | "random" | "transport
 const OWNER_CHECK_MS = 500;
 const UINT32_MAX = 2 ** 32 - 1;
 
+/** An entry, and the monotonic time from which its TTL counts. */
+interface Received {
+  readonly entry: Listed;
+  readonly atMs: number;
+}
+
 /** The position in a set of slots that one node listed together. */
 interface Cursor {
   readonly slots: readonly number[];
   /** Received, but not yet yielded to the caller. */
-  readonly entries: readonly Listed[];
+  readonly entries: readonly Received[];
   /** The first key of the next page; undefined after the last page. */
   readonly next: Uint8Array | undefined;
 }
@@ -60,9 +66,13 @@ export async function* list(
   const scope = new Scope(context.signal, signal);
   try {
     for await (const entries of mergedPages({ ...context, signal: scope.signal }, range, settings)) {
-      for (const entry of entries) {
+      for (const { entry, atMs } of entries) {
         if (signal?.aborted) scope.signal.throwIfAborted();
-        yield entry;
+        if (entry.ttlMs === undefined) yield entry;
+        else {yield {
+            ...entry,
+            ttlMs: Math.max(1, Math.ceil(entry.ttlMs - (context.clock.monotonicMs() - atMs))),
+          };}
       }
     }
   } finally {
@@ -75,7 +85,7 @@ async function* mergedPages(
   context: ListContext,
   range: Range,
   settings: ListSettings,
-): AsyncGenerator<Listed[]> {
+): AsyncGenerator<Received[]> {
   let deadlineMs = deadlineOf(context);
   const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
   let cursors: Cursor[] = [{
@@ -99,12 +109,12 @@ async function* mergedPages(
     if (failure !== undefined && !settings.partial) throw failure;
     cursors = [...filled, ...pages.flatMap((page) => page.cursors)];
     const [end] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isReady = ({ key }: Listed) => end === undefined || Buffer.compare(key, end) < 0;
-    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) =>
+    const isReady = ({ entry: { key } }: Received) => end === undefined || Buffer.compare(key, end) < 0;
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ entry: { key } }) =>
       !settings.hides?.(key)
     );
     cursors = cursors.map((each) => ({ ...each, entries: each.entries.filter((entry) => !isReady(entry)) }));
-    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
+    yield ready.sort((a, b) => Buffer.compare(a.entry.key, b.entry.key)).slice(0, left);
     left -= ready.length;
     if (end === undefined) break;
   }
@@ -121,10 +131,11 @@ async function nextPages(
   const from = known(next, "where the next page begins");
   const request = (slots: number[]) => ({ ...query, from, slots });
   const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
+  const atMs = context.clock.monotonicMs();
   const cursors = parts.map(({ slots, reply: { entries, next } }) => {
     const listed = entries.map(({ key, value, version, ttlMs, type }) => {
       const entry = ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
-      return type === undefined ? entry : { ...entry, collection: type };
+      return { atMs, entry: type === undefined ? entry : { ...entry, collection: type } };
     });
     return { slots, entries: listed, next: next.length === 0 ? undefined : next };
   });

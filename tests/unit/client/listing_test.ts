@@ -40,6 +40,16 @@ Deno.test("list: time that the caller spends between entries does not count agai
   assertEquals(count, NAMES.length);
 });
 
+Deno.test("list: a TTL runs down while its entry waits for the caller", async () => {
+  const { world, nodes, client } = await filled();
+  for (const node of nodes) [node.pageEntries, node.listedTtlMs] = [NAMES.length, 1000];
+  const [entries, ttls] = [client.list("", { limit: 3 })[Symbol.asyncIterator](), [] as unknown[]];
+  for (let next; !(next = await world.run(entries.next())).done; await world.runMs(600.25)) {
+    ttls.push(next.value.ttlMs);
+  }
+  assertEquals(ttls, [1000, 400, 1]);
+});
+
 Deno.test("count: a permanent error is thrown at once", async () => {
   const { world, nodes, client } = await filled();
   nodes[0].listFails = () => {

@@ -118,6 +118,8 @@ export class Server {
   readonly values = new Map<string, { value: Uint8Array; version: number }>();
   /** A page of a list has so many at most. */
   pageEntries = 2;
+  /** Of every listed key. */
+  listedTtlMs = 0;
   /** Why a slot is not in a list. */
   listFails: (slot: number) => KvError | undefined = () => undefined;
   watchFails: KvError | undefined;
@@ -250,7 +252,7 @@ export class Server {
     const names = [...this.values.keys()].filter(isAsked).sort();
     const entries = names.map((name) => ({
       key: new TextEncoder().encode(name),
-      ttlMs: 0,
+      ttlMs: this.listedTtlMs,
       ...this.values.get(name)!,
     }));
     return { entries, refused };
