@@ -90,7 +90,7 @@ A restore that fails after its first write prints a count and exits with 5.`,
     try {
       const rows = await restoreKeys(context, file, limits, { puts, kept, extraKeys });
       await extraKeys.settle(puts);
-      if (hasLibraries || rows.length > 0) await restoreLibraries(context, to.redis.callIn(0), rows);
+      if (hasLibraries || rows.length > 0) await restoreLibraries(context, to, rows);
       await restoreUsers(context, client, backup);
     } catch (error) {
       const again = replaces ? "--replace" : "--into-existing";

@@ -1,45 +1,67 @@
 /** Restores the function libraries of a backup. A cluster without keys may have some: FLUSHALL keeps them. */
 
 import type { Context } from "../framework/command.ts";
+import type { Destination } from "../../core/bulk/destination.ts";
 import type { Entry } from "../../core/bulk/entry.ts";
+import { inBatches } from "../../core/bulk/put.ts";
 import { CATALOG_KEY, codeKey, type LibraryInfo } from "../../core/keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
-import { type Call, ReplyError, type Value } from "../../core/router/calls.ts";
+import { type Call, ReplyError } from "../../core/router/calls.ts";
+
+/** Well below what one transaction may write. */
+const BATCH_BYTES = 1 << 20;
 
 /** The code, by the library's name. */
 type Libraries = ReadonlyMap<string, string>;
 
-/** Loads the missing libraries. One that differs, or is only in the cluster, stays unless --replace is given. */
+/** Libraries that differ, or are only in the cluster, stay unless --replace is given. */
 export async function restoreLibraries(
   { io, flags }: Context,
-  call: Call,
+  { client, redis, timeoutMs }: Destination,
   rows: readonly Entry[],
 ): Promise<void> {
-  const [saved, staying] = [savedLibraries(rows), new Set<string>()];
-  const warn = (name: string, what: string) => io.err(`warning: the function library ${name} ${what}`);
-  for (const [name, code] of await presentLibraries(call)) {
-    if (saved.get(name) === code) staying.add(name);
-    else if (flags.boolean("replace")) {
-      await call("FUNCTION", "DELETE", name);
-      if (!saved.has(name)) io.err(`the function library ${name} was deleted`);
-    } else {
-      staying.add(name);
-      warn(name, `${saved.has(name) ? "differs from" : "is not in"} the backup, and stays without --replace`);
+  const call = redis.callIn(0);
+  const [saved, present] = [savedLibraries(rows), await presentLibraries(call)];
+  let restored = [...saved.keys()];
+  if (present.size === 0) {
+    // The rows refer to each other, so only here can they be copied as they are, without running any Lua.
+    for (const batch of inBatches(rows, ({ value }) => value.length, BATCH_BYTES)) {
+      await client.fill(batch, { timeoutMs });
     }
+  } else if (flags.boolean("replace")) {
+    await call("function", CATALOG_KEY, "flush", ...saved.values());
+    for (const name of present.keys()) {
+      if (!saved.has(name)) io.err(`the function library ${name} was deleted`);
+    }
+  } else restored = await loadMissing(io, call, saved, present);
+  if (restored.length > 0) io.err(`the function libraries were restored: ${restored.join(", ")}`);
+}
+
+/** Resolves with their names, and warns of each difference that is left. */
+async function loadMissing(
+  io: Context["io"],
+  call: Call,
+  saved: Libraries,
+  present: Libraries,
+): Promise<string[]> {
+  const warn = (name: string, what: string) => io.err(`warning: the function library ${name} ${what}`);
+  for (const [name, code] of present) {
+    if (saved.get(name) === code) continue;
+    warn(name, `${saved.has(name) ? "differs from" : "is not in"} the backup, and stays without --replace`);
   }
   const loaded: string[] = [];
   for (const [name, code] of saved) {
-    if (staying.has(name)) continue;
+    if (present.has(name)) continue;
     try {
-      await call("FUNCTION", "LOAD", code);
+      await call("function", CATALOG_KEY, "load", code);
       loaded.push(name);
     } catch (error) {
       if (!(error instanceof ReplyError && /already exists/.test(error.message))) throw error;
       warn(name, `was not restored: ${error.message}. --replace would restore it`);
     }
   }
-  if (loaded.length > 0) io.err(`the function libraries were restored: ${loaded.join(", ")}`);
+  return loaded;
 }
 
 function savedLibraries(rows: readonly Entry[]): Libraries {
@@ -53,7 +75,8 @@ function savedLibraries(rows: readonly Entry[]): Libraries {
 }
 
 async function presentLibraries(call: Call): Promise<Libraries> {
-  const libraries = await call("FUNCTION", "LIST", "WITHCODE") as Value[][];
-  // Of the fields, library_name is the first and library_code the last.
-  return new Map(libraries.map((fields) => [String(fields[1]), String(fields.at(-1))]));
+  const libraries: { name: string; code: string }[] = JSON.parse(
+    await call("script", CATALOG_KEY, "export") as string,
+  );
+  return new Map(libraries.map(({ name, code }) => [name, code]));
 }

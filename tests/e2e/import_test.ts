@@ -180,7 +180,7 @@ test(
       "--tls-key-file",
       key,
     ];
-    const { cli } = await startRedis(stack, ...tls);
+    const { cli, url } = await startRedis(stack, ...tls);
     await cli("SET", "a", "0");
     await cli("-n", 2, "XADD", "b", "1-1", "f", "v");
     await cli("ACL", "SETUSER", "ada", "on", ">open-sesame", "~*", "+@read", "+select");
@@ -194,6 +194,12 @@ test(
     ]);
     assertEquals([all.code, all.cluster.texts()], [0, { a: "0" }], all.err);
     assertEquals(all.cluster.redis(2, "XLEN", "b"), 1);
+    assertStringIncludes(all.err, "FUNCTION LIST is refused: any function libraries are left out");
+    await cli("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() end)");
+    assertMatch(
+      (await imported([url])).err,
+      /libraries are left out \(shop\).*\n.*users are left out \(ada\)/,
+    );
     const untrusted = await imported([`rediss://ada:open-sesame@127.0.0.1:${port}`]);
     const wrong = await imported([`rediss://ada:shut-sesame@127.0.0.1:${port}`, ...files]);
     assertMatch(untrusted.err, /--source-ca/);
@@ -216,6 +222,7 @@ test("Redis Cluster: every shard, and no success while slots move", REDIS, async
   for (const key of "abcdef") await a.cli("SET", key, key);
   assert(await a.cli("DBSIZE") !== "0" && await b.cli("DBSIZE") !== "0");
   assertEquals(Object.keys((await imported([b.url])).cluster.texts()).sort(), [..."abcdef"]);
+  assertMatch((await imported([`${b.url}/3`])).err, /Cluster has no database 3/);
   await a.cli("CLUSTER", "SETSLOT", 0, "MIGRATING", await b.cli("CLUSTER", "MYID"));
   const moving = await imported([b.url]);
   assertEquals([moving.code, moving.keys], [3, 0]);
@@ -274,7 +281,7 @@ test(
     assertMatch(wrong.err, /refused the login/);
     assertEquals(wrong.err.includes("sesame"), false);
     const root = source("root:open-sesame@");
-    assertMatch((await imported(root)).err, /^leased: .* lease.*\n.*cannot store 1 of 1202 keys/);
+    assertMatch((await imported(root)).err, /^leased: .* lease.*\n.*cannot store 1 of 1202 keys/m);
 
     const compacted = await imported([...root, "--skip"], async () => {
       const { header: { revision } } = await call("kv/put", { key: btoa("a"), value: btoa("2") });
@@ -288,6 +295,7 @@ test(
       compacted.err,
     );
     assertStringIncludes(compacted.err, "etcd was compacted");
+    assertStringIncludes(compacted.err, "users and roles of etcd are left out");
     const frozen = await imported([...root, "--skip", ...FREEZE_TIMEOUT], () => child.kill("SIGSTOP"));
     assertEquals(frozen.code, 5, frozen.err);
   },

@@ -10,6 +10,8 @@ import { readBinary } from "../../../core/platform/bytes.ts";
 import { openNameless } from "../../../core/platform/disk.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { systemClock } from "../../../core/platform/system.ts";
+import { CATALOG_KEY } from "../../../core/keyspace/redis/scripting/libraries.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 
 const lines = (...all: object[]) => all.map((each) => `${JSON.stringify(each)}\n`).join("");
 const A = lines({ key: "a", value: "new" });
@@ -103,16 +105,19 @@ Deno.test("restore: kept keys and libraries are named, and --replace makes all e
   const load = (cluster: MemoryCluster, name: string, result: number, own = name) =>
     cluster.redis(
       0,
-      "FUNCTION",
-      "LOAD",
+      "function",
+      CATALOG_KEY,
+      "load",
       `#!lua name=${name}\nredis.register_function('${own}', function() return ${result} end)`,
     );
+  await resetScripting();
   const names = ["same", "changed", "missing", "moved"];
   for (const name of names) load(source, name, 1);
   load(target, "same", 1);
   load(target, "changed", 2);
   load(target, "other", 2, "moved");
-  const results = () => names.map((name) => target.redis(0, "FCALL", name, "0"));
+  const results = () =>
+    String(target.redis(0, "script", CATALOG_KEY, "export")).match(/(?<=return )\d/g)!.map(Number);
   const restore = (...flags: string[]) => hasty(() => target.kv(["restore", file, ...flags]));
   assertMatch((await source.kv(["backup", file])).err, /^1 keys were saved/);
   assertMatch((await source.kv(["backup", file, "--verify"])).out, /^complete: 1 keys/);
@@ -124,7 +129,7 @@ Deno.test("restore: kept keys and libraries are named, and --replace makes all e
     err,
     /changed differs.*\n.*other is not in.*\n.*moved was not restored.*\n.*restored: missing\n/,
   );
-  assertEquals(results(), [1, 2, 1, 2]);
+  assertEquals(results(), [1, 2, 2, 1]);
   assertEquals((await restore("--replace")).code, 0);
   assertEquals([keysOf(target), target.texts(), results()], [keysOf(source), { a: "new" }, [1, 1, 1, 1]]);
 });
