@@ -4,8 +4,7 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import type { Ownership } from "./ownership.ts";
-import { forkOf } from "./progress.ts";
-import type { Replica } from "./replica.ts";
+import { needsQuarantine, type Replica } from "./replica.ts";
 import type { SlotOwner } from "./slot_owner.ts";
 import { hasUseFor, placementOf } from "../ring/placement.ts";
 import {
@@ -144,12 +143,12 @@ export class Orphans {
 
   /** Asks the owner of these slots, and returns the replicas that may be deleted. */
   async #ask(ring: Ring, orphans: readonly Orphan[]): Promise<readonly Orphan[]> {
-    const { self, transport, replica, engine, log } = this.parts;
+    const { self, transport, replica, log } = this.parts;
     const to = orphans[0]!.owner;
     const address = addressOf(ring, to);
     if (address === undefined) return [];
-    const copies = orphans.map(({ slot, entry: { epoch, isrSeq } }): OldCopy => (
-      { position: replica.offer(slot, epoch), isrSeq, aside: engine.rescue.isQuarantined(slot) }
+    const copies = orphans.map(({ slot, entry }): OldCopy => (
+      { position: replica.offer(slot, entry.epoch), isrSeq: entry.isrSeq, aside: this.#isSaved(slot, entry) }
     ));
     const request = { from: self, to, copies };
     try {
@@ -160,6 +159,14 @@ export class Orphans {
       log("debug", "an owner did not reply whether replicas may be deleted", fields);
       return [];
     }
+  }
+
+  /** Whether aside/ has all that an operator could want of the replica. One of an earlier lineage may have nothing. */
+  #isSaved(slot: number, entry: SlotEntry): boolean {
+    const { engine } = this.parts;
+    const log = engine.slot(slot);
+    const isEmpty = log.committedEpoch < (entry.lineage ?? 0) && !needsQuarantine(log, entry);
+    return isEmpty || engine.rescue.isQuarantined(slot);
   }
 
   /** A newer ring voids the agreement; the next scan starts over. */
@@ -199,7 +206,9 @@ function isSame(a: SlotEntry | undefined, b: SlotEntry): boolean {
  * - Any future ring has only members of the effective in-sync set in sync. A node that follows later is first asked
  *   what it has.
  * - Until all intended followers are in sync, this may be the only replica besides the owner's.
- * - A replica that may have records which the slot's history lacks must be quarantined in aside/ first.
+ * - A replica that may have acknowledged writes which the slot's history lacks must be quarantined in aside/ first.
+ * - Otherwise an uncommitted record of an earlier epoch is in the history, or was never acknowledged. The owner need
+ *   not know which, and often cannot: it keeps only recent records.
  */
 export function whyKept(
   owner: SlotOwner | undefined,
@@ -220,7 +229,8 @@ export function whyKept(
   if (isAheadOf(owner.alone, position.runEpochs.at(-1)!, position.runLsns.at(-1)!)) {
     return "it may have writes that the owner lacks";
   }
-  if (lastLsn > owner.committedLsn || forkOf(owner, position) !== lastLsn) {
+  const neededLsn = position.runEpochs.at(-1)! < owner.epoch ? position.committedLsn : lastLsn;
+  if (neededLsn > owner.committedLsn) {
     return "its last records are not known to be in the slot's history";
   }
   return undefined;

@@ -9,7 +9,7 @@ import type { Ownership } from "./ownership.ts";
 import { positionOf } from "./progress.ts";
 import { checkMeant, isAheadOf, type NodeRef, type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { IncomingSnapshot } from "../storage/snapshot.ts";
-import type { Engine } from "../storage/engine.ts";
+import type { Engine, SlotView } from "../storage/engine.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type LogRecord, RecordKind, recordsOf } from "../storage/log/record.ts";
 import type {
@@ -270,13 +270,9 @@ export class Replica {
    * Quarantines the replica, once, if it may have acknowledged writes that the owner lacks. Replicas go one at a
    * time, because together they could fill the disk.
    */
-  quarantineIfAhead(slot: number, { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">): boolean {
+  quarantineIfAhead(slot: number, entry: Pick<SlotEntry, "lineage" | "alone">): boolean {
     const { engine } = this.parts;
-    const { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn } = engine.slot(slot);
-    // Even without keys: its last writes may be deletes.
-    const isAhead = isAheadOf(alone, lastEpoch, lastLsn);
-    const isOlder = committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
-    if (!isAhead && !isOlder || engine.rescue.isQuarantined(slot)) return false;
+    if (!needsQuarantine(engine.slot(slot), entry) || engine.rescue.isQuarantined(slot)) return false;
     if (!this.#toQuarantine.has(slot)) {
       this.#toQuarantine.add(slot);
       this.#quarantining = this.#quarantining.then(() => this.#quarantine(slot));
@@ -306,6 +302,16 @@ export class Replica {
       throw error;
     }
   }
+}
+
+/** Whether the replica may have acknowledged writes that the slot's owner lacks. */
+export function needsQuarantine(
+  { committedEpoch, committedLsn, keys, tail, lastEpoch, lastLsn }: SlotView,
+  { lineage = 0, alone }: Pick<SlotEntry, "lineage" | "alone">,
+): boolean {
+  // Even without keys: its last writes may be deletes.
+  if (isAheadOf(alone, lastEpoch, lastLsn)) return true;
+  return committedEpoch < lineage && ((committedLsn > 0 && keys > 0) || tail.length > 0);
 }
 
 /** The follower's end of a stream from one process that owns slots. */

@@ -19,7 +19,8 @@
  *  9  At most one record per (client, sequence) is committed, and none after the client's eviction. (truth.ts)
  * 10  A committed record is durable on all of E; an acknowledged one on minInSync of R.isr. (owners.ts, this file)
  * 11  Reads and writes are linearizable, per key. (core/check)
- * 12  n has deleted its replica => n not in R.isr, and the slot's history has all of the replica's records. (logs.ts)
+ * 12  n has deleted its replica => n not in R.isr, and the slot's history has all of its records that could commit.
+ *     At rest no orphaned replica is left. (logs.ts, space.ts)
  * 13  After the faults, slots with an intact in-sync replica accept writes, and their replicas converge. (run.ts)
  * 14  Durable records survive a restart, and are intact unless the disk was corrupted. (logs.ts)
  * 15  A lineage starts above all earlier versions. (truth.ts)

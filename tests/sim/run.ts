@@ -7,7 +7,7 @@ import { TIMEOUTS_MS } from "./client.ts";
 import { checkHistory } from "./history.ts";
 import { Cluster } from "./cluster.ts";
 import { FaultInjector, FAULTS } from "./faults.ts";
-import { treeFaults, unreclaimed } from "./invariants/space.ts";
+import { orphanedReplicas, treeFaults, unreclaimed } from "./invariants/space.ts";
 import { drawOperations, drawPlan } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
 
@@ -39,7 +39,7 @@ const LOAD_MS_PER_OPERATION = 90;
 const RECOVERY_MS_MAX = 120_000;
 /** After the last transaction, all keys are back at their own slots within this time. */
 const DELEGATED_MS_MAX = 15_000;
-/** Likewise, the pages of deleted collections are gone, and the data directories are within their bound. */
+/** Likewise, the pages of deleted collections and orphaned replicas are gone, and the disks are within their bound. */
 const RECLAIMED_MS_MAX = 30_000;
 
 /** Runs one seed. After the faults end, every key must become writable, and the history must be linearizable. */
@@ -119,6 +119,10 @@ class Run {
     }
     await this.#finishTransactions();
     await this.#untilDelivered();
+    await this.#untilNone(
+      () => orphanedReplicas(cluster, (slot) => mustBeWritable(cluster, slot)),
+      RECLAIMED_MS_MAX,
+    );
     const aside = cluster.nodes.flatMap(({ disk }) => disk!.aside());
     for (const lost of cluster.invariants.lostRecords(aside)) cluster.violated(lost);
     // Later replies no longer matter.
@@ -157,7 +161,7 @@ class Run {
     const untilMs = cluster.scheduler.nowMs + withinMs;
     for (let left = leftovers(); left.length > 0 && cluster.violations.length === 0; left = leftovers()) {
       if (cluster.scheduler.nowMs <= untilMs) await this.#until(() => false, 250);
-      else cluster.violated(`${withinMs} ms after the last transaction, ${left.join("; ")}`);
+      else cluster.violated(`${withinMs} ms after the last operation, ${left.join("; ")}`);
     }
     return cluster.violations.length === 0;
   }

@@ -107,7 +107,7 @@ function checkEpochs(copy: Copy, { log, highestEpoch }: ReplicaView, context: Co
 
 /**
  * Invariant 12, for orphaned replicas: each of their records, committed or not, is in the slot's history or
- * quarantined.
+ * quarantined, or can never commit, because a later epoch has committed without it.
  */
 function checkDropped(copy: Copy, { truth, entry, violated, count, isQuarantined }: CopyContext): void {
   const { epochs, committedLsn, lastEpoch, lastLsn, durableLsn } = copy;
@@ -118,6 +118,7 @@ function checkDropped(copy: Copy, { truth, entry, violated, count, isQuarantined
     const [epoch, committed] = [epochs[place], truth.epochs[place]];
     const agree = epoch === undefined || committed === undefined || epoch === committed;
     if (place <= placeInLineage(truth.committed) && agree) continue;
+    if ((epoch ?? lastEpoch) < (truth.epochs[placeInLineage(truth.committed)] ?? 0)) continue;
     violated(`deleted with a record (epoch ${epoch}, place ${place}) that the slot's history does not have`);
   }
 }

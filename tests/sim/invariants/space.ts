@@ -1,9 +1,11 @@
-/** Invariant 20: what the storage of a cluster at rest must look like. */
+/** Invariant 20, and the second half of 12: what the storage of a cluster at rest must look like. */
 
 import { DATABASES, Space } from "../../../core/keyspace/rows.ts";
 import { auditPages } from "../../../core/keyspace/tree/audit.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { KvError } from "../../../core/platform/errors.ts";
+import { followersOf, hasUseFor, placementOf } from "../../../core/ring/placement.ts";
+import { addressOf, sameRef } from "../../../core/ring/ring.ts";
 import type { Engine } from "../../../core/storage/engine.ts";
 import type { Cluster } from "../cluster.ts";
 import type { Machine } from "../machine.ts";
@@ -27,6 +29,28 @@ export function unreclaimed(cluster: Cluster): string[] {
       : [`${machine.name} uses ${used} bytes of its disk, over the bound of ${bound}`];
   });
   return [...garbage, ...disks];
+}
+
+/** The intact replicas that listed nodes keep without a use, of healthy slots whose followers are all in sync. */
+export function orphanedReplicas(
+  { nodes, slots, rings: { ring } }: Cluster,
+  isHealthy: (slot: number) => boolean,
+): string[] {
+  if (ring === undefined) return [];
+  const placement = placementOf(ring);
+  const complete = slots.filter((slot) =>
+    isHealthy(slot) &&
+    followersOf(ring, slot, placement).every((ref) =>
+      ring.slots[slot]!.isr.some((each) => sameRef(each, ref))
+    )
+  );
+  return nodes.flatMap(({ name, ready, program }) => {
+    if (!ready || program === undefined || addressOf(ring, program.self) === undefined) return [];
+    return complete.filter((slot) => {
+      const { lastLsn, damage } = program.storage.slot(slot);
+      return lastLsn > 0 && damage === undefined && !hasUseFor(ring, slot, program.self.id, placement);
+    }).map((slot) => `${name} keeps an orphaned replica of slot ${slot}`);
+  });
 }
 
 /** Unsound trees, and pages that no key or several keys reach. */

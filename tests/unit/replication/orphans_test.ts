@@ -16,6 +16,7 @@ import type { NodeRef, Ring, RingNode } from "../../../core/ring/ring.ts";
 import { NOTHING } from "../../../core/replication/link.ts";
 import { PUT } from "../../../core/storage/entries/data_record.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
+import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { SlotPosition } from "../../../proto/gen/kv/v1/cluster.ts";
 import { SimClock } from "../../sim/world/clock.ts";
 import { SimDisk } from "../../sim/world/disk.ts";
@@ -130,15 +131,15 @@ Deno.test("orphans: an owner refuses while a node that should have a replica has
   await engine.close();
 });
 
-Deno.test("orphans: an owner refuses for a replica with records that its own history lacks, or may lack", async () => {
+Deno.test("orphans: an owner refuses for a replica with records that it lacks, unless its epoch has replaced them", async () => {
   const { engine, owner } = await owning();
   const ask = (copy: SlotPosition) =>
     whyKept(owner, ASKER, { position: copy, isrSeq: ISR_SEQ, aside: false });
   const unknown = "its last records are not known to be in the slot's history";
   assertEquals(ask(position(3, [3], [3])), undefined, "committed");
   assertEquals(ask(position(0, [0], [0])), undefined, "empty");
-  assertEquals(ask(position(2, [2, 3], [2, 4])), unknown, "another record at our last LSN");
-  assertEquals(ask(position(1, [2, 3], [2, 3])), unknown, "not in memory any more");
+  assertEquals(ask(position(2, [2, 3], [2, 4])), undefined, "a record that our epoch has replaced");
+  assertEquals(ask(position(1, [2, 3], [2, 3])), undefined, "not in memory any more");
   assertEquals(ask(position(2, [2, 4], [3, 5])), unknown, "more than we have");
   assertEquals(ask(position(9, [2], [9])), unknown, "more committed than we have");
   assertEquals(ask({ ...GOOD, damaged: true }), "it is corrupt, so its content is unknown");
@@ -213,6 +214,19 @@ Deno.test("orphans: a replica is deleted when two scans have found it unused, an
   await world.runMs(5000);
   assertEquals(held().length, 0);
   assertEquals(b.engine.slot(0).keys, 1);
+  for (const { copies } of [a, b]) copies.stop();
+});
+
+Deno.test("orphans: replicas of an earlier lineage are deleted, and those with keys are quarantined first", async () => {
+  const { world, a, b, held } = await two();
+  await world.run(a.engine.drop(SLOT));
+  a.engine.append(bareRecord(RecordKind.EpochStart, SLOT, 1, 1));
+  await world.runMs(100);
+  a.engine.commit(SLOT, 1);
+  const slots = ring(2).slots.map((entry) => ({ ...entry, epoch: 2, lineage: 2 }));
+  for (const { rings } of [a, b]) rings.offer(ring(2, { slots }));
+  await world.runMs(20_000);
+  assertEquals([held(), a.engine.rescue.aside()], [[], [...slots.keys()].filter((slot) => slot !== SLOT)]);
   for (const { copies } of [a, b]) copies.stop();
 });
 
