@@ -2,7 +2,7 @@
 
 import type { Registered } from "../cluster/registry.ts";
 import { type Inspection, type Inspections, type Loss, newestById } from "./view.ts";
-import { KvError, UnreachableError } from "../platform/errors.ts";
+import { isAbsence } from "../platform/errors.ts";
 import { AdaptiveTimeout, type OwnTime } from "../platform/own_time.ts";
 import type { Address, Cancel, World } from "../platform/ports.ts";
 import type { RingMark } from "../ring/document.ts";
@@ -10,9 +10,10 @@ import { keyOf, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 
 const WATCH_PERIOD_MS = 250;
-const DEADLINE_MS = 400;
-/** If the timeout fires this late, the master itself was stalled, and the reply may be waiting to be read. */
-const TIMER_LATE_MS = 100;
+/** How long a decision waits for a reply: the least for a fast process, the most for a busy one. */
+const DEADLINE_MS = { min: 400, max: 2000 };
+/** A reply that misses its deadline still shows that the process lives, and how busy it is. */
+const LATE_REPLY_MS = 5000;
 /** A master that cannot reach most registered ring members for this long is itself partitioned. */
 const CUT_OFF_MS = 3000;
 /**
@@ -26,8 +27,6 @@ const GATHERING_MS = 30_000;
 const SUSPICION_MS = 1000;
 /** A suspected process that used to reply quickly is dead after this much silence. */
 const SILENCE_MS = 400;
-/** Without a report, a silent process may just be busy, and gets this long. */
-const BUSY_MS = 3000;
 /** The grace period for the successor of a lost owner, because all of that owner's clients arrive at once. */
 const SUCCESSOR_GRACE_MS = 10_000;
 
@@ -108,7 +107,7 @@ export class NodeWatch {
     const lost = new Map<string, Loss>();
     for (const seen of this.#watched.values()) {
       if (!seen.inRing) continue;
-      const loss = seen.judge(nowMs, this.#gatheredMs);
+      const loss = seen.judge(nowMs, this.#gatheredMs, () => this.#leavesOneReplica(seen.ref));
       if (loss !== undefined) lost.set(seen.ref.id, loss);
       if (loss !== undefined && loss !== seen.loss) {
         const { ref, address } = seen;
@@ -117,6 +116,15 @@ export class NodeWatch {
       seen.loss = loss;
     }
     return lost;
+  }
+
+  /** Whether a slot of this owner should have three replicas or more, and a failover may leave it with one. */
+  #leavesOneReplica({ id }: NodeRef): boolean {
+    const ring = this.#ring;
+    if (ring === undefined || Math.min(ring.copies, membersOf(ring).length) < 3) return false;
+    const survives = (ref: NodeRef) =>
+      ref.id !== id && this.#watched.get(keyOf(ref))?.failingSinceMs === undefined;
+    return ring.slots.some(({ owner, isr }) => owner?.id === id && isr.filter(survives).length < 2);
   }
 
   /** The processes that are no longer at their address, by `keyOf`. */
@@ -204,33 +212,36 @@ export class NodeWatch {
     this.#notify();
   }
 
-  async #inspect(seen: Watched, isSecond = false): Promise<Inspection | undefined> {
-    const { clock, transport } = this.options;
+  /** Resolves with the reply, or with undefined if none has come by the deadline. */
+  #inspect(seen: Watched): Promise<Inspection | undefined> {
+    const startMs = this.#time.nowMs();
+    const deadlineMs = Math.min(seen.patience.ms(DEADLINE_MS.min, startMs), DEADLINE_MS.max);
+    return new Promise((resolve, reject) => {
+      const cancel = this.options.clock.after(deadlineMs, () => {
+        seen.failed(startMs, false);
+        resolve(undefined);
+      });
+      this.#call(seen, startMs).finally(cancel).then(resolve, reject);
+    });
+  }
+
+  async #call(seen: Watched, startMs: number, isSecond = false): Promise<Inspection | undefined> {
     const { ref, address } = seen;
-    const startMs = clock.monotonicMs();
-    const startOwnMs = this.#time.nowMs();
     try {
-      const reply = await transport.call(address, cluster.inspect, { node: ref }, DEADLINE_MS);
+      const reply = await this.options.transport.call(address, cluster.inspect, { node: ref }, LATE_REPLY_MS);
       const { stuck, ringVersion: version, ringNonce: nonce, clusterId } = reply;
       const ring = clusterId === "" ? {} : { ring: { clusterId, version, nonce } };
       const unusable = new Set(reply.unusable);
       const answer = { ref, stuck, unusable, unconfirmed: new Set(reply.unconfirmed), ...ring };
       if (!seen.metAlive) this.#arrived();
-      const nowMs = this.#time.nowMs();
-      seen.patience.answered(nowMs - startOwnMs, nowMs);
-      Object.assign(seen, { answer, metAlive: true, failingSinceMs: undefined, gone: false });
+      seen.replied(answer, startMs, this.#time.nowMs());
       return answer;
     } catch (error) {
-      const tookMs = clock.monotonicMs() - startMs;
-      if (tookMs > DEADLINE_MS + TIMER_LATE_MS) return undefined;
-      seen.failingSinceMs ??= startOwnMs;
-      seen.gone = error instanceof UnreachableError
-        ? error.absence !== undefined
-        : error instanceof KvError && error.code === "refused";
+      seen.failed(startMs, isAbsence(error));
       // A connection also breaks when a busy process misses a keepalive. A second attempt shows whether it still
       // listens.
-      const hasBroken = !seen.gone && tookMs < DEADLINE_MS / 2;
-      return hasBroken && !isSecond ? await this.#inspect(seen, true) : undefined;
+      const hasBroken = !seen.gone && this.#time.nowMs() - startMs < DEADLINE_MS.min / 2;
+      return hasBroken && !isSecond ? await this.#call(seen, startMs, true) : undefined;
     }
   }
 
@@ -274,17 +285,41 @@ export class Watched {
   suspectedMs: number | undefined;
   /** When it took over slots from a lost owner. */
   successorSinceMs = -Infinity;
+  /** The start of the latest inspection that got a reply, or found it gone. Earlier ones no longer count. */
+  #settledMs = -Infinity;
+  #repliedMs = -Infinity;
 
   constructor(readonly ref: NodeRef) {}
 
+  /** The inspection that began at `startMs` has its reply. */
+  replied(answer: Inspection, startMs: number, nowMs: number): void {
+    if (startMs < this.#settledMs) return;
+    // The calls before this one may have ended with their connection, but the process kept them waiting too.
+    const wasSilent = this.answer !== undefined && !this.gone;
+    const sinceMs = wasSilent ? Math.min(startMs, this.failingSinceMs ?? startMs) : startMs;
+    this.patience.answered(nowMs - sinceMs, nowMs);
+    [this.#settledMs, this.#repliedMs] = [startMs, nowMs];
+    Object.assign(this, { answer, metAlive: true, failingSinceMs: undefined, gone: false });
+  }
+
+  /** The inspection that began at `startMs` has failed, or is overdue. */
+  failed(startMs: number, gone: boolean): void {
+    if (startMs < this.#settledMs) return;
+    if (gone) this.#settledMs = startMs;
+    this.failingSinceMs ??= Math.max(startMs, this.#repliedMs);
+    this.gone = gone;
+  }
+
   /** Whether the process is lost. Silence alone proves little: it takes a second witness, or more time. */
-  judge(nowMs: number, gatheredMs: number): Loss | undefined {
+  judge(nowMs: number, gatheredMs: number, leavesOneReplica: () => boolean): Loss | undefined {
     if (this.failingSinceMs === undefined) return this.answer?.stuck ? "stuck" : undefined;
     if (!this.metAlive && nowMs < gatheredMs) return undefined;
     if (this.gone) return "dead";
     if (this.answer !== undefined && nowMs - this.successorSinceMs < SUCCESSOR_GRACE_MS) return undefined;
     const suspected = this.suspectedMs !== undefined && nowMs - this.suspectedMs <= SUSPICION_MS;
-    const allowedMs = suspected ? this.patience.ms(SILENCE_MS, nowMs) : BUSY_MS;
+    const allowedMs = suspected && !leavesOneReplica()
+      ? this.patience.ms(SILENCE_MS, nowMs)
+      : this.patience.extendedMs(SILENCE_MS, nowMs);
     return nowMs - this.failingSinceMs >= allowedMs ? "dead" : undefined;
   }
 

@@ -61,10 +61,11 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
     const confirmed = survivors.filter((ref) => !answerOf(answers, ref)?.unconfirmed.has(slot));
     const isConfirmed = confirmed.length > 0;
     const owner = chooseOwner(ring, slot, isConfirmed ? confirmed : survivors, successors.get(lost.id));
-    // If no survivor is confirmed, silent members may hold writes that the others lack. The new owner waits for them.
-    const isr = isConfirmed
-      ? survivors
-      : entry.isr.filter((ref) => survivors.includes(ref) || answerOf(answers, ref) === undefined);
+    // A silent member may only be busy, so the new owner decides on it. If no survivor is confirmed, even a lost one
+    // stays: it may hold writes that the others lack.
+    const isAwaited = (ref: NodeRef) =>
+      answerOf(answers, ref) === undefined && !(isConfirmed && cannotServe(view, answers, ref, slot));
+    const isr = entry.isr.filter((ref) => survivors.includes(ref) || isAwaited(ref));
     slots[slot] = { ...entry, owner, epoch: entry.epoch + 1, isr, isrSeq: entry.isrSeq + 1 };
   }
   return { ...ring, ...swapRoles(ring, takeovers), slots };

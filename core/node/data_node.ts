@@ -64,8 +64,6 @@ interface DataNodeOptions extends ServerOptions {
 
 /** A new data node reports ready when it has its share of the slots, or after this time. */
 const SHARE_WAIT_MS = 5000;
-/** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
-const UNSYNCED_MS_MAX = 3000;
 /** How long a node that has left tries to delete its replicas. */
 const ORPHANS_WAIT_MS = 3000;
 /** A node that stops waits no longer than this for others to take over. */
@@ -345,7 +343,7 @@ export class DataNode {
     const entries = ring?.slots ?? [];
     const slots = [...entries.keys()];
     return {
-      stuck: engine.failure !== undefined || engine.oldestUnsyncedMs() > UNSYNCED_MS_MAX,
+      stuck: engine.failure !== undefined || this.#slots.isDiskStuck(),
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
       unconfirmed: slots.filter((slot) =>
         !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)

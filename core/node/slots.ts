@@ -25,6 +25,9 @@ import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
 import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
 
+/** A disk that has not fsynced an append for this long counts as stuck. A slow one may need four fsyncs for it. */
+const UNSYNCED_MS_MAX = 3000;
+
 /** The slots of a node: those that it owns, and those that it follows. */
 export class NodeSlots {
   readonly ownership: Ownership;
@@ -38,6 +41,8 @@ export class NodeSlots {
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
   readonly #collector: Collector;
+  /** When the disk was last known to have everything, by the time in which this process ran. */
+  #syncedMs = -Infinity;
 
   /** @param began called when a slot has begun to be served */
   constructor(
@@ -140,6 +145,13 @@ export class NodeSlots {
   retire(): void {
     this.replica.isStopping = true;
     this.replicator.retire();
+  }
+
+  /** Whether the disk has stopped fsyncing. To be polled. A process that did not run could not see an fsync end. */
+  isDiskStuck(): boolean {
+    const [unsyncedMs, nowMs] = [this.engine.oldestUnsyncedMs(), this.replica.watch.time.nowMs()];
+    if (unsyncedMs <= UNSYNCED_MS_MAX) this.#syncedMs = nowMs - unsyncedMs;
+    return unsyncedMs > UNSYNCED_MS_MAX && nowMs - this.#syncedMs > UNSYNCED_MS_MAX;
   }
 
   stop(): void {

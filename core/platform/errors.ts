@@ -49,6 +49,12 @@ export class UnreachableError extends KvError {
   }
 }
 
+/** Whether a call that was meant for one process found no listener at its address, or another process. */
+export function isAbsence(error: unknown): boolean {
+  if (error instanceof UnreachableError) return error.absence !== undefined;
+  return error instanceof KvError && error.code === "refused";
+}
+
 /** The text of anything that was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -56,28 +56,59 @@ export function throttleAfter(clock: Clock, startMs: number, times: number): Pro
   return clock.sleep(Math.max(SLEEP_MS_MIN, Math.min(SLEEP_MS_MAX, sleepMs)));
 }
 
-/** The timeout is this multiple of the peer's slowest recent reply. */
+/** The timeout is this multiple of the peer's slowest recent reply, up to {@link AFTER_PAUSE_MS_MAX}. */
 const TIMES = 4;
-const PATIENCE_MS_MAX = 2000;
+/** One slow reply may have been a pause, which says little about the next. */
+export const AFTER_PAUSE_MS_MAX = 2000;
+/** A reply that takes this much longer than the peer's fastest is delayed. */
+const JITTER_MS = 100;
+/** What one reply may add to the sum of delays, so that only lasting load makes it large. */
+const DELAY_MS_MAX = 1000;
+const UNDER_LOAD_MS_MAX = 10_000;
 /** The weight of a slow reply halves in this time. */
 const HALF_LIFE_MS = 15_000;
+/** The least of {@link AdaptiveTimeout.extendedMs}. Clients outwait it with their default timeout. */
+const EXTENDED_MS_MIN = 3000;
+/** Load raises no timeout above this. */
+export const EXTENDED_MS_MAX = 2 * UNDER_LOAD_MS_MAX;
 
-/** An adaptive timeout for one peer. A peer that replies slowly is busy, not dead. */
+/**
+ * An adaptive timeout for one peer. A peer that replies slowly is busy, not dead: it may be silent for a multiple of
+ * its slowest recent reply, or for the sum of its recent delays.
+ */
 export class AdaptiveTimeout {
+  #fastestMs = Infinity;
   #slowestMs = 0;
-  #atMs = 0;
+  /** Delays that overlap count once. */
+  #delaysMs = 0;
+  /** The time of the last reply, from which the two above decay. */
+  #atMs = -Infinity;
 
   answered(tookMs: number, nowMs: number): void {
-    this.#slowestMs = Math.max(tookMs, this.#decayedMs(nowMs));
+    const weight = this.#weight(nowMs);
+    this.#fastestMs = Math.min(this.#fastestMs, tookMs);
+    const delayMs = Math.min(tookMs - this.#fastestMs - JITTER_MS, nowMs - this.#atMs, DELAY_MS_MAX);
+    this.#delaysMs = Math.min(weight * this.#delaysMs + Math.max(0, delayMs), UNDER_LOAD_MS_MAX);
+    this.#slowestMs = Math.max(weight * this.#slowestMs, Math.min(tookMs, AFTER_PAUSE_MS_MAX / TIMES));
     this.#atMs = nowMs;
   }
 
   /** The timeout now: at least `leastMs`, which is enough for a fast peer. */
   ms(leastMs: number, nowMs: number): number {
-    return Math.max(leastMs, Math.min(PATIENCE_MS_MAX, TIMES * this.#decayedMs(nowMs)));
+    return Math.max(leastMs, this.#weight(nowMs) * Math.max(TIMES * this.#slowestMs, this.#delaysMs));
   }
 
-  #decayedMs(nowMs: number): number {
-    return this.#slowestMs * 0.5 ** ((nowMs - this.#atMs) / HALF_LIFE_MS);
+  /** The timeout where the evidence is weak, or a mistake is costly. */
+  extendedMs(leastMs: number, nowMs: number): number {
+    return Math.max(leastMs, EXTENDED_MS_MIN, 2 * this.#weight(nowMs) * this.#delaysMs);
+  }
+
+  /** Whether its recent delays are more than one pause explains. */
+  isBusy(nowMs: number): boolean {
+    return this.#weight(nowMs) * this.#delaysMs > DELAY_MS_MAX;
+  }
+
+  #weight(nowMs: number): number {
+    return 0.5 ** ((nowMs - this.#atMs) / HALF_LIFE_MS);
   }
 }

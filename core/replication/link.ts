@@ -1,7 +1,7 @@
 /** The stream from an owner to one follower process: records, heartbeats and acknowledgements. */
 
 import { assert, known } from "../platform/assert.ts";
-import { messageOf } from "../platform/errors.ts";
+import { isAbsence, messageOf } from "../platform/errors.ts";
 import { AdaptiveTimeout } from "../platform/own_time.ts";
 import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
@@ -151,6 +151,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.leave(progress.slot);
     this.#slots.set(progress.slot, progress);
     progress.patience = this.#patience;
+    progress.isAbsent = false;
     if (this.#outgoing === undefined && this.#cancelReopen === undefined) this.#open();
     this.#flushSoon();
   }
@@ -167,7 +168,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#closed = true;
     this.#cancelReopen?.();
     this.#cancelGathering?.();
-    this.#down();
+    this.#down(true);
     for (const slot of [...this.#slots.keys()]) this.leave(slot);
     this.#outgoing?.end();
   }
@@ -215,7 +216,7 @@ export class Link implements Incoming<ReplicateReply> {
     this.#unreported.clear();
     this.#snapshots.clear();
     for (const progress of this.#slots.values()) progress.restart();
-    this.#down();
+    this.#down(isAbsence(error));
     log("debug", "the stream to a follower broke", { to: this.address, error: messageOf(error) });
     if (this.#slots.size === 0) return;
     this.#cancelReopen = clock.after(REOPEN_MS * (0.5 + random.number()), () => this.#open());
@@ -231,10 +232,11 @@ export class Link implements Incoming<ReplicateReply> {
     this.#flushSoon();
   }
 
-  #down(): void {
+  #down(isAbsent: boolean): void {
     const nowMs = this.parts.clock.monotonicMs();
     for (const progress of this.#slots.values()) {
-      progress.downSinceMs ??= nowMs;
+      progress.isAbsent = isAbsent;
+      progress.downSinceMs ??= progress.askedMs ?? nowMs;
       progress.askedMs = undefined;
     }
   }

@@ -1,7 +1,7 @@
 /** The owner's view of its followers: how far each is, how it catches up, and which are in sync. */
 
 import { assert } from "../platform/assert.ts";
-import { AdaptiveTimeout } from "../platform/own_time.ts";
+import { AdaptiveTimeout, AFTER_PAUSE_MS_MAX } from "../platform/own_time.ts";
 import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
@@ -76,7 +76,7 @@ export interface Limits {
 
 /** A follower that lacks records may acknowledge nothing for this long. */
 const STALLED_MS = 1000;
-/** A follower may be without a stream for this long. */
+/** A follower whose process is absent may be without a stream for this long. */
 const DOWN_MS = 200;
 /** After this many refusals in a row the log will not help a follower. That is logged once. */
 export const STUCK_REFUSALS = 8;
@@ -116,6 +116,8 @@ export class Progress {
   isStopping = false;
   /** Since when there has been no stream to its node. */
   downSinceMs: number | undefined;
+  /** Its process has no address, or was not found there. Otherwise a missing stream is only silence. */
+  isAbsent = true;
   /** See {@link refused}. */
   #refusedMs = -Infinity;
   /** By its node, since it last acknowledged records. */
@@ -236,18 +238,38 @@ export class Progress {
     return this.downSinceMs !== undefined && nowMs - this.downSinceMs >= DOWN_MS;
   }
 
-  /** Why the owner can no longer wait for the follower; undefined if it can. */
-  fault(due: Pick<DueMarks, "through">, { promiseMs, lagMsMax }: Limits, nowMs: number): string | undefined {
-    const { phase, askedMs, ackedLsn, ackedMs } = this;
+  /** Why the owner can no longer wait for the follower; undefined if it can. `followers` are all of the slot. */
+  fault(
+    due: Pick<DueMarks, "through">,
+    { promiseMs, lagMsMax }: Limits,
+    followers: readonly Progress[],
+    nowMs: number,
+  ): string | undefined {
+    const { phase, ackedLsn, ackedMs } = this;
     if (phase === "unusable") return "its replica is unusable";
-    if (this.isDown(nowMs)) return "it cannot be reached";
-    const isSilent = askedMs !== undefined && nowMs - askedMs >= this.patience.ms(promiseMs, nowMs);
-    if (isSilent) return "it replies to no heartbeat";
-    const stalledMs = this.patience.ms(STALLED_MS, nowMs);
+    if (this.isAbsent && this.isDown(nowMs)) return "it cannot be reached";
+    const silentMs = nowMs - (this.downSinceMs ?? this.askedMs ?? nowMs);
+    if (silentMs >= this.#allowedMs(promiseMs, followers, nowMs)) return "it replies to no heartbeat";
+    const stalledMs = this.#allowedMs(STALLED_MS, followers, nowMs);
     const isStalled = nowMs - ackedMs >= stalledMs;
     if (isStalled && ackedLsn < due.through(nowMs, stalledMs)) return "it acknowledges nothing";
-    if (ackedLsn < due.through(nowMs, lagMsMax)) return "it is too slow";
-    return undefined;
+    const lagMs = this.#isLastOf(followers) ? this.patience.extendedMs(lagMsMax, nowMs) : lagMsMax;
+    return ackedLsn < due.through(nowMs, lagMs) ? "it is too slow" : undefined;
+  }
+
+  /** How long the follower may be silent. Load excuses little if the slot would be fast, and safe, without it. */
+  #allowedMs(leastMs: number, followers: readonly Progress[], nowMs: number): number {
+    if (this.#isLastOf(followers)) return this.patience.extendedMs(leastMs, nowMs);
+    const allowedMs = this.patience.ms(leastMs, nowMs);
+    const isStraggler = followers.some((other) =>
+      other !== this && other.inRing && !other.patience.isBusy(nowMs)
+    );
+    return isStraggler ? Math.min(allowedMs, Math.max(leastMs, AFTER_PAUSE_MS_MAX)) : allowedMs;
+  }
+
+  /** The slot has lost its other followers. Load is then more likely than one more failure. */
+  #isLastOf(followers: readonly Progress[]): boolean {
+    return followers.length > 1 && followers.every((each) => each.inRing === (each === this));
   }
 
   /** The owner itself was paused for this long, so that time does not count against the follower. */

@@ -3,6 +3,7 @@
 import { known } from "../platform/assert.ts";
 import { messageOf } from "../platform/errors.ts";
 import { Histogram } from "../platform/metrics.ts";
+import { EXTENDED_MS_MAX } from "../platform/own_time.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import { HEARTBEATS_PER_LEASE, HOLD_MS, SUCCESSOR_WAIT_MS } from "../platform/timing.ts";
 import { Comparison } from "./comparison.ts";
@@ -211,7 +212,7 @@ export class Replicator {
     const comparedSlot = this.#comparison.next(this.#owners);
     for (const link of this.#links.values()) link.heartbeat(comparedSlot);
     for (const owner of this.#owners.values()) {
-      owner.due.note(owner.writtenLsn, nowMs, lagMsMax);
+      owner.due.note(owner.writtenLsn, nowMs, Math.max(lagMsMax, EXTENDED_MS_MAX));
       if (owner.state === "starting") owner.advance();
     }
     void this.#consider();
@@ -389,7 +390,7 @@ export function nextChange(
     return { kind: ProposalKind.HAND_OVER, follower: leader, reason: "its replica is more complete" };
   }
   const isSuperfluous = ({ ref }: Progress) => superfluous.some((other) => sameRef(other, ref));
-  const faultOf = (follower: Progress) => follower.fault(due, limits, nowMs);
+  const faultOf = (follower: Progress) => follower.fault(due, limits, followers, nowMs);
   for (const follower of followers) {
     if (!follower.counts) continue;
     // Only a ring with a higher isrSeq voids a proposal, and a removal brings one.

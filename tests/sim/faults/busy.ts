@@ -24,14 +24,15 @@ export const BUSY_FAULTS: readonly Fault[] = [
 /** The machines that are starved now. Starving one twice would amount to a pause. */
 const busy = new WeakSet<Machine<Program>>();
 
-function keepBusy(
+/** Starves the machines: each wait for the CPU takes up to `heldMsMax`. */
+export function keepBusy(
   { scheduler }: Cluster,
   some: readonly Machine<Program>[],
   random: SeededRandom,
+  heldMsMax = random.pick([100, 400, 1500]),
 ): End | undefined {
   const machines = some.filter((machine) => !busy.has(machine));
   if (machines.length === 0) return undefined;
-  const heldMsMax = random.pick([100, 300, 400]);
   let over = false;
   const wait = (machine: Machine<Program>) => {
     if (over) return;

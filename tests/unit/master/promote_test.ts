@@ -203,7 +203,11 @@ Deno.test("promote: in random clusters, a slot goes only to a live member of its
 Deno.test("failure detector: silence needs a second witness or time, and a new master gives owners time", () => {
   const judge = (nowMs: number, seen: Partial<Watched>) => {
     const failing = { registered: true, metAlive: true, failingSinceMs: 10_000 };
-    return Object.assign(new Watched({ id: "a", incarnation: 1 }), failing, seen).judge(nowMs, 14_000);
+    return Object.assign(new Watched({ id: "a", incarnation: 1 }), failing, seen).judge(
+      nowMs,
+      14_000,
+      () => false,
+    );
   };
   assertEquals(judge(10_300, {}), undefined);
   assertEquals(judge(10_300, { gone: true }), "dead");

@@ -43,3 +43,19 @@ Deno.test("patience: a node that replied slowly may be silent for longer, for a 
   patience.answered(10_000, 60_000);
   assertEquals(patience.ms(400, 60_000), 2000);
 });
+
+Deno.test("patience: lasting delays add up, but neither one pause nor a long way does", () => {
+  const [busy, paused, distant] = [new AdaptiveTimeout(), new AdaptiveTimeout(), new AdaptiveTimeout()];
+  for (const each of [busy, paused]) each.answered(5, 0);
+  for (let nowMs = 150; nowMs <= 30_000; nowMs += 150) {
+    busy.answered(400, nowMs);
+    paused.answered(30_150 - nowMs, 30_000);
+    distant.answered(200, nowMs);
+  }
+  assertEquals(
+    [busy, paused, distant].map((
+      each,
+    ) => [each.ms(400, 30_000), each.extendedMs(400, 30_000), each.isBusy(30_000)]),
+    [[10_000, 20_000, true], [2000, 3000, false], [800, 3000, false]],
+  );
+});

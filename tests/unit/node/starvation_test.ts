@@ -1,0 +1,97 @@
+/** Three data nodes with default settings that wait for the CPU most of the time, and what happens when one dies. */
+
+import { assert, assertEquals } from "@std/assert";
+import type { Config } from "../../../core/platform/config.ts";
+import { keepBusy } from "../../sim/faults/busy.ts";
+import { Stage } from "../../sim/stories/stage.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+
+const WRITERS = 8;
+
+async function underWrites(config: Partial<Config> = {}) {
+  const shape = { masters: 2, dataNodes: 3, standbys: 0, config };
+  const stage = new Stage({ name: "starvation", about: "", ...shape, script: () => Promise.resolve() });
+  const { cluster } = stage;
+  stage.start(...cluster.names);
+  await stage.pass(8000);
+  const slots = () => cluster.rings.ring!.slots;
+  const before = slots();
+  const written = Array.from({ length: WRITERS }, () => 0);
+  const { program, clock } = cluster.clients[0]!;
+  written.forEach(async (_, i) => {
+    for (;; await clock!.sleep(200)) {
+      const { kind } = await program!.operate(`key${i}`, { kind: "put", value: program!.value() }, 5000);
+      if (kind === "written") written[i]!++;
+    }
+  });
+  let leastInSync = 3;
+  return {
+    stage,
+    cluster,
+    /** Lets the time pass. Returns the smallest in-sync set so far, and the most changes of one slot's owner. */
+    async observe(ms: number) {
+      const untilMs = cluster.scheduler.nowMs + ms;
+      await cluster.scheduler.runUntil(() => {
+        for (const { isr } of slots()) leastInSync = Math.min(leastInSync, isr.length);
+        return false;
+      }, untilMs);
+      assertEquals(cluster.violations, []);
+      return { leastInSync, moves: Math.max(...slots().map(({ epoch }, i) => epoch - before[i]!.epoch)) };
+    },
+    /** Two writes, because the reply to one may be on its way already. */
+    allWrite(withinMs: number) {
+      const wanted = written.map((count) => count + 2);
+      return stage.until("all keys are written", () => written.every((n, i) => n >= wanted[i]!), withinMs);
+    },
+  };
+}
+
+for (const who of ["nodes", "machines"] as const) {
+  for (const heldMsMax of [1500, 2500]) {
+    Deno.test(`starvation: all ${who} wait up to ${heldMsMax} ms at a time, and the ring comes to rest`, async () => {
+      const { cluster, observe, allWrite } = await underWrites();
+      const end = keepBusy(cluster, cluster[who], new SeededRandom(1), heldMsMax)!;
+      // The first long wait looks like a death, so a slot may fail over once, and return.
+      const { leastInSync, moves } = await observe(90_000);
+      assert(leastInSync >= 2 && moves <= 2, `${leastInSync} in sync, ${moves} changes of an owner`);
+      end();
+      await allWrite(5000);
+    });
+  }
+}
+
+Deno.test("starvation: one slow node does not lose and regain its slots in circles", async () => {
+  const { cluster, observe } = await underWrites();
+  keepBusy(cluster, cluster.nodes.slice(0, 1), new SeededRandom(1), 2500);
+  const { leastInSync, moves } = await observe(90_000);
+  assert(leastInSync >= 2 && moves <= 2, `${leastInSync} in sync, ${moves} changes of an owner`);
+});
+
+for (const minInSync of [1, 2]) {
+  Deno.test(`starvation: with minInSync ${minInSync}, writes go on when a busy machine loses power`, async () => {
+    const { cluster, observe, allWrite } = await underWrites({ minInSync });
+    keepBusy(cluster, cluster.nodes, new SeededRandom(1), 700);
+    await observe(20_000);
+    cluster.nodes[0]!.kill("power");
+    assertEquals((await observe(15_000)).leastInSync, 2);
+    await allWrite(30_000);
+  });
+}
+
+for (const [how, calmMs] of [["process", 2000], ["power", 60_000]] as const) {
+  Deno.test(`starvation: ${calmMs} ms later, the loss of a node's ${how} is a short pause again`, async () => {
+    const { cluster, observe, allWrite } = await underWrites();
+    const end = keepBusy(cluster, cluster.nodes, new SeededRandom(1), 700)!;
+    await observe(20_000);
+    end();
+    await observe(calmMs);
+    cluster.nodes[0]!.kill(how);
+    await allWrite(2000);
+  });
+}
+
+Deno.test("two of three machines that lose power leave one that serves, within a client's timeout", async () => {
+  const { cluster, allWrite } = await underWrites();
+  for (const node of cluster.nodes.slice(1)) node.kill("power");
+  await allWrite(5000);
+});
