@@ -1,44 +1,10 @@
-/** Uses BullMQ with its default options: `bullmq.mjs PORT OTHER_FRONT_END`. Runs of jobs are counted here, outside the store. */
+/** Uses BullMQ with its default options: `bullmq.mjs PORT OTHER_FRONT_END`. */
 
 import assert from "node:assert/strict";
 import process from "node:process";
-import { setTimeout as sleep } from "node:timers/promises";
-import { FlowProducer, Queue, QueueEvents, Worker } from "bullmq";
-import { port, range, runInRounds } from "./rounds.mjs";
-
-const connection = { host: "127.0.0.1", port };
-/** What the library has reported beside the results of calls. */
-const troubles = [];
-
-function watched(part) {
-  part.on("error", (error) => troubles.push(error.message));
-  return part.on("stalled", (job) => troubles.push(`stalled: ${JSON.stringify(job)}`));
-}
-
-/** A queue with one worker. `runs` and `results` have an item for each run and each event `completed`. */
-async function open(name, work, options = {}) {
-  const [runs, results] = [[], []];
-  const queue = watched(new Queue(name, { connection }));
-  const events = watched(new QueueEvents(name, { connection, lastEventId: "0" }));
-  events.on("completed", ({ returnvalue }) => results.push(returnvalue));
-  const worker = watched(
-    new Worker(name, (job) => (runs.push(job.name), work(job)), { connection, ...options }),
-  );
-  await Promise.all([queue, events, worker].map((part) => part.waitUntilReady()));
-  return { queue, worker, runs, results };
-}
-
-async function until(condition) {
-  while (!await condition()) {
-    assert.deepEqual(troubles, []);
-    await sleep(10);
-  }
-}
-
-function assertSameItems(actual, expected) {
-  assert.deepEqual(troubles, []);
-  assert.deepEqual(actual.toSorted(), expected.toSorted());
-}
+import { FlowProducer, Queue } from "bullmq";
+import { assertSameItems, connection, open, until, watched } from "./bullmq_queues.mjs";
+import { range, runInRounds } from "./rounds.mjs";
 
 await runInRounds({
   async "jobs, delays and retries"() {

@@ -6,7 +6,7 @@ import { inSync, type Observer } from "../harness/health.ts";
 import { openObserver } from "../harness/load.ts";
 import { eventually, KvProcess, TempDirectory } from "../harness/process.ts";
 import { Ensemble } from "../harness/zookeepers.ts";
-import { portOf } from "./programs.ts";
+import { portOf, startLibraries } from "./programs.ts";
 
 /** The program of each workload, by name. It prints `round NAME`, and after SIGTERM `ok NAME` or `failed NAME: REASON`. */
 export type Workloads = ReadonlyMap<string, KvProcess>;
@@ -33,22 +33,32 @@ export async function startStage(stack: AsyncDisposableStack): Promise<Stage> {
   return { directory, cluster, observer, frontEnd, port: portOf(await frontEnd.ready("redis")) };
 }
 
+/** Starts the workloads of bullmq.mjs. Their last check also uses the Redis port `other`. */
+export function startBullMq(
+  stack: AsyncDisposableStack,
+  { port }: Stage,
+  other = port,
+): { readonly program: KvProcess; readonly workloads: Workloads } {
+  const program = stack.use(startLibraries("bullmq.mjs", port, other));
+  const names = ["jobs, delays and retries", "priorities", "flows across queues"];
+  return { program, workloads: new Map(names.map((name) => [name, program])) };
+}
+
 /** Kills and restarts so many data nodes in turn. Each workload makes `rounds` rounds before, between and after. */
 export async function killInTurn(
   { cluster, observer }: Stage,
   workloads: Workloads,
   { kills, rounds }: { readonly kills: number; readonly rounds: number },
 ): Promise<void> {
-  const allProgress = () => Promise.all([...workloads].map((workload) => progress(...workload, rounds)));
   for (let i = 0; i < kills; i++) {
     const node = cluster.dataNodes[i % cluster.dataNodes.length]!;
-    await allProgress();
+    await allProgress(workloads, rounds);
     await node.process.kill();
-    await allProgress();
+    await allProgress(workloads, rounds);
     await cluster.restart(node);
     await inSync(observer, cluster.nodes, 3);
   }
-  await allProgress();
+  await allProgress(workloads, rounds);
 }
 
 /** Waits for the workload's last line. */
@@ -56,7 +66,11 @@ export async function assertSucceeds(name: string, program: KvProcess): Promise<
   assertEquals((await program.line(new RegExp(`^(ok|failed) ${name}.*`)))[0], `ok ${name}`);
 }
 
-/** Waits until the workload has made some more rounds, or has failed. */
+/** Waits until each workload has made some more rounds, or has failed. */
+export async function allProgress(workloads: Workloads, rounds: number): Promise<void> {
+  await Promise.all([...workloads].map((workload) => progress(...workload, rounds)));
+}
+
 async function progress(name: string, program: KvProcess, count: number): Promise<void> {
   const rounds = () => program.out.split(`round ${name}\n`).length;
   const wanted = rounds() + count;
