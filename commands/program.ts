@@ -60,6 +60,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["standby", async () => (await import("./servers.ts")).standbyCommand],
   ["redis", async () => (await import("./redis.ts")).redisCommand],
   ["completion", async () => (await import("./completion.ts")).completionCommand],
+  ["licenses", async () => (await import("./licenses.ts")).licensesCommand],
 ]);
 
 /** Opens the client of a command; tests pass a fake. */

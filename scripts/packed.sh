@@ -35,7 +35,7 @@ sha256() {
 
 # A cache cleaner may have removed some of the files.
 complete() {
-  set -- "$unpacked"/*.js
+  set -- "$unpacked"/*.*
   [ $# -eq @FILES@ ] && [ -x "$unpacked/deno" ]
 }
 
@@ -50,7 +50,7 @@ unpack() {
   [ "$(payload | sha256)" = "$hash" ] || fail "$self is damaged: its content does not match its hash; fetch or build it again"
   payload | tar -xzf - -C "$staging" || fail "cannot unpack into $cache; is the disk full?"
   mkdir "$unpacked" 2>/dev/null || own
-  mv -f "$staging"/*.js "$unpacked" && mv -f "$staging/deno" "$unpacked/deno" || fail "cannot write to $unpacked"
+  mv -f "$staging"/*.* "$unpacked" && mv -f "$staging/deno" "$unpacked/deno" || fail "cannot write to $unpacked"
   rm -rf "$staging"
   trap - EXIT HUP INT TERM
 }

@@ -235,6 +235,11 @@ export async function javaCommand(logDirectory: string): Promise<JavaCommand> {
 }
 
 async function expectRuns(java: string): Promise<void> {
+  if (Deno.build.os !== "linux") {
+    throw new MissingError(
+      "scripts/zk needs Linux, because it finds its servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
+    );
+  }
   try {
     const { success } = await new Deno.Command(java, { args: ["-version"], stdout: "null", stderr: "null" })
       .output();

@@ -7,7 +7,18 @@ import { parseDatabase } from "../keyspace/stored.ts";
 import { splitWords, type Word } from "./words.ts";
 
 /** These commands run servers, or need standard input or output for themselves. */
-const OUTSIDE_ONLY = ["up", "shell", "master", "data", "standby", "redis", "export", "import", "completion"];
+const OUTSIDE_ONLY = [
+  "up",
+  "shell",
+  "master",
+  "data",
+  "standby",
+  "redis",
+  "export",
+  "import",
+  "completion",
+  "licenses",
+];
 /** These work on keys, but only on those of database 0. */
 const DATABASE_0_ONLY = ["put", "del", "add", "txn", "dump", "explain"];
 /** The shell's own commands, with their usage and summary. */

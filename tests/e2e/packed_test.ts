@@ -1,8 +1,9 @@
 /** The first start of an executable that scripts/build has packed, and of one that was packed here with next to nothing. */
 
-import { TempDirectory } from "./harness/process.ts";
-import { assertEquals, assertMatch } from "@std/assert";
+import { runKv, TempDirectory } from "./harness/process.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { needs } from "../runner/tools.ts";
+import config from "../../deno.json" with { type: "json" };
 
 const binary = Deno.env.get("KV_BIN");
 
@@ -127,3 +128,23 @@ Deno.test({
 function hashIn(cache: string): string {
   return [...Deno.readDirSync(`${cache}/kv`)][0]!.name;
 }
+
+Deno.test("packed: it has the terms of Deno, of Lua and of every library", needs("packed"), async () => {
+  const sections = (await runKv(["licenses"])).out.split(/^==== /m).slice(1);
+  const libraries = Object.values(config.imports).flatMap((target) =>
+    /^npm:(.[^@]*@)/.exec(target)?.[1] ?? []
+  );
+  for (const name of ["kv", "Deno", "Lua", ...libraries]) {
+    assert(sections.some((text) => text.startsWith(name)), name);
+  }
+  for (const text of sections) assertMatch(text, /warrant/i);
+});
+
+Deno.test("the build does not take Deno for kv", async () => {
+  await using directory = await TempDirectory.make();
+  await Deno.symlink(Deno.execPath(), `${directory.path}/kv`);
+  const program = `${import.meta.dirname}/../../scripts/check_binary`;
+  const { code, err } = await runKv([`${directory.path}/kv`], { program });
+  assertEquals(code, 1);
+  assertMatch(err, /is not a working kv/);
+});

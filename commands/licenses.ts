@@ -1,0 +1,28 @@
+/** `kv licenses`: the text that scripts/build has gathered. */
+
+import { type Command, ExitCode } from "./framework/command.ts";
+import { quietly } from "./framework/io.ts";
+import { KvError } from "../core/platform/errors.ts";
+
+/** Relative to the main module: of a packed kv, and of a compiled one or a checkout. */
+const PLACES = ["LICENSES.txt", "bin/LICENSES.txt"];
+
+export const licensesCommand: Command = {
+  summary: "print the licenses of kv and of all that it contains",
+  usage: "licenses",
+  description: "Prints the licenses of kv, and of Deno, Lua and the libraries in its executable.",
+  examples: ["kv licenses"],
+  flags: [],
+  run({ io }) {
+    const read = (place: string) => quietly(() => Deno.readFileSync(new URL(place, Deno.mainModule)));
+    const text = PLACES.map(read).find(Boolean);
+    if (text === undefined) {
+      throw new KvError(
+        "refused",
+        "this kv runs from its source, and contains no libraries: see its file LICENSE, or run scripts/build",
+      );
+    }
+    io.out(text);
+    return Promise.resolve(ExitCode.done);
+  },
+};
