@@ -10,6 +10,7 @@ import type { Address, World } from "../platform/ports.ts";
 import type { NodeRef, Ring, RingNode } from "../ring/ring.ts";
 import type { ChangeUserRequest, CopyState, ForceOwnerRequest } from "../../proto/gen/kv/v1/admin.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
+import type { ScanReply, ScanRequest, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
 
 /** 1 to 4096 bytes, or less if the cluster is configured so. A string stands for its UTF-8. */
 export type Key = string | Uint8Array;
@@ -212,8 +213,18 @@ export interface Databases {
   browse(db: number, prefix: Key, options?: BrowseOptions): Promise<BrowsePage>;
   /** Undefined: the key does not exist. */
   describe(db: number, key: Key, options?: DescribeOptions): Promise<KeyInfo | undefined>;
+  /** One page of SCAN, from the owner of the first slot. */
+  scan(request: ScanRequest, options?: CallOptions): Promise<ScanReply>;
+  /** By database. Rejects with "forbidden" unless the caller may read all keys. */
+  sizes(request: Omit<SizesRequest, "slots">, options?: CallOptions): Promise<DatabaseSize[]>;
   /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
+}
+
+/** The number of keys, and of those with a TTL. */
+export interface DatabaseSize {
+  keys: number;
+  expiring: number;
 }
 
 /** A server's replicas, according to the ring. */

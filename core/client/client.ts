@@ -26,10 +26,11 @@ import type {
 } from "./api.ts";
 import { bytesOf, checkedTtlMs, checkSizes } from "./arguments.ts";
 import { deleteAll, putAll } from "./bulk.ts";
-import { browse, describe, ringWithDatabases } from "./databases.ts";
+import { browse, describe, ringWithDatabases, scan, sizes } from "./databases.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { fill } from "./fill.ts";
-import { count, list, type ListContext } from "./listing.ts";
+import { count, list } from "./listing.ts";
+import type { CallContext } from "./owners.ts";
 import { Locks } from "./lock.ts";
 import type { LockStore } from "./lock/store.ts";
 import { isTicket } from "../ring/tickets.ts";
@@ -43,7 +44,7 @@ import { readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { fnv1a32, type Range, rangeOf, slotOf } from "../ring/keys.ts";
-import { addressOf, type Ring, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
+import { ownerAddress, type Ring, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { kv } from "../rpc/messages.ts";
 import { type Condition, OperationKind, TxnRequest } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -82,6 +83,8 @@ class KvClient implements Client {
         options,
         (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options),
       ),
+    scan: (request, options) => this.#scoped(options, (context) => scan(context, request)),
+    sizes: (request, options) => this.#scoped(options, (context) => sizes(context, request)),
     describe: (db, key, options = {}) =>
       this.#scoped(
         options,
@@ -126,7 +129,7 @@ class KvClient implements Client {
   }
 
   transact<T>(work: TransactionWork<T>, options?: CallOptions): Promise<T> {
-    const run = async ({ clock, signal, timeoutMs }: ListContext) => {
+    const run = async ({ clock, signal, timeoutMs }: CallContext) => {
       const runner = new TransactionRunner({ store: this.#transactionStore(), clock, signal, timeoutMs });
       if (this.#isClosed) throw new KvError("refused", "the client is closed");
       if ((this.#source.current ?? await this.ring({ signal, timeoutMs })).level < TRANSACTIONS_LEVEL) {
@@ -165,7 +168,7 @@ class KvClient implements Client {
   }
 
   deleteAll(prefix: Key, options?: CallOptions): Promise<number> {
-    const deleteThem = ({ clock, signal, timeoutMs }: ListContext) => {
+    const deleteThem = ({ clock, signal, timeoutMs }: CallContext) => {
       const entries = this.list(prefix, { signal, timeoutMs, keysOnly: true, collections: true });
       const deleteKey = (key: Uint8Array, signal: AbortSignal) =>
         this.#run<WriteResult>(OperationKind.DELETE, key, NO_VALUE, { signal, timeoutMs });
@@ -281,13 +284,13 @@ class KvClient implements Client {
     };
   }
 
-  #context(options: CallOptions | undefined, signal = this.#closing.signal): ListContext {
+  #context(options: CallOptions | undefined, signal = this.#closing.signal): CallContext {
     const { clock, random, transport } = this.options;
     return { clock, random, transport, source: this.#source, signal, timeoutMs: this.#timeoutOf(options) };
   }
 
   /** Runs `work` with a signal that aborts with the caller's, or when the client is closed. */
-  async #scoped<T>(options: CallOptions | undefined, work: (context: ListContext) => Promise<T>): Promise<T> {
+  async #scoped<T>(options: CallOptions | undefined, work: (context: CallContext) => Promise<T>): Promise<T> {
     if (options?.signal === undefined) return await work(this.#context(options));
     const scope = new Scope(this.#closing.signal, options.signal);
     try {
@@ -312,8 +315,7 @@ class KvClient implements Client {
   /** Reads as a client would that has not seen a newer ring. */
   async #getByOldRing(name: Key, ring: Ring): Promise<Versioned | undefined> {
     const key = bytesOf(name);
-    const { owner } = ring.slots[slotOf(fnv1a32(key), ring.settings.msn)]!;
-    const address = owner && addressOf(ring, owner);
+    const address = ownerAddress(ring, slotOf(fnv1a32(key), ring.settings.msn));
     if (address === undefined) throw new KvError("unavailable", "the ring names no owner of the key");
     const request = { key, passedOn: true };
     const reply = await this.options.transport.call(address, kv.get, request, this.#timeoutMs);

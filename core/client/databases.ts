@@ -1,28 +1,59 @@
 /** Reads of keys of any type in any Redis database. The members of collections need Redis commands. */
 
-import { abortable } from "./abort.ts";
-import type { BrowseOptions, BrowsePage, DescribeOptions, KeyInfo } from "./api.ts";
-import { askOwners, deadlineOf, type ListContext } from "./listing.ts";
+import type { BrowseOptions, BrowsePage, DatabaseSize, DescribeOptions, KeyInfo } from "./api.ts";
+import {
+  askFirstOwner,
+  askOwners,
+  atEveryOwner,
+  type CallContext,
+  deadlineOf,
+  waitForRing,
+} from "./owners.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
-import type { BrowsedEntry } from "../../proto/gen/kv/v1/databases.ts";
+import type { BrowsedEntry, ScanReply, ScanRequest, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
 
 const EMPTY = new Uint8Array(0);
 const LIMIT = 1000;
 
 /** The ring, if all its nodes know the calls on databases. Rejects with KvError `refused` otherwise. */
-export async function ringWithDatabases({ source, timeoutMs, signal }: ListContext): Promise<Ring> {
-  const ring = await abortable(source.wait(timeoutMs), signal);
+export async function ringWithDatabases(context: CallContext): Promise<Ring> {
+  const ring = await waitForRing(context);
   if (ring.level >= TRANSACTIONS_LEVEL) return ring;
   const way = "finish the upgrade (see kv status)";
   throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
 }
 
+/** See `Databases.scan`. */
+export async function scan(context: CallContext, request: ScanRequest): Promise<ScanReply> {
+  await ringWithDatabases(context);
+  return await askFirstOwner(context, databases.scan, (slots) => ({ ...request, slots }), request.slots);
+}
+
+/** See `Databases.sizes`. */
+export async function sizes(
+  context: CallContext,
+  query: Omit<SizesRequest, "slots">,
+): Promise<DatabaseSize[]> {
+  const totals: DatabaseSize[] = [];
+  const request = (slots: number[]) => ({ ...query, slots });
+  await atEveryOwner(await ringWithDatabases(context), async (cursor) => {
+    const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
+    cursor.slots = cursor.slots.slice(reply.slotsDone);
+    for (const [db, keys] of reply.keys.entries()) {
+      const total = totals[db] ??= { keys: 0, expiring: 0 };
+      total.keys += keys;
+      total.expiring += reply.expiring[db]!;
+    }
+  });
+  return totals;
+}
+
 /** See `Databases.browse`. */
 export async function browse(
-  context: ListContext,
+  context: CallContext,
   db: number,
   prefix: Uint8Array,
   options: BrowseOptions,
@@ -64,7 +95,7 @@ export async function browse(
 
 /** See `Databases.describe`. */
 export async function describe(
-  context: ListContext,
+  context: CallContext,
   db: number,
   key: Uint8Array,
   { value = false, knownVersion = 0 }: DescribeOptions,

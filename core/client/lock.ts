@@ -9,7 +9,7 @@
 
 import { abortable, deferred, Scope } from "./abort.ts";
 import type { Key, Lock, LockOptions } from "./api.ts";
-import { pause } from "./listing.ts";
+import { pause } from "./owners.ts";
 import { giveBack, HeldLock, NO_VERSION } from "./lock/held.ts";
 import type { Claim, LockContext } from "./lock/store.ts";
 import { Ticket } from "./lock/ticket.ts";

@@ -2,7 +2,7 @@
 
 import { abortable } from "./abort.ts";
 import type { SnapshotSink } from "./api.ts";
-import { type ListContext, pause } from "./listing.ts";
+import { type CallContext, pause } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
 import { findCut } from "./snapshot/cut.ts";
 import { Mirror } from "./snapshot/mirror.ts";
@@ -19,7 +19,7 @@ const CATCH_UP_MS = 3000;
 
 /** See `Client.snapshot`. */
 export async function takeSnapshot(
-  context: ListContext,
+  context: CallContext,
   sink: SnapshotSink,
 ): Promise<{ readonly isOfOneMoment: boolean }> {
   const { clock, random, signal, source, timeoutMs } = context;
@@ -53,7 +53,7 @@ export async function takeSnapshot(
 }
 
 /** Resolves with undefined when the sink is at a cut, and otherwise with the reason. */
-async function stopAtCut(context: ListContext, mirror: Mirror, holdMs: number): Promise<Error | undefined> {
+async function stopAtCut(context: CallContext, mirror: Mirror, holdMs: number): Promise<Error | undefined> {
   const { clock, signal, source } = context;
   let cut: number[];
   mirror.freeze();

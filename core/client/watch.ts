@@ -7,14 +7,14 @@
 
 import { onAbort } from "./abort.ts";
 import type { Change } from "./api.ts";
-import type { ListContext } from "./listing.ts";
+import type { CallContext } from "./owners.ts";
 import { isPermanent } from "./operation.ts";
 import type { Range } from "../ring/keys.ts";
 import { bytesFromBinary, copyOf, readBinary } from "../platform/bytes.ts";
 import { type ErrorCode, KvError, messageOf, UnreachableError } from "../platform/errors.ts";
 import { UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Address, Cancel, Outgoing } from "../platform/ports.ts";
-import { addressOf, type Ring } from "../ring/ring.ts";
+import { ownerAddress, type Ring } from "../ring/ring.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type {
@@ -37,7 +37,7 @@ const STREAK_GAP_MS = 4000;
 /** A finished watch waits this long for the server to end the stream, and then cancels it. */
 const END_TIMEOUT_MS = 1000;
 
-export interface WatchContext extends ListContext {
+export interface WatchContext extends CallContext {
   /** Called repeatedly while an outage lasts. */
   readonly stalled: (error: KvError) => void;
 }
@@ -237,8 +237,7 @@ export class Watch implements AsyncIterableIterator<Change, undefined> {
     this.#needsFeed = false;
     const asked = new Map<Address, WatchPlace[]>();
     for (const [slot, watched] of this.#slots) {
-      const owner = ring.slots[slot]?.owner;
-      const address = owner && addressOf(ring, owner);
+      const address = ownerAddress(ring, slot);
       if (address === undefined) this.#interrupted(NO_OWNER);
       if (address === undefined || watched.feed?.address === address) continue;
       watched.place = { ...watched.place, asking: watched.place.asking + 1 };

@@ -4,7 +4,7 @@ import type { RingKeeper } from "./rings.ts";
 import { type ErrorCode, KvError, UnreachableError } from "../platform/errors.ts";
 import type { Call, Caller, Method, Services, World } from "../platform/ports.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { addressOf, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
+import { ownerAddress, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type {
@@ -165,8 +165,7 @@ class Router {
 
   #ownerOf(key: Uint8Array): string {
     const { ring } = this.rings;
-    const owner = ring?.slots[slotOf(fnv1a32(key), ring.settings.msn)]?.owner;
-    const address = ring && owner && addressOf(ring, owner);
+    const address = ring && ownerAddress(ring, slotOf(fnv1a32(key), ring.settings.msn));
     if (address === undefined) throw new KvError("unavailable", "no data node has joined the cluster yet");
     return address;
   }

@@ -11,8 +11,6 @@ import { KvError } from "../platform/errors.ts";
 import { DEFAULT_USER } from "../frontend/accounts.ts";
 import type { Account } from "../frontend/command.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { addressOf } from "../ring/ring.ts";
-import { databases } from "../rpc/messages.ts";
 
 const PAGE_ENTRIES = 100;
 /** Unless the page asks for them whole, values are cut here. */
@@ -50,20 +48,9 @@ export async function keyList(account: Account, query: Query): Promise<KeyList> 
 }
 
 /** Rejects if a slot is unavailable, or the user may not read all keys. */
-async function sizesOf({ client, transport }: Account): Promise<number[]> {
-  const ring = await client.ring();
-  const owners = Map.groupBy(ring.slots.keys(), (slot) => ring.slots[slot]!.owner?.id);
-  const replies = await Promise.all([...owners.values()].map(async (slots) => {
-    const { owner } = ring.slots[slots[0]!]!;
-    const address = owner && addressOf(ring, owner);
-    const request = { slots, estimate: true, flush: false };
-    const reply = address === undefined
-      ? undefined
-      : await transport.call(address, databases.sizes, request, SIZES_TIMEOUT_MS);
-    if (reply?.slotsDone !== slots.length) throw new KvError("unavailable", "some slots cannot be counted");
-    return reply;
-  }));
-  return Array.from({ length: DATABASES }, (_, db) => replies.reduce((sum, { keys }) => sum + keys[db]!, 0));
+async function sizesOf({ client }: Account): Promise<number[]> {
+  const request = { estimate: true, flush: false };
+  return (await client.databases.sizes(request, { timeoutMs: SIZES_TIMEOUT_MS })).map(({ keys }) => keys);
 }
 
 export async function keyDetail(account: Account, query: Query): Promise<KeyDetail> {

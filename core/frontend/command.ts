@@ -4,7 +4,7 @@ import type { Backend, Unit } from "../router/backend.ts";
 import type { Client } from "../client/api.ts";
 import type { Args, CommandSpec } from "../keyspace/redis/command.ts";
 import type { Protocol, Reply } from "../keyspace/redis/reply.ts";
-import type { Transport, World } from "../platform/ports.ts";
+import type { World } from "../platform/ports.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
 /** The ways to the cluster, with the rights of one user. All connections of that user share them. */
@@ -13,7 +13,6 @@ export interface Account {
   readonly isAdmin: boolean;
   readonly backend: Backend;
   readonly client: Client;
-  readonly transport: Transport;
   /** The setting `timeoutMs`, if there is one. */
   readonly timeoutMs?: number | undefined;
 }

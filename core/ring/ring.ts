@@ -288,6 +288,12 @@ export function ownersOf(ring: Ring): RingNode[] {
   );
 }
 
+/** Undefined: the slot has no owner, or that is not in the ring. */
+export function ownerAddress(ring: Ring, slot: number): string | undefined {
+  const owner = ring.slots[slot]?.owner;
+  return owner && addressOf(ring, owner);
+}
+
 /** The process's address, if it is in the ring. */
 export function addressOf(ring: Ring, ref: NodeRef): string | undefined {
   const isIt = (member: RingMember) => sameRef(member.ref, ref);

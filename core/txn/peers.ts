@@ -1,7 +1,7 @@
 /** Carries messages between slots: within this node directly, and to each other node over one stream. */
 
 import type { Address, Outgoing, World } from "../platform/ports.ts";
-import { addressOf, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
+import { type NodeRef, ownerAddress, type Ring, sameRef } from "../ring/ring.ts";
 import { methodsOf } from "../rpc/messages.ts";
 import type { Ages } from "./pins.ts";
 import {
@@ -62,7 +62,7 @@ export class Peers {
     const remote = this.#remote, wasEmpty = remote.size === 0;
     for (const message of queue) {
       const owner = ring.slots[message.to]?.owner;
-      const address = owner && addressOf(ring, owner);
+      const address = ownerAddress(ring, message.to);
       if (sameRef(owner, this.self)) this.receive(message);
       else if (address !== undefined) {
         (remote.get(address) ?? remote.set(address, []).get(address)!).push(message);

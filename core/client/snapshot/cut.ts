@@ -9,24 +9,18 @@
  * replied still takes the write-backs of slower ones.
  */
 
-import type { ListContext } from "../listing.ts";
+import type { CallContext } from "../owners.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { Address } from "../../platform/ports.ts";
-import { addressOf, type Ring } from "../../ring/ring.ts";
+import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { databases } from "../../rpc/messages.ts";
 
 /** A call may take this much longer than the hold. */
 const SLACK_MS = 1000;
 
-/** Undefined: the slot has no owner. */
-export function ownerAddress(ring: Ring, slot: number): Address | undefined {
-  const owner = ring.slots[slot]?.owner;
-  return owner && addressOf(ring, owner);
-}
-
 /** One attempt. Resolves with the LSNs by slot, which belong to the epochs of this ring. */
 export async function findCut(
-  { random, transport }: Pick<ListContext, "random" | "transport">,
+  { random, transport }: Pick<CallContext, "random" | "transport">,
   ring: Ring,
   holdMs: number,
 ): Promise<number[]> {

@@ -1,15 +1,14 @@
 /** Keeps a sink up to date with all rows of a cluster, by one watch at each node. */
 
-import { ownerAddress } from "./cut.ts";
 import type { SavedRow, SnapshotSink } from "../api.ts";
-import type { ListContext } from "../listing.ts";
+import type { CallContext } from "../owners.ts";
 import { isPermanent } from "../operation.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
 import { UNTAKEN_MAX } from "../../platform/limits.ts";
 import type { Address, Outgoing } from "../../platform/ports.ts";
 import { rangeOf } from "../../ring/keys.ts";
-import type { Ring } from "../../ring/ring.ts";
+import { ownerAddress, type Ring } from "../../ring/ring.ts";
 import { isTicket } from "../../ring/tickets.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import { kv } from "../../rpc/messages.ts";
@@ -50,7 +49,7 @@ export class Mirror {
   #backlog: { readonly slot: number; readonly news: SlotNews; readonly atMs: number }[] | undefined;
   #failure: Error | undefined;
 
-  constructor(private readonly context: ListContext, private readonly sink: SnapshotSink, slots: number) {
+  constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, slots: number) {
     this.#slots = Array.from({ length: slots }, (_, slot) => ({
       ...{ slot, feed: undefined, asking: 0, isListed: false, lsn: 0, listings: 0, history: "" },
       ...{ waitedSinceMs: undefined, trouble: "" },

@@ -1,19 +1,16 @@
 /** The commands on whole databases. They go slot by slot, so they do not see or change the keys of one moment. */
 
 import type { CommandContext, LocalCommand } from "../command.ts";
+import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { DATABASE_SPECS } from "../../keyspace/redis/databases.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
 import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
-import { DATABASES } from "../../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError, messageOf } from "../../platform/errors.ts";
-import type { Method } from "../../platform/ports.ts";
-import { backoffMs } from "../../platform/system.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
-import { addressOf, type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
-import { databases } from "../../rpc/messages.ts";
+import { type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
 import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
 /** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
@@ -28,19 +25,12 @@ const REPLY_BYTES_MAX = 32 << 20;
 const KEY_OVERHEAD_BYTES = 9;
 /** The keys of one DEL of a flush. Each may be a collection, which deletes some hundred rows at once. */
 const DELETED_AT_ONCE = 48;
-/** By default a command fails after this long without progress. An attempt is shorter: a frozen owner must not use it up. */
+/** By default a command fails after this long without progress. */
 const TIMEOUT_MS = 5000;
-const ATTEMPT_MS = 1500;
 /** Client libraries send INFO when they connect, so it must not wait for a failover. */
 const INFO_TIMEOUT_MS = 250;
 
 type Filter = Pick<ScanRequest, "db" | "flush" | "pattern" | "type">;
-
-/** The slots that are left, and the position in the first one. */
-interface Cursor {
-  slots: readonly number[];
-  position: number;
-}
 
 const timeoutOf = ({ account }: CommandContext) => account.timeoutMs ?? TIMEOUT_MS;
 
@@ -53,94 +43,28 @@ async function ringOf(context: CommandContext, timeoutMs = timeoutOf(context)): 
   );
 }
 
-function ownerOf(ring: Ring, slot: number): string | undefined {
-  const { owner } = ring.slots[slot]!;
-  return owner && addressOf(ring, owner);
-}
-
-/** Sends the cursor's first slots to their owner, retries as the ring changes, and moves the cursor on. */
-async function advance<Q, R extends { slotsDone: number; position?: number }>(
+/** Reads a page, and moves the cursor on. */
+async function nextPage(
   context: CommandContext,
-  cursor: Cursor,
-  method: Method<Q, R>,
-  requestFor: (slots: number[]) => Q,
-  timeoutMs = timeoutOf(context),
-): Promise<R> {
-  const { account: { transport }, world: { clock, random } } = context;
-  const untilMs = clock.monotonicMs() + timeoutMs;
-  for (let failures = 1;; failures++) {
-    const ring = await ringOf(context, timeoutMs);
-    const { slots } = cursor;
-    const address = ownerOf(ring, slots[0]!);
-    const other = slots.findIndex((slot) => ownerOf(ring, slot) !== address);
-    try {
-      if (address === undefined) throw new Error("it has no owner");
-      const request = requestFor(slots.slice(0, other < 0 ? undefined : other));
-      const reply = await transport.call(address, method, request, Math.min(ATTEMPT_MS, timeoutMs));
-      cursor.slots = slots.slice(reply.slotsDone);
-      cursor.position = reply.position ?? 0;
-      return reply;
-    } catch (error) {
-      if (
-        error instanceof KvError &&
-        (error.code === "forbidden" || error.code === "invalid" || error.code === "too-large")
-      ) throw error;
-      if (clock.monotonicMs() >= untilMs) {
-        throw new KvError("unavailable", `slot ${slots[0]} cannot be read now: ${messageOf(error)}`);
-      }
-    }
-    await clock.sleep(backoffMs(failures, random));
-  }
-}
-
-function nextPage(
-  context: CommandContext,
-  cursor: Cursor,
+  cursor: SlotCursor,
   filter: Filter,
   count: number,
 ): Promise<ScanReply> {
-  return advance(
-    context,
-    cursor,
-    databases.scan,
-    (slots) => ({ ...filter, slots, position: cursor.position, count }),
-  );
-}
-
-/** Runs `step` for each owner's slots until its cursor is at the end. The owners go in parallel, and stop if one fails. */
-async function atEveryOwner(ring: Ring, step: (cursor: Cursor) => Promise<void>): Promise<void> {
-  const failures: unknown[] = [];
-  const groups = Map.groupBy(ring.slots.keys(), (slot) => ownerOf(ring, slot));
-  await Promise.all([...groups.values()].map(async (slots) => {
-    const cursor = { slots, position: 0 };
-    while (cursor.slots.length > 0 && failures.length === 0) {
-      await step(cursor).catch((error) => failures.push(error));
-    }
-  }));
-  if (failures.length > 0) throw failures[0];
+  const request = { ...filter, slots: [...cursor.slots], position: cursor.position, count };
+  const page = await context.account.client.databases.scan(request, { timeoutMs: timeoutOf(context) });
+  cursor.slots = cursor.slots.slice(page.slotsDone);
+  cursor.position = page.position;
+  return page;
 }
 
 /** By database. */
 async function sizes(
   context: CommandContext,
-  options: Omit<SizesRequest, "slots">,
+  request: Omit<SizesRequest, "slots">,
   timeoutMs = timeoutOf(context),
 ) {
-  const totals = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0 }));
-  await atEveryOwner(await ringOf(context, timeoutMs), async (cursor) => {
-    const reply = await advance(
-      context,
-      cursor,
-      databases.sizes,
-      (slots) => ({ ...options, slots }),
-      timeoutMs,
-    );
-    for (const [db, total] of totals.entries()) {
-      total.keys += reply.keys[db]!;
-      total.expiring += reply.expiring[db]!;
-    }
-  });
-  return totals;
+  await ringOf(context, timeoutMs);
+  return await context.account.client.databases.sizes(request, { timeoutMs });
 }
 
 function bytesOf(keys: readonly Uint8Array[]): number {
@@ -235,7 +159,7 @@ async function flush(context: CommandContext, args: Args, choose: () => Promise<
   if (args.length > 2 || !["sync", "async"].includes(args[1]?.toLowerCase() ?? "sync")) throw syntaxError();
   const ring = await ringOf(context);
   let hasBegun = false;
-  const deletePage = async (db: number, cursor: Cursor) => {
+  const deletePage = async (db: number, cursor: SlotCursor) => {
     const { keys } = await nextPage(context, cursor, { db, flush: true }, PAGE_KEYS);
     hasBegun ||= keys.length > 0;
     const deletes: Promise<void>[] = [];

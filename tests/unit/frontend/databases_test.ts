@@ -30,7 +30,7 @@ const texts = (reply: Reply) => (reply as Uint8Array[]).map(textOf).sort();
 
 async function frontEnd() {
   const cluster = await world();
-  const { client, transport, complete, slotOf, stage } = cluster;
+  const { client, complete, slotOf, stage } = cluster;
   const deletes = { fail: false };
   const run: Lane["run"] = ({ calls: [args], db }, done) => {
     if (deletes.fail) return done(new CommandError("TRYAGAIN no owner"));
@@ -41,7 +41,7 @@ async function frontEnd() {
     )
       .then(() => done({ replies: [bytesOf(":1\r\n")], aborted: false, blocked: undefined }));
   };
-  const account = { client, transport, backend: { open: () => ({ run, close: () => {} }) } };
+  const account = { client, backend: { open: () => ({ run, close: () => {} }) } };
   const outside = { clock: stage.cluster.clients[0]!.clock, random: seeded(1) };
   const contextOf = (db: number) => ({ db, account, world: outside }) as unknown as CommandContext;
   const call = (line: string, db = 0) => {
@@ -82,14 +82,28 @@ Deno.test("SCAN returns every key once, in small pages, while the owner of its c
   assertEquals(found.sort(), NAMES);
 });
 
+Deno.test("scans, sizes and fills leave a frozen owner when the ring has replaced it", async () => {
+  const { run, client, call, account, stage } = await frontEnd();
+  await run(client.putMany(NAMES.map((key) => [key, ""])));
+  // `run` gives up long before.
+  const patient = { timeoutMs: 600_000 };
+  Object.assign(account, patient);
+  stage.ownerOf("filled").pause();
+  const sizes = client.databases.sizes({ estimate: false, flush: false }, patient);
+  const filled = client.fill([{ space: 3, key: bytesOf("filled"), value: bytesOf("v") }], patient);
+  assertEquals(texts(await call("keys *")), NAMES);
+  assertEquals([(await run(sizes))[0]!.keys, await run(filled)], [NAMES.length, 1]);
+});
+
 Deno.test("the commands on a database wait for an owner as long as the setting timeoutMs says", async () => {
-  const { account, call, clock } = await frontEnd();
-  const transport = { call: () => Promise.reject(new KvError("unreachable", "it is down")) };
-  Object.assign(account, { transport, timeoutMs: 12_000 });
+  const { account, call, clock, stage } = await frontEnd();
+  stage.cluster.clients[0]!.program!.world.transport.call = () =>
+    Promise.reject(new KvError("unreachable", "it is down"));
+  Object.assign(account, { timeoutMs: 12_000 });
   for (const line of ["scan 0", "dbsize"]) {
     const startMs = clock.monotonicMs();
-    await assertRejects(() => call(line), KvError, "cannot be read now");
-    assertAlmostEquals(clock.monotonicMs() - startMs, 13_000, 1000);
+    assertEquals((await assertRejects(() => call(line), KvError, "it is down")).code, "unavailable");
+    assertAlmostEquals(clock.monotonicMs() - startMs, 12_000, 1000);
   }
 });
 
