@@ -194,10 +194,11 @@
 
 # --- Redis front ends ---
 
-# Which commands of a pipeline keep their order. With keys, writes to different keys run in
-# parallel. With strict, every command waits for the one before it.
-# One of keys, strict. Default keys. For redis, data, standby, up.
-#redisOrder: keys
+# Which commands of a pipeline keep their order. With strict, all do, as in Redis. With keys,
+# commands on different keys run in parallel: that is faster, but others may see a later write
+# without an earlier one.
+# One of keys, strict. Default strict. For redis, data, standby, up.
+#redisOrder: strict
 
 # --- Logging to standard error ---
 

@@ -2,6 +2,7 @@
 
 import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
+import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
 import { encodeError, errorText } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
@@ -47,6 +48,9 @@ export class Connection implements ByteReceiver, ClientConnection {
   readonly #output: Output;
   /** A request that has been parsed, and must wait. */
   #next: Request | undefined = undefined;
+  /** The size of all input, and its size at the last call of `failing`. */
+  #receivedBytes = 0;
+  #failedBytes = 0;
   #inFlight = 0;
   #inFlightBytes = 0;
   /** The size of the largest recent reply. It starts high, so that a first pipeline of large values comes in steps. */
@@ -85,6 +89,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   data(bytes: Uint8Array): void {
     if (this.#state !== "open") return;
     this.server.stats.inputBytes += bytes.length;
+    this.#receivedBytes += bytes.length;
     this.#parser.feed(bytes);
     this.resume();
   }
@@ -121,6 +126,10 @@ export class Connection implements ByteReceiver, ClientConnection {
   gap(reason: string): void {
     this.server.world.log("debug", "closing a Redis subscriber", { client: this.remote, reason });
     this.quit();
+  }
+
+  failing(): void {
+    this.#failedBytes = this.#receivedBytes;
   }
 
   hold(until: Promise<unknown>): void {
@@ -211,12 +220,21 @@ export class Connection implements ByteReceiver, ClientConnection {
       session.transaction!.queued.push({ row, args });
       session.transaction!.bytes += bytes;
       this.#reply(QUEUED);
+    } else if (this.#isBehindFailure(row, bytes)) {
+      if (row.command.runsTransaction) session.transaction = session.watches = undefined;
+      this.#begin(row, bytes)(encodeError(behindFailure().message));
     } else {
       const isAlone = row.where === "here" && row.command.isPipelined?.(session) !== true;
       if (isAlone && !joins && this.#inFlight > 0 || this.#isPausedFor(row, args)) return false;
       this.#run(row, args, this.#begin(row, bytes), isAlone);
     }
     return true;
+  }
+
+  /** Whether the request that was parsed last uses keys, and began to arrive before an earlier one failed. */
+  #isBehindFailure({ where, command }: Row, bytes: number): boolean {
+    return this.#receivedBytes - this.#parser.heldBytes - bytes < this.#failedBytes &&
+      (where !== "here" || mayWrite(command) || command.runsTransaction === true);
   }
 
   #isPausedFor({ command }: Row, args: Args): boolean {

@@ -19,7 +19,7 @@ export interface StartOptions
 
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
 export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
-  const keyspaceEvents = new KeyspaceEvents(), { order = "keys" } = options;
+  const keyspaceEvents = new KeyspaceEvents(), { order } = options;
   const access: AccountOptions = {
     ...options,
     backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),

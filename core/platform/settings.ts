@@ -256,9 +256,9 @@ export const SETTINGS = {
     section: "Redis front ends",
     commands: ["redis", ...NODES],
     about:
-      "Which commands of a pipeline keep their order. With keys, writes to different keys run in parallel. " +
-      "With strict, every command waits for the one before it.",
-  }, { default: "keys", choices: ["keys", "strict"] }),
+      "Which commands of a pipeline keep their order. With strict, all do, as in Redis. With keys, commands on " +
+      "different keys run in parallel: that is faster, but others may see a later write without an earlier one.",
+  }, { default: "strict", choices: ["keys", "strict"] }),
 
   logLevel: choice({
     section: "Logging to standard error",

@@ -31,6 +31,11 @@ export interface LaneListener {
   message(topic: Topic, name: string, channel: string, payload: string): void;
   /** Messages may have been lost. The front end closes the connection, as Redis does to report a gap. */
   gap(reason: string): void;
+  /**
+   * In strict order: a unit is about to fail because of an outage, and so are all behind it. Commands that have
+   * been received but not handed over must fail too.
+   */
+  failing?(): void;
 }
 
 /** The requests of one client connection. They are handed over in the connection's order, and may complete in any. */

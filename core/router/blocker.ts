@@ -4,7 +4,7 @@ import type { BlockingSpec } from "../keyspace/redis/command.ts";
 import type { CommandError } from "../keyspace/redis/reply.ts";
 import type { Cancel } from "../platform/ports.ts";
 import type { Done, Unit } from "./backend.ts";
-import type { Line } from "./dispatcher.ts";
+import type { Line } from "./line.ts";
 import type { Job } from "./job.ts";
 import type { Waitlist } from "./waitlists.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";

@@ -1,18 +1,21 @@
 /** Gathers the jobs of all connections into batches by slot, and sends each job again until it has run or is out of time. */
 
+import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import { REQUEST_BYTES_MAX, UNITS_MAX } from "../keyspace/redis/unit.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
+import { type Gathering, gatheringOf } from "./gathering.ts";
 import type { Job } from "./job.ts";
+import { Line } from "./line.ts";
 import type { Link } from "./link.ts";
 import type { Links } from "./links.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
 import type { Routes } from "./routes.ts";
 import type { Settled, SlotWriter } from "./writer.ts";
-import { type Length, Writers } from "./writers.ts";
+import { type Traffic, Writers } from "./writers.ts";
 import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
 import type { NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -24,24 +27,8 @@ const WINDOW = 512;
 const EARLY_FLUSH_JOBS = 128;
 /** A job that was not done waits at most this long. Its pins at the owner last longer. */
 const NOT_DONE_BACKOFF_MS_MAX = 20;
-/** A long job, and those behind it in its connection or on its keys, get so many timeouts. */
-const LONG_TIMEOUTS = 6;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
-
-/** The unfinished jobs of one connection, in order. */
-export class Line {
-  /** Finished ones stay until the next pass. */
-  jobs: Job[] = [];
-  /** When its oldest job last completed. The jobs behind it have been making progress until then. */
-  progressMs = 0;
-  /** The next flush will look at it. */
-  isAwake = false;
-  timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
-
-  /** @param wake has the dispatcher look at this line again */
-  constructor(readonly id: number, readonly wake: () => void) {}
-}
 
 /** Jobs for one slot. */
 class Batch {
@@ -52,12 +39,27 @@ class Batch {
   constructor(
     readonly link: Link,
     readonly slot: number,
-    readonly length: Length,
+    readonly traffic: Traffic,
     readonly writer: SlotWriter | undefined,
   ) {}
 
   get writes(): boolean {
     return this.writer !== undefined;
+  }
+
+  add(line: Line, job: Job): void {
+    assert(job.state === "queued", "a job is in one batch at a time");
+    assert(
+      line.order !== "strict" || line.jobs[0] === job || this.entries.at(-1)?.line === line,
+      "in strict order a connection has one batch in flight",
+    );
+    this.entries.push({ job, line });
+    this.bytes += job.bytes;
+    job.state = "sent";
+  }
+
+  hasSpaceForAll({ jobs, bytes }: Gathering): boolean {
+    return this.entries.length + jobs.length <= UNITS_MAX && this.bytes + bytes <= BATCH_BYTES;
   }
 
   hasSpaceFor(job: Job): boolean {
@@ -74,6 +76,7 @@ class Round {
   /** Those that take further jobs, by slot. */
   readonly reads = new Map<number, Batch>();
   readonly writes = new Map<number, Batch>();
+  readonly gathered = new Map<number, Batch>();
 
   constructor(readonly nowMs: number) {}
 }
@@ -95,7 +98,6 @@ export class Dispatcher {
   constructor(
     private readonly links: Links,
     private readonly routes: Routes,
-    private readonly order: Order,
     private readonly ports: Pick<World, "clock" | "random">,
   ) {
     this.#writers = new Writers(links, ports);
@@ -107,8 +109,13 @@ export class Dispatcher {
     return this.#active.values().flatMap(({ jobs }) => jobs).filter(({ state }) => state !== "over");
   }
 
-  newLine(): Line {
-    const line: Line = new Line(this.#lines = this.#lines % 0xffff_ffff + 1, () => this.#wake(line));
+  newLine(order: Order, failing?: () => void): Line {
+    const line: Line = new Line(
+      this.#lines = this.#lines % 0xffff_ffff + 1,
+      order,
+      () => this.#wake(line),
+      failing,
+    );
     return line;
   }
 
@@ -147,6 +154,8 @@ export class Dispatcher {
     this.#awake = [];
     this.#added = 0;
     for (const line of lines) line.isAwake = false;
+    // Writers are scarce, so the lines that have waited longest get them.
+    lines.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs);
     const round = new Round(this.ports.clock.monotonicMs());
     for (const line of lines) if (!this.#isClosed) this.#pass(line, round);
     for (const batch of round.batches) if (!this.#isClosed) this.#send(batch);
@@ -155,21 +164,51 @@ export class Dispatcher {
   /** Puts the line's jobs that may go now into batches. */
   #pass(line: Line, round: Round): void {
     const jobs = line.jobs = line.jobs.filter(({ state }) => state !== "over");
+    const gathering = line.order === "strict" && gatheringOf(jobs, this.routes, BATCH_BYTES, round.nowMs);
+    if (gathering && this.#gather(line, gathering, round)) return;
     let count = Math.min(jobs.length, WINDOW);
     // Jobs in flight matter only to those behind them.
     while (count > 0 && jobs[count - 1]!.state !== "queued") count--;
-    const earlier = count > 1 ? new Precedence<Batch>(this.order) : undefined;
+    const earlier = count > 1 ? new Precedence<Batch>(line.order) : undefined;
     for (let i = 0; i < count && !earlier?.holdsAll; i++) {
       const job = jobs[i]!;
       const batch = job.state === "queued" ? this.#batchFor(line, job, earlier?.of(job), round) : undefined;
+      if (job.state === "over") return this.#wake(line);
       if (batch !== undefined) {
-        batch.entries.push({ job, line });
-        batch.bytes += job.bytes;
-        job.state = "sent";
+        job.gatheredAt = undefined;
+        batch.add(line, job);
       }
-      if (job.state === "over") this.#wake(line);
-      else earlier?.add(job, batch ?? HELD);
+      earlier?.add(job, batch ?? HELD);
     }
+  }
+
+  /** Puts the jobs into one batch, or has the line wait for a writer. False if the slot cannot be reached. */
+  #gather(line: Line, gathering: Gathering, round: Round): boolean {
+    const { slot, jobs } = gathering;
+    const link = this.links.refusal(slot) === undefined ? this.links.ready(slot, line.wake) : undefined;
+    if (link === undefined) {
+      this.routes.avoid(slot);
+      return false;
+    }
+    let batch = round.gathered.get(slot);
+    if (!batch?.hasSpaceForAll(gathering)) {
+      const writer = this.#writerFor(line, slot, "gathered");
+      if (writer === undefined) return true;
+      round.gathered.set(slot, batch = new Batch(link, slot, "gathered", writer));
+      round.batches.push(batch);
+    }
+    for (const job of jobs) {
+      job.gatheredAt = this.routes.anchorOf(job) === undefined ? slot : undefined;
+      batch.add(line, job);
+    }
+    return true;
+  }
+
+  /** Undefined if the slot has none left. The line is then woken when it has. */
+  #writerFor(line: Line, slot: number, traffic: Traffic): SlotWriter | undefined {
+    const writer = this.#writers.take(slot, traffic);
+    if (writer === undefined) (this.#stalled[slot] ??= new Set()).add(line);
+    return writer;
   }
 
   /** Undefined if the job must wait, and then the line is woken later; or if it has been refused. */
@@ -186,13 +225,13 @@ export class Dispatcher {
     }
     const link = this.links.ready(slot, line.wake);
     if (link === undefined || slot === undefined) return undefined;
-    const length = job.isLong ? "long" : "short";
+    const traffic = job.isLong ? "long" : "short";
     const open = job.isLong ? undefined : job.writes ? round.writes : round.reads;
     const known = open?.get(slot);
     if (known?.hasSpaceFor(job)) return known;
-    const writer = job.writes ? this.#writers.take(slot, length) : undefined;
-    if (job.writes && writer === undefined) return void (this.#stalled[slot] ??= new Set()).add(line);
-    const batch = new Batch(link, slot, length, writer);
+    const writer = job.writes ? this.#writerFor(line, slot, traffic) : undefined;
+    if (job.writes && writer === undefined) return undefined;
+    const batch = new Batch(link, slot, traffic, writer);
     open?.set(slot, batch);
     round.batches.push(batch);
     return batch;
@@ -234,7 +273,6 @@ export class Dispatcher {
     });
   }
 
-  /** Jobs that were not done go first in the next batch, then those that have waited for this one. */
   #settled(batch: Batch, settled: Settled): void {
     const nowMs = this.ports.clock.monotonicMs();
     if (settled instanceof KvError) this.#failed(batch, settled, nowMs);
@@ -244,14 +282,19 @@ export class Dispatcher {
       for (let i = 0; i < settled.length; i++) {
         const { result } = settled[i]!, { job, line } = batch.entries[i]!;
         if (result?.$case !== "notDone") continue;
-        this.#notDone(job, result.notDone, heldBack?.has(line) === true, nowMs);
+        this.#notDone(line, job, result.notDone, heldBack?.has(line) === true, nowMs);
         (heldBack ??= new Set()).add(line);
         this.#wake(line);
       }
     }
     if (batch.writer !== undefined) {
-      this.#writers.release(batch.writer, batch.length);
-      for (const line of this.#stalled[batch.slot] ?? []) this.#wake(line);
+      this.#writers.release(batch.writer, batch.traffic);
+      const hasWorked = !(settled instanceof KvError) &&
+        settled.some(({ result }) => result?.$case === "done");
+      for (const line of this.#stalled[batch.slot] ?? []) {
+        if (hasWorked) line.movedUp(nowMs);
+        this.#wake(line);
+      }
       this.#stalled[batch.slot] = undefined;
     }
     for (let i = 0; i < batch.entries.length; i++) {
@@ -260,13 +303,15 @@ export class Dispatcher {
       if (settled instanceof KvError || job.state !== "sent") continue;
       const { result } = settled[i]!;
       if (line.jobs[0] === job) line.progressMs = nowMs;
+      if (job.isScripted) this.routes.ran(job);
       if (result?.$case === "done") job.finish(result.done);
       else if (result?.$case === "refused") job.finish(refusal(errorFromDetail(result.refused)));
-      else job.finish(unknown("this version does not know the node's reply"));
+      else line.fail(job, unknown("this version does not know the node's reply"));
     }
   }
 
   #notDone(
+    line: Line,
     job: Job,
     { age, slot, needsScript, isLong, isBehindLong }: NotDone,
     isHeldBack: boolean,
@@ -284,27 +329,32 @@ export class Dispatcher {
     } else if (!isHeldBack && ++job.failures > 1) {
       job.notBeforeMs = nowMs + Math.min(2 ** (job.failures - 2), NOT_DONE_BACKOFF_MS_MAX);
     }
-    requeue(job, "a key is in use by older commands, or is at a slot that does not reply");
+    line.requeue(job, "a key is in use by older commands, or is at a slot that does not reply");
   }
 
-  #failed({ entries, writes }: Batch, error: KvError, nowMs: number): void {
+  #failed({ entries, writes, slot, traffic }: Batch, error: KvError, nowMs: number): void {
+    if (traffic === "gathered") this.routes.avoid(slot);
     /** Drawn once, so that the jobs stay together. */
     let delayMs: number | undefined;
-    for (const { job } of entries) {
-      if (writes && job.writes && error.code === "outcome-unknown") job.finish(unknown(error.message));
-      else if (isTransient(error)) {
+    for (const { job, line } of entries) {
+      job.avoidsGathering ||= job.gatheredAt !== undefined && line.jobs[0] === job;
+      job.gatheredAt = undefined;
+      // A read that ran again might see the writes behind it.
+      if (writes && error.code === "outcome-unknown") {
+        line.fail(job, (job.writes ? unknown : tryAgain)(error.message));
+      } else if (isTransient(error)) {
         job.failures++;
         // The link has a backoff of its own.
         delayMs ??= error.code === "unreachable" || job.failures === 1
           ? 0
           : backoffMs(job.failures - 1, this.ports.random);
         job.notBeforeMs = nowMs + delayMs;
-        requeue(job, error.message);
+        line.requeue(job, error.message);
       } else if (entries.length === 1) job.finish(refusal(error));
       else {
         // A full disk still takes deletes, but not in one record with other writes.
         job.goesAlone = true;
-        requeue(job, error.message);
+        line.requeue(job, error.message);
       }
     }
   }
@@ -325,36 +375,11 @@ export class Dispatcher {
       this.#cancelSweep?.();
       this.#cancelSweep = undefined;
     }
-    const overdueMs = this.ports.clock.monotonicMs() - this.links.timeoutMs;
-    for (const line of this.#active) {
-      const longOverdueMs = overdueMs - (LONG_TIMEOUTS - 1) * this.links.timeoutMs;
-      const isBusy = (job: Job) =>
-        (job.isLong || job.isBehindLong) && job.state !== "over" && job.queuedMs > longOverdueMs;
-      if (line.progressMs > overdueMs || line.jobs.some(isBusy)) continue;
-      for (const job of line.jobs) {
-        if (job.queuedMs > overdueMs) break;
-        if (job.state !== "over" && job.patience !== "unlimited") this.#giveUp(line, job);
-      }
-    }
+    const nowMs = this.ports.clock.monotonicMs();
+    const troubleOf = (job: Job) =>
+      this.links.trouble(job.gatheredAt ?? this.routes.slotFor(job), job.lastReason);
+    for (const line of this.#active) line.timeOut(nowMs, this.links.timeoutMs, troubleOf);
   }
-
-  #giveUp(line: Line, job: Job): void {
-    if (job.isWriteInFlight && job.patience === "unless-in-flight") return;
-    // One more sweep lets an owner that replies say that nothing was done.
-    if (job.isWriteInFlight && !job.isLastAttempt) return void (job.isLastAttempt = true);
-    const reason = this.links.trouble(this.routes.slotFor(job), job.lastReason);
-    if (job.isWriteInFlight) return job.report(unknown(reason));
-    job.finish(tryAgain(reason));
-    this.#wake(line);
-  }
-}
-
-/** The job's attempt has done nothing. */
-function requeue(job: Job, reason: string): void {
-  if (job.state !== "sent") return;
-  job.lastReason = reason;
-  if (job.isLastAttempt) job.finish(tryAgain(reason));
-  else job.state = "queued";
 }
 
 function sizeFault({ bytes }: Job): KvError | undefined {

@@ -21,6 +21,11 @@ export function tryAgain(reason: string): CommandError {
   return new CommandError(textOf("TRYAGAIN", `the command was not run: ${reason}`));
 }
 
+/** For the commands that a connection had sent behind one that an outage has ended. */
+export function behindFailure(): CommandError {
+  return tryAgain("an earlier command of this connection has timed out, or its outcome is unknown");
+}
+
 /** The command may have taken effect, or still may. */
 export function unknown(reason: string): CommandError {
   return new CommandError(textOf("UNKNOWN", `the command may have taken effect, or still may: ${reason}`));

@@ -51,6 +51,10 @@ export class Job {
   home: number | undefined;
   /** Where an owner has sent it. */
   slot: number | undefined;
+  /** Where its last attempt was gathered, unless that is its anchor. The owner must not redirect it. */
+  gatheredAt: number | undefined;
+  /** It led its connection in a gathered batch that failed. Its own slot may still work. */
+  avoidsGathering = false;
   redirects = 0;
   stay = false;
   age = 0;
@@ -115,6 +119,16 @@ export class Job {
     return this.state === "sent" && this.writes;
   }
 
+  get isReported(): boolean {
+    return this.#done === undefined;
+  }
+
+  /** Blocking commands and watched keys go by positions in the logs of their keys' own slots. */
+  get mayBeGathered(): boolean {
+    return !this.goesAlone && !this.avoidsGathering && this.patience === "limited" &&
+      !this.unit.watched?.length;
+  }
+
   attempt(connection: number): RedisUnit {
     const { calls, multi, db, protocol, watched, scripts } = this.unit;
     return {
@@ -126,7 +140,7 @@ export class Job {
       scripts: this.sendsScripts ? (scripts ?? []).map(bytesFromBinary) : NONE,
       connection,
       age: this.age,
-      stay: this.stay,
+      stay: this.stay || this.gatheredAt !== undefined,
       awaited: this.awaited,
       isLong: this.isLong || undefined,
     };

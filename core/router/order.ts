@@ -1,5 +1,6 @@
 /**
- * The order within a connection. A job waits for an earlier unfinished one, unless both go in the same batch, if:
+ * The order within a connection. A job waits for each earlier unfinished one, unless both go in the same batch.
+ * Under the order `keys` it does so only if:
  *
  * 1. they share a key;
  * 2. one of them writes, and one is *wide*: it has several keys, none, or unknown ones;
@@ -10,7 +11,7 @@
 
 import type { Job } from "./job.ts";
 
-/** `keys`: the rules above. `strict`: every job waits for all earlier ones. */
+/** The setting `redisOrder`. */
 export type Order = "keys" | "strict";
 
 /** The jobs are in flight, unsent, or in several batches. */

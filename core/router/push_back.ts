@@ -56,7 +56,7 @@ export class PushBacks {
     });
     job.patience = "unlimited";
     if (isRetry) job.notBeforeMs = clock.monotonicMs() + FULL_DISK_RETRY_MS;
-    this.dispatcher.add(this.dispatcher.newLine(), job);
+    this.dispatcher.add(this.dispatcher.newLine("strict"), job);
   }
 }
 

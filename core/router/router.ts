@@ -19,10 +19,11 @@ import {
 } from "./backend.ts";
 import type { Blocker } from "./blocker.ts";
 import { Blocking } from "./blocking.ts";
-import { Dispatcher, type Line } from "./dispatcher.ts";
+import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
+import type { Line } from "./line.ts";
 import type { Request, Response } from "./link.ts";
 import { Links } from "./links.ts";
 import type { Order } from "./order.ts";
@@ -40,7 +41,7 @@ import {
 const LOGGED_WRITES_MAX = 20;
 
 export interface RouterOptions extends ClientOptions {
-  /** Default: `keys`. */
+  /** Default: `strict`. */
   readonly order?: Order | undefined;
   /** The same for all routers of a front end. Default: no notifications. */
   readonly keyspaceEvents?: KeyspaceEvents | undefined;
@@ -60,14 +61,16 @@ class Router implements Backend {
   readonly roster: Roster;
   readonly clock: Clock;
   readonly #log: Log;
+  readonly order: Order;
 
   constructor(options: RouterOptions) {
-    const { clock, order = "keys", keyspaceEvents = new KeyspaceEvents() } = options;
+    const { clock, order = "strict", keyspaceEvents = new KeyspaceEvents() } = options;
     this.clock = clock;
     this.#log = options.log;
+    this.order = order;
     this.links = new Links(options);
     this.routes = new Routes(this.links);
-    this.dispatcher = new Dispatcher(this.links, this.routes, order, options);
+    this.dispatcher = new Dispatcher(this.links, this.routes, options);
     this.blocking = new Blocking(this.dispatcher, this.links, this.routes, options);
     this.subscriptions = new Subscriptions(this.links, keyspaceEvents, clock);
     this.roster = new Roster(this.links);
@@ -146,7 +149,7 @@ class RouterLane implements Lane {
   #isClosed = false;
 
   constructor(private readonly router: Router, listener: LaneListener) {
-    this.#line = router.dispatcher.newLine();
+    this.#line = router.dispatcher.newLine(router.order, () => listener.failing?.());
     this.#subscriber = new Subscriber(listener);
   }
 
@@ -179,6 +182,8 @@ class RouterLane implements Lane {
     const positions: KeyPosition[] = [];
     let [left, error]: [number, CommandError | undefined] = [keys.length, undefined];
     if (left === 0) return done(positions);
+    // The keys are one command, and need no order among themselves.
+    const line = this.router.dispatcher.newLine("keys");
     for (const key of keys) {
       const watched = [{ db, key: bytesFromBinary(key), position: 0 }];
       const job = new Job({ calls: [], multi: false, db, protocol: 2, watched }, (result) => {
@@ -187,7 +192,7 @@ class RouterLane implements Lane {
         if (--left === 0 && !this.#isClosed) done(error ?? positions);
       });
       job.stay = true;
-      this.router.dispatcher.add(this.#line, job);
+      this.router.dispatcher.add(line, job);
     }
   }
 

@@ -86,7 +86,7 @@ export class Subscriptions {
       this.#confirmed.delete(link);
       this.#feeds.broke(link);
       if (this.#publishers.delete(link)) {
-        this.#interrupted(`the connection to an owner broke: ${error.message}`);
+        this.#failing(`the connection to an owner broke: ${error.message}`);
       }
       this.#connect();
     });
@@ -150,7 +150,7 @@ export class Subscriptions {
   }
 
   /** An owner could not send for a while. Messages are resumed where their feed is known; notifications are not logged. */
-  #interrupted(reason: string): void {
+  #failing(reason: string): void {
     if (this.#feeds.size < this.links.slotCount) return this.#gap(reason);
     if (!/[KE]/.test(this.events.letters)) return;
     this.#gap(reason, [...this.#byName].flatMap(([name, each]) => mayBeNotified(name) ? [...each] : []));
@@ -267,7 +267,7 @@ export class Subscriptions {
     }
     for (const link of owners) {
       if (this.#confirmed.has(link)) this.#publishers.add(link);
-      else this.#interrupted(`${link.node.address} became an owner before it had the subscriptions`);
+      else this.#failing(`${link.node.address} became an owner before it had the subscriptions`);
     }
     this.#confirm();
     this.#connect();

@@ -5,8 +5,8 @@
 
 import type { RowName } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
-import type { Line } from "./dispatcher.ts";
 import type { Job } from "./job.ts";
+import type { Line } from "./line.ts";
 import type { Routes } from "./routes.ts";
 
 /** A job is held back for at most this long, so that a slot that does not reply delays nothing else. */

@@ -94,7 +94,7 @@ export class Untried {
     const job = new Job({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {
       done(!(result instanceof CommandError) && !decodeCompletion(result, true).aborted);
     });
-    this.dispatcher.add(this.dispatcher.newLine(), job);
+    this.dispatcher.add(this.dispatcher.newLine("strict"), job);
   }
 
   /** The oldest pop that is left gets a try, which also renews the positions for the next check. */

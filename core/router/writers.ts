@@ -4,13 +4,13 @@ import type { World } from "../platform/ports.ts";
 import type { Links } from "./links.ts";
 import { SlotWriter } from "./writer.ts";
 
-/** A long job has a batch of its own, and other writes must not wait for it. */
-export type Length = "short" | "long";
+/** Other writes must wait neither for a long job, nor for the grants of gathered ones. */
+export type Traffic = "short" | "gathered" | "long";
 
-/** By slot. With two short batches, the owner runs one while the other commits. More would only make them smaller. */
-const IN_FLIGHT_MAX: Readonly<Record<Length, number>> = { short: 2, long: 4 };
+/** By slot. With two batches, the owner runs one while the other commits. More are no faster. */
+const IN_FLIGHT_MAX: Readonly<Record<Traffic, number>> = { short: 2, gathered: 2, long: 4 };
 
-/** The writers of one slot and length. */
+/** The writers of one slot and kind of traffic. */
 interface Pool {
   readonly all: SlotWriter[];
   /** A stack, so that one client ID serves as long as batches do not overlap. */
@@ -20,7 +20,7 @@ interface Pool {
 /** The writers of one user. */
 export class Writers {
   /** By slot. */
-  readonly #pools: Record<Length, (Pool | undefined)[]> = { short: [], long: [] };
+  readonly #pools: Record<Traffic, (Pool | undefined)[]> = { short: [], gathered: [], long: [] };
 
   constructor(private readonly links: Links, private readonly ports: Pick<World, "clock" | "random">) {}
 
@@ -29,15 +29,15 @@ export class Writers {
   }
 
   /** Reserves a writer until `release`. Undefined if the slot is at its limit. */
-  take(slot: number, length: Length): SlotWriter | undefined {
-    const { all, idle } = this.#pools[length][slot] ??= { all: [], idle: [] };
-    if (idle.length > 0 || all.length === IN_FLIGHT_MAX[length]) return idle.pop();
+  take(slot: number, traffic: Traffic): SlotWriter | undefined {
+    const { all, idle } = this.#pools[traffic][slot] ??= { all: [], idle: [] };
+    if (idle.length > 0 || all.length === IN_FLIGHT_MAX[traffic]) return idle.pop();
     const writer = new SlotWriter(slot, this.links, this.ports);
     all.push(writer);
     return writer;
   }
 
-  release(writer: SlotWriter, length: Length): void {
-    this.#pools[length][writer.slot]!.idle.push(writer);
+  release(writer: SlotWriter, traffic: Traffic): void {
+    this.#pools[traffic][writer.slot]!.idle.push(writer);
   }
 }

@@ -90,7 +90,8 @@ export class BatchJob implements Waiting {
     }
     if (this.#sliced?.hasTurn === false) return false;
     const idleMs = nowMs - this.#activeMs;
-    const isLast = !isTransaction && idleMs >= (isLong(batch) ? STUCK_MS + graceMs(this.#missed) : WAIT_MS);
+    const isLast = !isTransaction &&
+      idleMs >= (isLong(batch) ? STUCK_MS + graceMs(this.#missed) : waitMsOf(batch));
     if (!this.#pollMisses(nowMs) && !isLast) return false;
     const hasId = batch.identity.clientId !== "";
     const refusal = batch.kind === "read" || batch.kind === "reserve"
@@ -318,6 +319,16 @@ export class BatchJob implements Waiting {
       { slot },
     );
   }
+}
+
+/**
+ * A pipeline that a front end has gathered here needs many grants. If it gave up as soon as other batches, it
+ * would lose its age and its keys to a rival after every few commands.
+ */
+function waitMsOf({ kind, commands }: Batch): number {
+  const isGathered = kind === "write" &&
+    commands.some(({ stay, connection }, i) => stay && commands[i - 1]?.connection === connection);
+  return isGathered ? STUCK_MS : WAIT_MS;
 }
 
 function graceMs(claims: readonly Claim[]): number {

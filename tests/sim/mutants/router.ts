@@ -2,7 +2,7 @@
 
 import { type Mutant, mutantsOf } from "./mutant.ts";
 
-export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+const STORY_MUTANTS = mutantsOf("core", {
   test: "tests/unit/router/stories_test.ts",
 }, [
   [
@@ -69,3 +69,46 @@ export const ROUTER_MUTANTS: readonly Mutant[] = mutantsOf("core", {
     "a failover pops twice",
   ],
 ]);
+
+const ORDER_MUTANTS = mutantsOf("core", { test: "tests/unit/router/order_test.ts" }, [
+  [
+    "a pipeline goes on during an inquiry",
+    "router/dispatcher.ts",
+    'line.jobs.filter(({ state }) => state !== "over");',
+    'line.jobs.filter(({ state }) => state === "queued");',
+    "a failover keeps only the later write",
+  ],
+  [
+    "a pipeline goes on behind a timeout",
+    "router/line.ts",
+    "else job.finish(behindFailure());",
+    "",
+    "the version is written without its data",
+  ],
+  [
+    "a pipeline's unparsed rest goes on behind a timeout",
+    "frontend/connection.ts",
+    "this.#failedBytes = this.#receivedBytes;",
+    "",
+    "a long pipeline has a hole",
+  ],
+  [
+    "a pipeline that is gathered is redirected",
+    "router/job.ts",
+    "this.stay || this.gatheredAt !== undefined",
+    "this.stay",
+    "its commands share no commit",
+  ],
+]);
+
+const CHECKED_MUTANTS = mutantsOf("core", { profile: "transactions" }, [
+  [
+    "a pipeline keeps only the order of each key",
+    "router/router.ts",
+    "this.order = order;",
+    'this.order = "keys";',
+    "a reader sees the second write without the first",
+  ],
+]);
+
+export const ROUTER_MUTANTS: readonly Mutant[] = [...STORY_MUTANTS, ...ORDER_MUTANTS, ...CHECKED_MUTANTS];

@@ -72,9 +72,9 @@ Deno.test("commands reach their owners in batches", async (t) => {
         await run(Promise.all(replies));
         return sent;
       };
-      assertEquals(await sentAtOnce(connect(newRouter()), `set ${other} 1`, "set y 1"), 2);
-      assertEquals(await sentAtOnce(connect(newRouter()), `set ${other} 1`, "del y"), 1);
-      assertEquals(await sentAtOnce(connect(newRouter({ order: "strict" })), `set ${other} 1`, "set y 1"), 1);
+      assertEquals(await sentAtOnce(connect(newRouter({ order: "keys" })), `set ${other} 1`, "set y 1"), 2);
+      assertEquals(await sentAtOnce(connect(newRouter({ order: "keys" })), `set ${other} 1`, "del y"), 1);
+      assertEquals(await sentAtOnce(connect(newRouter()), `set ${other} 1`, "set y 1"), 1);
     },
   );
 

@@ -18,9 +18,11 @@ Deno.test("router stories", async (t) => {
     await stage.pass(50);
     return { reply, lane: connection.lane };
   };
-  /** Pipelines the commands, and returns how many go before the first reply. */
+  const byKeys = newRouter({ order: "keys" });
+  for (const key of [low, high]) await run(connect(byKeys).send(`get ${key}`));
+  /** Pipelines the commands under the order `keys`, and returns how many go before the first reply. */
   const sentAtOnce = async (...commands: string[]) => {
-    const [connection, before] = [connect(), batches.length];
+    const [connection, before] = [connect(byKeys), batches.length];
     const replies = commands.map((text) => connection.send(text));
     await stage.until("a batch is sent", () => batches.length > before);
     const sent = batches.slice(before).flatMap(({ units }) => units).length;

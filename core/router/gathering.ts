@@ -1,0 +1,51 @@
+/**
+ * In strict order a connection has one batch in flight, so writes to many slots would take a commit each.
+ * Instead they are *gathered*: they run in one batch at one slot, which borrows their keys.
+ */
+
+import { UNITS_MAX } from "../keyspace/redis/unit.ts";
+import type { Job } from "./job.ts";
+import type { Routes } from "./routes.ts";
+
+/** Up to so many commits in a row cost less than granting the keys and writing them back. */
+const COMMITS_MAX = 3;
+/** An owner asks for about so many keys of a batch at once. */
+const KEYS_MAX = 1000;
+
+/** The first jobs of a connection, from a write to a write. */
+export interface Gathering {
+  readonly slot: number;
+  readonly jobs: readonly Job[];
+  readonly bytes: number;
+}
+
+/** What to gather of a connection's unfinished jobs. Undefined: the first goes to its own slot, or waits. */
+export function gatheringOf(
+  jobs: readonly Job[],
+  routes: Routes,
+  bytesMax: number,
+  nowMs: number,
+): Gathering | undefined {
+  const first = jobs[0];
+  if (first === undefined) return undefined;
+  if (first.gatheredAt === undefined && (!first.writes || jobs.length <= COMMITS_MAX)) return undefined;
+  let anchor: number | undefined, writtenSlot: number | undefined;
+  let count = 0, countedBytes = 0, commits = 0;
+  for (let i = 0, keys = 0, bytes = 0; i < Math.min(jobs.length, UNITS_MAX); i++) {
+    const job = jobs[i]!;
+    if (job.state !== "queued" || job.notBeforeMs > nowMs || !job.mayBeGathered) break;
+    if ((keys += job.bareKeys.length) > KEYS_MAX || (bytes += job.bytes) > bytesMax) break;
+    const own = routes.anchorOf(job), slot = own ?? routes.homeOf(job);
+    if (own !== undefined && own !== (anchor ??= own)) break;
+    if (slot !== writtenSlot) {
+      writtenSlot = job.writes ? slot : undefined;
+      if (job.writes) commits++;
+    }
+    if (job.writes) [count, countedBytes] = [i + 1, bytes];
+  }
+  // A further attempt goes where the first one has asked for the keys.
+  if (count === 0 || commits <= COMMITS_MAX && first.gatheredAt === undefined) return undefined;
+  const gathered = jobs.slice(0, count),
+    slot = anchor ?? first.gatheredAt ?? routes.slotForAll(gathered, nowMs);
+  return slot === undefined ? undefined : { slot, jobs: gathered, bytes: countedBytes };
+}
