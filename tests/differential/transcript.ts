@@ -23,13 +23,17 @@ export interface Transcript {
   readonly exchanges: readonly Exchange[];
 }
 
+/** Further notifications of one command are only counted. */
+const EVENTS_MAX = 20;
 const TASK = "scripts/deno task transcripts";
 const pathOf = ({ name }: Dialogue) => `${import.meta.dirname}/transcripts/${name}.txt`;
 
 async function exchange(target: Target, { words }: Case): Promise<Exchange> {
   const args = words.map(String);
   const [reply] = await target.send([args]);
-  return { args, reply: reply!, events: await target.events?.() ?? [] };
+  const events = await target.events?.() ?? [];
+  if (events.length > EVENTS_MAX) events.push(`and ${events.splice(EVENTS_MAX).length} more`);
+  return { args, reply: reply!, events };
 }
 
 export async function record(dialogue: Dialogue, redis: Target): Promise<void> {

@@ -3,11 +3,12 @@
 import { CONDITIONS } from "./conditions.ts";
 import { drawnDialogues } from "./drawn.ts";
 import { FRONT_END } from "./front_end.ts";
+import { LARGE } from "./large.ts";
 import { LUA } from "./lua.ts";
 import { SCRIPTING } from "./scripting.ts";
 
 /** These need only a keyspace. */
-export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LUA];
+export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA];
 /** These need a front end and its cluster. */
 export const OF_CLUSTER = [FRONT_END, SCRIPTING];
 export const DIALOGUES = [...OF_KEYSPACE, ...OF_CLUSTER];

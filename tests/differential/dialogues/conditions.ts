@@ -18,6 +18,7 @@ const CASES = [
   `set {to,k} 7 exat ${T}; {setnx k 1,msetnx k 1,getset k 1,getdel k,incr k,decr k}; get k; expiretime k`,
   `set k 7 exat ${T}; {persist k,getex k persist,append k 1,setrange k 0 1,incrbyfloat k 1}; expiretime k`,
   "mset k 1 {,to 2}; {rename k to,renamenx k to,copy k to,copy k to replace}; mget k to",
+  `hset k f {v,${"v".repeat(65)}}; sadd to {1,a}; object encoding k; object encoding to`,
   "hset k {f,other} old; hsetnx k f new; hget k f",
   "zadd k 2 a 2 b 2 c; zadd k {,nx,xx,gt,lt,xx gt} {,ch} 1 a 2 b 3 c 4 d; zrange k 0 -1 withscores",
   "zadd k 2 a; zadd k {nx,xx,gt,lt} incr {-1 a,0 a,1 a,1 b}",
