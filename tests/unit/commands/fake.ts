@@ -107,7 +107,7 @@ export class FakeClient implements Client {
     },
   };
   readonly databases: Client["databases"] = {
-    browse: () => Promise.reject(new Error("the fake has no databases")),
+    browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
     describe: () => Promise.reject(new Error("the fake has no databases")),
     watch: (_db, what, options) => this.watch(what, options),
   };
