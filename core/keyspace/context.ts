@@ -6,6 +6,7 @@
  */
 
 import type { Garbage, Row, RowHead } from "./rows.ts";
+import { isSteps, type Steps } from "./steps.ts";
 
 /** The replies of a command, or of a batch, that logs none. */
 export const REPLY_BYTES_MAX = 32 << 20;
@@ -85,6 +86,35 @@ export interface Context {
 /** Ends a run at once. Commands and scripts must let it pass. */
 export class Abort extends Error {
   override name = "Abort";
+}
+
+/**
+ * A page must be fetched, so the run is a trial. This is the one {@link Abort} that may be caught: whoever goes on with any
+ * result finds further misses, which would otherwise take a run each.
+ */
+export class PageMissing extends Abort {
+  override name = "PageMissing";
+  /** @param hideKey makes the page's key absent for the rest of the trial */
+  constructor(readonly hideKey: () => void) {
+    super("a page is missing");
+  }
+}
+
+/** The result of the work; undefined in a trial that misses a page for it. */
+export function* unlessPageMissing<T>(work: () => T | Steps<T>): Steps<T | undefined> {
+  try {
+    const result = work();
+    return isSteps(result) ? yield* result : result;
+  } catch (error) {
+    if (error instanceof PageMissing) return undefined;
+    throw error;
+  }
+}
+
+/** Refuses a reply that has grown to this size, if that is too much. */
+export function checkReplyBytes(bytes: number): void {
+  if (bytes <= REPLY_BYTES_MAX) return;
+  throw new Refusal("too-large", `the reply exceeds the limit of ${REPLY_BYTES_MAX} bytes`);
 }
 
 /** Rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */

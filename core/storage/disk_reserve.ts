@@ -42,9 +42,9 @@ export class DiskReserve {
 
   /** Throws KvError `disk-full` if `bytes` more may not be logged. */
   admit(bytes: number, isDelete: boolean): void {
-    if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
-    else if (this.#untilCheck < bytes) this.#check();
     const reserve = isDelete ? this.reserveBytes / 2 : this.reserveBytes;
+    if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
+    else if (this.#untilCheck < bytes || this.#free - 2 * bytes < reserve) this.#check();
     // Each byte is written twice: to the log and to a data file.
     if (this.#free - 2 * bytes < reserve) {
       this.#neededBytes = reserve + 2 * bytes;

@@ -182,6 +182,11 @@ export class Engine {
     return this.#failure;
   }
 
+  /** Whether space was too low for some writes at the last check. */
+  get isShort(): boolean {
+    return this.#reserve.isShort;
+  }
+
   /** Checks the disk space now. Returns why writes are refused, or "" if they are not. */
   get shortage(): string {
     return this.#reserve.shortage;

@@ -27,6 +27,12 @@ export class KeyAccess {
     return !writes || !this.parts.pins.defends(key, slot, priority) && !this.holder.find(slot)?.isBacklogged;
   }
 
+  /** Whether this slot alone may use the key now. Unlike {@link acquire}, it asks for nothing. */
+  holds({ key, slot }: Claim): boolean {
+    if (slot === this.parts.owner.slot) return this.grantor.delegationOf(key) === undefined;
+    return this.holder.find(slot)?.has(key) === true;
+  }
+
   /** Whether the key is missing because a slot does not reply, not merely because others want it too. */
   isStuck({ key, slot }: Claim, nowMs: number): boolean {
     if (slot !== this.parts.owner.slot) return this.holder.find(slot)?.isStuck(key, nowMs) ?? false;

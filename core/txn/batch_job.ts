@@ -1,6 +1,7 @@
 /** A batch at its slot, from its arrival through its trial runs to its record and its reply. */
 
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { Stamp } from "../replication/appender.ts";
@@ -20,8 +21,10 @@ import { CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.t
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
-/** After this time a front end's batch runs without the commands that still miss something. */
+/** After this time without progress, a front end's batch runs without the commands that still miss something. */
 const WAIT_MS = 20;
+/** Progress lets it wait this much longer for each key. Otherwise its runs would grow in number with its keys. */
+const WAIT_MS_PER_KEY = 1;
 /** Their pins and asks last this long, for their next attempt. */
 const RESERVED_MS = 100;
 /** The keys that a transaction reads after a conflict stay pinned this long, for its commit. */
@@ -50,11 +53,14 @@ export class BatchJob implements Waiting {
   readonly #ages: readonly number[];
   readonly #drawn: number[][] = [];
   readonly #arrivedMs: number;
-  /** When it arrived; for a long command, when its last slice ran. */
+  /** When it last made progress: it arrived, ran a slice, or got something that it had missed. */
   #activeMs: number;
   /** The run of a long command, from its first slice until it is logged or dropped. */
   #sliced: SlicedRun | undefined;
+  #hasRecord = false;
   #polledMs = -Infinity;
+  /** The fewest misses of the last run that a poll has found open. */
+  #openMisses = 0;
   /** The request hash includes the user, so that nobody else can fetch the reply. */
   readonly #hash: number;
   /** What the last run has missed. */
@@ -89,10 +95,9 @@ export class BatchJob implements Waiting {
       throw this.#timedOut();
     }
     if (this.#sliced?.hasTurn === false) return false;
+    const isResolved = this.#pollMisses(nowMs), isLast = !isTransaction && nowMs >= this.#lastRunMs;
+    if (!isResolved && !isLast) return false;
     const idleMs = nowMs - this.#activeMs;
-    const isLast = !isTransaction &&
-      idleMs >= (isLong(batch) ? STUCK_MS + graceMs(this.#missed) : waitMsOf(batch));
-    if (!this.#pollMisses(nowMs) && !isLast) return false;
     const hasId = batch.identity.clientId !== "";
     const refusal = batch.kind === "read" || batch.kind === "reserve"
       ? owner.readRefusal()
@@ -109,6 +114,17 @@ export class BatchJob implements Waiting {
     return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
   }
 
+  /** When a front end's batch stops waiting. */
+  get #lastRunMs(): number {
+    if (isLong(this.batch)) {
+      return this.#activeMs + STUCK_MS + graceMs(this.#missed);
+    }
+    const extraMs = WAIT_MS_PER_KEY * Math.min(this.#missed.length, MANY_NAMES);
+    // A command that is alone gains little by giving up.
+    const sinceMs = this.#activeMs + (this.batch.commands.length === 1 ? extraMs / 4 : 0);
+    return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch);
+  }
+
   #newRun(): Run {
     return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority);
   }
@@ -116,13 +132,16 @@ export class BatchJob implements Waiting {
   /** Repeats the requests for what the last run has missed. Returns whether all of it can be had now. */
   #pollMisses(nowMs: number): boolean {
     if (this.#misses.length === 0) return true;
+    let open: number;
     if (isLong(this.batch)) {
       if (nowMs - this.#polledMs < 1) return false;
-      const open = this.#misses.slice(0, MISSES_PER_POLL).filter((isResolved) => !isResolved());
-      this.#misses = this.#misses.slice(MISSES_PER_POLL).concat(open);
-      if (this.#misses.length === 0) return true;
+      const left = this.#misses.slice(0, MISSES_PER_POLL).filter((isResolved) => !isResolved());
+      this.#misses = this.#misses.slice(MISSES_PER_POLL).concat(left);
       this.#polledMs = this.parts.clock.monotonicMs();
-    } else if (!this.#misses.map((isResolved) => isResolved()).includes(false)) return true;
+      open = this.#misses.length;
+    } else open = this.#misses.filter((isResolved) => !isResolved()).length;
+    if (open < this.#openMisses) [this.#openMisses, this.#activeMs] = [open, nowMs];
+    if (open === 0) return true;
     if (this.#isStuck(this.#missed, nowMs)) this.parts.pins.release(this);
     return false;
   }
@@ -160,7 +179,7 @@ export class BatchJob implements Waiting {
     if (run.misses.length === 0 || isLast || isStuck && kind !== "transaction" && kind !== "reserve") {
       return this.#finish(run, isStuck, nowMs);
     }
-    [this.#misses, this.#missed] = [run.misses, run.missedClaims];
+    [this.#misses, this.#missed, this.#openMisses] = [run.misses, run.missedClaims, run.misses.length];
     // A command that waits for an unavailable slot must not keep other keys from their users.
     if (isStuck) pins.release(this);
     else for (const { key, slot } of [...run.claims, ...run.missedClaims]) pins.add(this, key, slot);
@@ -173,10 +192,12 @@ export class BatchJob implements Waiting {
     // Other batches were admitted before their run. To check again would fail every run that outlasts the lease.
     const refusal = run.isReadOnly && run.hasEffects ? owner.writeRefusal() : undefined;
     if (refusal !== undefined) return this.#waitUnless(nowMs - this.#arrivedMs >= UNSERVED_WAIT_MS, refusal);
+    this.#assertValid(run);
     const outcome = this.#outcomeOf(run.results);
     if (run.hasEffects) {
       const { own, foreign = NO_EFFECTS } = run.rows.overlay.split(batch.slot);
       if (own.some(({ key }) => !isFileFree(engine, key, "write"))) return false;
+      if (foreign.size > 0) this.#checkGrantorsDisks(run, foreign);
       this.#log(run, own, foreign, outcome);
     } else if (batch.kind === "transaction" && batch.identity.retry && this.#isRepeatable(run.results)) {
       // An earlier attempt may still arrive, and must find this result.
@@ -204,6 +225,30 @@ export class BatchJob implements Waiting {
     return true;
   }
 
+  /** What must hold in the turn in which a run takes effect. */
+  #assertValid({ results, claims, hasEffects }: Run): void {
+    assert(!this.#hasRecord, "a batch makes one record at most");
+    assert(results.length === this.batch.commands.length, "each command has one result");
+    assert(
+      !hasEffects || results.some(({ result }) => result?.$case === "done"),
+      "what is not done has no effect",
+    );
+    assert(
+      this.#sliced?.isAbandoned !== true,
+      "no key of a long run has changed since the run first touched it",
+    );
+    for (const claim of claims) assert(this.parts.access.holds(claim), "a slot uses only keys that it holds");
+  }
+
+  /** A grantor cannot refuse a write-back, so its holder refuses the write. Throws KvError `disk-full`. */
+  #checkGrantorsDisks(run: Run, foreign: ReadonlyMap<number, Effect[]>): void {
+    const shortageOf = (slot: number) => this.parts.access.holder.find(slot)?.shortage;
+    const full = [...foreign.keys()].filter((slot) => shortageOf(slot) !== undefined), [slot] = full;
+    if (slot === undefined || !run.rows.overlay.grows(new Set(full))) return;
+    const message = `${shortageOf(slot)}; free some space, and writes resume automatically`;
+    throw new KvError("disk-full", message, { slot });
+  }
+
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
     const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
@@ -214,7 +259,8 @@ export class BatchJob implements Waiting {
     ) => own.concat(holder.outboxEffects({ epoch: owner.epoch, number }, foreign));
     const isRefused = batch.kind === "transaction" && !this.#isRepeatable(run.results);
     const stamp = batch.identity.clientId === "" || isRefused ? undefined : this.#stamp(outcome);
-    const lsn = owner.appender.appendEffects(all, !run.rows.overlay.grows, stamp);
+    const lsn = owner.appender.appendEffects(all, !run.rows.overlay.grows(), stamp);
+    this.#hasRecord = true;
     holder.logged({ epoch: owner.epoch, number: lsn }, foreign);
     const appendedMs = clock.monotonicMs();
     // The run itself is not kept until the commit.
@@ -238,7 +284,7 @@ export class BatchJob implements Waiting {
       done,
       failed: (error) => this.fail(error),
     });
-    return true;
+    return this.#hasRecord = true;
   }
 
   #stamp(outcome: number): Stamp {

@@ -3,33 +3,49 @@
 import { type Effect, type RowName, rowName, Space } from "../keyspace/rows.ts";
 import { decodeUint, NUMBER_BYTES } from "../keyspace/tree/page.ts";
 import { ID_BYTES, pageName } from "../keyspace/tree/pages.ts";
-import { bytesFromBinary } from "../platform/bytes.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { AppendedRow } from "../replication/appender.ts";
-import { bytesOf, fromForeignRow, isFileFree, type SlotParts } from "./slot.ts";
+import { bytesOf, committedRow, fromForeignRow, isFileFree, type SlotParts } from "./slot.ts";
 import type { FetchReply, Mark } from "../../proto/gen/kv/v1/txn.ts";
 
-/** A fetch without a reply is sent again after this time. */
-const REFETCH_MS = 100;
+/** A fetch without a reply is sent again after the first time, then twice as late each time. */
+const [REFETCH_MS, REFETCH_MS_MAX] = [100, 800];
 /** Likewise one whose reply was of no use, as when the row's file was locked. Within a node, a retry at once would never yield. */
 const RETRY_MS = 2;
 /** With a missing page come so many that are likely to be read next. */
-const UPCOMING_MAX = 256;
+export const UPCOMING_MAX = 256;
 /** So many lookups fetch only their own page: enough for one path through a large tree. */
 const PLAIN_LOOKUPS = 4;
 /** With this much in the cache, no more pages are fetched on a guess. */
 const GUESSING_BYTES_MAX = 16 << 20;
+/** A sweep drops the rows that have been unused for so many sweeps. */
+const IDLE_SWEEPS = 20;
+
+/** How much of a row a command uses. */
+export type Need = "head" | "value";
+
+/** A row of a key that is held. One that has not been written back has no version yet: its `changedLsn` is Infinity. */
+export interface HeldRow extends AppendedRow {
+  /** Defined if it is cached: the size of the reply that it came first in, else 0. */
+  readonly fetchedBytes?: number;
+}
+
+interface CachedRow extends HeldRow {
+  readonly bytes: number;
+  idleSweeps: number;
+}
 
 /** Valid only for keys whose names are in use: nobody else changes those. */
 export class ForeignRows {
   /** The grantor's position at its last reply to an exchange. An older state may lack a grant or a write-back. */
   grantorLsn = 0;
-  /** About what the cache takes. */
+  /** The sum of the `bytes` in the cache. */
   cachedBytes = 0;
   /** Rows that the grantor has not acknowledged, each with the LSN of its last write in the holder's log. */
   readonly #written = new Map<RowName, { readonly effect: Effect; readonly lsn: number }>();
-  readonly #cache = new Map<RowName, AppendedRow>();
-  /** When each was last asked for. */
-  readonly #fetching = new Map<RowName, number>();
+  readonly #cache = new Map<RowName, CachedRow>();
+  /** When each may be asked for again, and after how long a wait. */
+  readonly #fetching = new Map<RowName, { readonly dueMs: number; readonly waitMs: number }>();
   /** The pages that were fetched for a lookup, not for a scan, since the cache was empty. */
   #lookups = 0;
   /** When the last fetch was sent, unless a reply has come since. */
@@ -38,25 +54,44 @@ export class ForeignRows {
   constructor(private readonly parts: SlotParts, private readonly grantor: number) {}
 
   /**
-   * The row, or undefined while it is being fetched. A row that has not been written back has no version yet: its
-   * `changedLsn` is Infinity.
+   * The row; undefined if it must be fetched.
    *
    * @param of the key that the row belongs to
    */
-  read(space: number, key: string, of: RowName, upcoming?: () => Iterable<string>): AppendedRow | undefined {
-    const name = space === Space.Pages ? rowName(space, key) : of;
+  read(space: number, key: string, of: RowName, need: Need): HeldRow | undefined {
+    const found = this.#find(space === Space.Pages ? rowName(space, key) : of);
+    if (meets(found, need)) return found;
+    if (!this.#isInReplica(key)) return undefined;
+    return committedRow(this.parts.engine, this.grantor, space, key, need === "head");
+  }
+
+  /** Whether {@link read} would find the row. */
+  has(space: number, key: string, need: Need): boolean {
+    return this.#isInReplica(key) || meets(this.inMemory(space, key), need);
+  }
+
+  /** The row as it was written here or fetched, perhaps without its value. */
+  inMemory(space: number, key: string): HeldRow | undefined {
+    return this.#find(rowName(space, key));
+  }
+
+  #find(name: RowName): HeldRow | undefined {
     const written = this.#written.get(name);
     if (written !== undefined) {
       return { row: written.effect.row, changedLsn: Infinity, pendingLsn: written.lsn };
     }
-    const found = this.#cache.get(name) ?? this.#fromReplica(space, key);
-    if (found === undefined) this.#fetch(name, of, upcoming);
-    return found;
+    const cached = this.#cache.get(name);
+    if (cached !== undefined) cached.idleSweeps = 0;
+    return cached;
   }
 
   /** Whether the reply to a fetch is due. */
   expectsReply(nowMs: number): boolean {
     return nowMs - this.#unansweredMs < REFETCH_MS;
+  }
+
+  get hasUnacknowledged(): boolean {
+    return this.#written.size > 0;
   }
 
   isUnacknowledged(name: RowName): boolean {
@@ -72,7 +107,7 @@ export class ForeignRows {
     for (const effect of effects) {
       const name = rowName(effect.space, effect.key);
       if (this.#written.get(name)?.lsn === lsn) this.#written.delete(name);
-      if (version === undefined || this.hasReplica) this.#cache.delete(name);
+      if (version === undefined || this.hasReplica) this.#drop(name);
       else this.#keep(effect, version);
     }
   }
@@ -85,12 +120,24 @@ export class ForeignRows {
   /** Takes fetched rows, unless they were read before the grantor's last reply. The key's name must be in use. */
   fetched({ rows, lsn }: FetchReply): void {
     this.#unansweredMs = -Infinity;
-    if (lsn >= this.grantorLsn) { for (const row of rows) this.#keep(fromForeignRow(row), row.changedLsn); }
-    const sentMs = this.parts.clock.monotonicMs() + RETRY_MS - REFETCH_MS;
-    for (const name of this.#fetching.keys()) {
-      if (this.#cache.has(name)) this.#fetching.delete(name);
-      else this.#fetching.set(name, sentMs);
+    // The first row is the one that was missed. An empty reply does not say which fetch it answers.
+    const names = rows.length > 0 ? [readBinary(rows[0]!.name)] : [...this.#fetching.keys()];
+    if (lsn >= this.grantorLsn && rows.length > 0) {
+      this.#fetching.delete(names[0]!);
+      const bytes = rows.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+      for (const [i, row] of rows.entries()) {
+        if (row.unreadBytes !== undefined && this.#cache.has(readBinary(row.name))) continue;
+        this.#keep(fromForeignRow(row), row.changedLsn, i === 0 ? bytes : 0, row.unreadBytes);
+      }
+    } else {
+      const retry = { dueMs: this.parts.clock.monotonicMs() + RETRY_MS, waitMs: RETRY_MS };
+      for (const name of names) this.#fetching.set(name, retry);
     }
+  }
+
+  /** Drops the cached rows that no command has used for a while. */
+  sweep(): void {
+    for (const [name, row] of this.#cache) if (++row.idleSweeps > IDLE_SWEEPS) this.#drop(name);
   }
 
   forgetWrites(): void {
@@ -105,18 +152,28 @@ export class ForeignRows {
 
   /**
    * Pages with numbers near this one's, twice as many with each lookup that misses. Every miss costs a command one more run,
-   * so one that looks up thousands of members must not fetch their pages one by one.
+   * so one that looks up thousands of members must not fetch their pages one by one. A trial that goes on after a miss
+   * names its further pages itself.
    */
-  #neighbours(page: string): string[] {
+  #neighbours(page: string, nowMs: number): string[] {
+    if (this.expectsReply(nowMs)) return [];
     const count = Math.min(2 ** (++this.#lookups - PLAIN_LOOKUPS), UPCOMING_MAX);
     if (count <= 1 || this.cachedBytes > GUESSING_BYTES_MAX) return [];
     const [id, number] = [page.slice(0, ID_BYTES), decodeUint(page, ID_BYTES, NUMBER_BYTES)];
     return Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
   }
 
-  #keep(effect: Effect, changedLsn: number): void {
-    this.#cache.set(rowName(effect.space, effect.key), { row: effect.row, changedLsn, pendingLsn: 0 });
-    this.cachedBytes += bytesOf(effect);
+  #keep(effect: Effect, changedLsn: number, fetchedBytes = 0, unreadBytes?: number): void {
+    const name = rowName(effect.space, effect.key), bytes = bytesOf(effect);
+    const row = { row: effect.row, changedLsn, pendingLsn: 0, fetchedBytes, bytes, idleSweeps: 0 };
+    this.#drop(name);
+    this.#cache.set(name, unreadBytes === undefined ? row : { ...row, unreadBytes });
+    this.cachedBytes += bytes;
+  }
+
+  #drop(name: RowName): void {
+    this.cachedBytes -= this.#cache.get(name)?.bytes ?? 0;
+    this.#cache.delete(name);
   }
 
   /** Whether this node has the grantor's slot, whole and recent enough. */
@@ -126,25 +183,32 @@ export class ForeignRows {
       busy === undefined;
   }
 
-  #fromReplica(space: number, key: string): AppendedRow | undefined {
-    const { engine } = this.parts;
-    if (!this.hasReplica || !isFileFree(engine, key, "read")) return undefined;
-    const entry = engine.readRow(this.grantor, space, key);
-    const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
-    return { row, changedLsn: entry?.version ?? engine.changedLsn(this.grantor, space, key), pendingLsn: 0 };
+  #isInReplica(key: string): boolean {
+    return this.hasReplica && isFileFree(this.parts.engine, key, "read");
   }
 
-  #fetch(name: RowName, of: RowName, upcoming: (() => Iterable<string>) | undefined): void {
-    const { clock, send, owner } = this.parts;
-    const nowMs = clock.monotonicMs();
-    if (nowMs - (this.#fetching.get(name) ?? -Infinity) < REFETCH_MS) return;
-    this.#fetching.set(name, nowMs);
-    const likely = name.charCodeAt(0) === Space.Pages ? upcoming?.() ?? this.#neighbours(name.slice(1)) : [];
-    const others = Iterator.from(likely).take(UPCOMING_MAX).map((page) => name[0] + page);
-    const rows = [name, ...others.filter((other) => other !== name && !this.#cache.has(other))].map(
-      bytesFromBinary,
-    );
-    const asked = { key: bytesFromBinary(of), rows, epoch: owner.epoch, sentMs: this.#unansweredMs = nowMs };
+  /** Asks the grantor for the row, unless a reply is due. For a `head` the fetch is brief: it brings only small values. */
+  fetch(space: number, key: string, of: RowName, need: Need, upcoming?: () => Iterable<string>): void {
+    const { clock, send, owner, pace } = this.parts;
+    const name = rowName(space, key), nowMs = clock.monotonicMs();
+    const last = this.#fetching.get(name);
+    if (last !== undefined && nowMs < last.dueMs) return;
+    const waitMs = Math.min(REFETCH_MS_MAX, Math.max(pace.stretch(REFETCH_MS), 2 * (last?.waitMs ?? 0)));
+    this.#fetching.set(name, { dueMs: nowMs + waitMs, waitMs });
+    const likely = space === Space.Pages ? upcoming?.() ?? this.#neighbours(key, nowMs) : [];
+    const others = Iterator.from(likely).take(UPCOMING_MAX).map((page) => rowName(space, page))
+      .filter((other) => other !== name && !meets(this.#cache.get(other), need));
+    const asked = {
+      key: bytesFromBinary(of),
+      rows: [name, ...others].map(bytesFromBinary),
+      isBrief: need === "head",
+      epoch: owner.epoch,
+      sentMs: this.#unansweredMs = nowMs,
+    };
     send(owner.slot, this.grantor, { $case: "fetch", fetch: asked });
   }
+}
+
+function meets(row: HeldRow | undefined, need: Need): boolean {
+  return row !== undefined && (need === "head" || row.unreadBytes === undefined);
 }

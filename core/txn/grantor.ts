@@ -7,6 +7,7 @@ import { KvError } from "../platform/errors.ts";
 import { intersects, type KeyRange, type Name, overlapping } from "./names.ts";
 import {
   bytesOf,
+  committedRow,
   compareMarks,
   fromForeignRow,
   isFileFree,
@@ -140,7 +141,7 @@ export class Grantor {
 
   /** Applies an exchange once, and replies when it has committed. The holder repeats one that gets no reply. */
   exchange(holder: number, exchange: Exchange): void {
-    const { clock, owner, pace } = this.parts;
+    const { clock, engine, owner, pace } = this.parts;
     const before = this.#grantOf(holder);
     const order = compareMarks(exchange.id, before.id);
     if (order < 0) return;
@@ -151,30 +152,31 @@ export class Grantor {
     const reply = () => {
       const keptMs = appendedMs === undefined ? 0 : clock.monotonicMs() - appendedMs;
       if (appendedMs !== undefined) pace.committed(keptMs);
+      assert(position.number <= owner.committedLsn, "a holder learns only of committed grants");
       this.#dropEnded();
       const { slot } = owner;
       const times = { sentMs: notBeforeMs(exchange.sentMs, keptMs), ...timesOf(this.parts, slot) };
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
         this.#rivals(readBinary(name), holder).some(isOverdue)
       );
-      const exchangeReply = { id: exchange.id, grant, position, overdue, ...times };
+      const shortage = engine.isShort && engine.shortage || undefined;
+      const exchangeReply = { id: exchange.id, grant, position, overdue, shortage, ...times };
       this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
     };
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });
   }
 
   /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
-  fetch(holder: number, { key, rows: names, epoch, sentMs }: Fetch): void {
+  fetch(holder: number, { key, rows: names, epoch, sentMs, isBrief = false }: Fetch): void {
     const { engine, owner: { slot, committedLsn: lsn, canServe }, send } = this.parts;
     const rows: ForeignRow[] = [];
     let bytes = 0;
     for (const name of names) {
       const [space, key] = [name[0]!, readBinary(name, 1)];
       if (bytes >= FETCHED_BYTES || !isFileFree(engine, key, "read")) break;
-      const entry = engine.readRow(slot, space, key);
-      const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
+      const { row, changedLsn, unreadBytes } = committedRow(engine, slot, space, key, isBrief);
       const effect = { space, key, row, expired: false };
-      rows.push(toForeignRow(effect, slot, engine.changedLsn(slot, space, key)));
+      rows.push({ ...toForeignRow(effect, slot, changedLsn), unreadBytes });
       bytes += bytesOf(effect);
     }
     const clock = canServe ? { epoch, sentMs, ...timesOf(this.parts, slot) } : undefined;
@@ -204,27 +206,25 @@ export class Grantor {
     const grantOf = (names: Iterable<Name>): Grant => (
       { id: exchange.id, through, names: [...new Set(names)].map(bytesFromBinary), lost, lsn: 0 }
     );
-    if (lost) return this.#log(holder, held, grantOf([]), [], true);
+    if (lost) return this.#log(holder, held, grantOf([]), []);
     for (const [name, wish] of this.#wishes) if (wish.holder === holder) this.#wishes.delete(name);
-    if (exchange.more) return this.#log(holder, held, grantOf(held.keys()), effects, true);
+    if (exchange.more) return this.#log(holder, held, grantOf(held.keys()), effects);
     const granted = exchange.asks.map(({ name, priority }) => ({ name: readBinary(name), priority }))
       .filter(({ name, priority }) => held.has(name) || this.#mayGrant(name, holder, priority))
       .map(({ name }) => name);
     if (held.size + granted.length + effects.length === 0) return { ...before, lost: false };
-    // A full disk must not keep rows from coming home, so only new names depend on free space.
-    return (granted.length > 0
-      ? this.#log(holder, held, grantOf([...keep, ...granted]), effects, false)
-      : undefined) ??
-      this.#log(holder, held, grantOf(keep), effects, true);
+    return this.#log(holder, held, grantOf([...keep, ...granted]), effects);
   }
 
-  /** Appends the rows and the holder's row as one record. */
+  /**
+   * Appends the rows and the holder's row as one record. It may use the disk's reserve: rows must come home, and reads and
+   * deletes need grants. The holder refuses what would grow the data.
+   */
   #log(
     holder: number,
     held: ReadonlyMap<Name, unknown>,
     grant: Grant,
     effects: Effect[],
-    mayUseReserve: boolean,
   ): Grant | undefined {
     const { owner, engine } = this.parts;
     if (
@@ -232,13 +232,17 @@ export class Grantor {
     ) {
       return undefined;
     }
+    for (const { space, key } of effects) {
+      const isOwn = !isKeySpace(space) || this.#rivals(rowName(space, key), holder).length === 0;
+      assert(isOwn, "a delegated key changes only by its holder's exchange");
+    }
     const withRow = (lsn: number): Effect[] => {
       grant.lsn = lsn;
       const row = { type: RowType.String, value: Grant.encode(grant).finish(), expiresAtMs: 0 };
       return [...effects, { space: Space.Grants, key: String(holder), row, expired: false }];
     };
     try {
-      owner.appender.appendEffects(withRow, mayUseReserve);
+      owner.appender.appendEffects(withRow, true);
     } catch (error) {
       if (error instanceof KvError) return undefined;
       throw error;

@@ -1,7 +1,7 @@
 /** A slot as the holder: its holdings by grantor, and its outbox, which keeps effects on their rows until they are home. */
 
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
-import { known } from "../platform/assert.ts";
+import { assert, known } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import { CLOCK_AGE_MS_MAX } from "./grantor_clock.ts";
 import { Holding } from "./holding.ts";
@@ -103,6 +103,7 @@ export class Holder {
   #queue(position: Mark, foreign: EffectsBySlot): void {
     let grantors = foreign.size;
     const delivered = () => {
+      assert(grantors > 0, "a record is delivered once to each of its grantors");
       if (--grantors > 0) return;
       if (this.#delivered.push(position.number) === 1) {
         this.#deliveredSinceMs = this.parts.clock.monotonicMs();

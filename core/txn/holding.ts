@@ -2,7 +2,8 @@
 
 import type { ClockReading } from "../keyspace/context.ts";
 import { groupOf } from "../keyspace/groups.ts";
-import { type Effect, type RowName, rowName } from "../keyspace/rows.ts";
+import { type Effect, isKeySpace, type RowName, rowName } from "../keyspace/rows.ts";
+import { assert } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { ForeignRows } from "./foreign_rows.ts";
 import { GrantorClock } from "./grantor_clock.ts";
@@ -38,6 +39,8 @@ export interface Unsent {
 interface Use {
   count: number;
   atMs: number;
+  /** When a pin last kept it from going home, since its last use. That command may be between two attempts. */
+  pinnedMs?: number | undefined;
   /** The oldest recall that a pin has held off. */
   recall?: number;
 }
@@ -93,6 +96,11 @@ export class Holding {
   /** The grantor has committed all that was written here. */
   get isDelivered(): boolean {
     return this.#unsent.length === 0;
+  }
+
+  /** Defined while the grantor's disk is full: which one, and how full. */
+  get shortage(): string | undefined {
+    return this.#reply?.message.shortage;
   }
 
   get isBacklogged(): boolean {
@@ -160,6 +168,8 @@ export class Holding {
 
   /** A record with these effects has been appended. */
   wrote(record: Unsent): void {
+    const last = this.#unsent.at(-1)?.position, { epoch, number } = record.position;
+    assert(last?.epoch !== epoch || last.number < number, "records are written back in the order of the log");
     this.#unsent.push(record);
     for (const effect of record.effects) {
       this.#unsentBytes += bytesOf(effect);
@@ -217,22 +227,21 @@ export class Holding {
   /** Returns idle names, and writes committed rows back unless they can wait. Called periodically, so that hot rows share an exchange. */
   tick(nowMs: number): void {
     const isCrowded = this.#nameBytes() > NAME_BYTES_MAX;
-    for (const [name, { count, atMs }] of this.#inUse) {
-      const idleMs = isGroup(name)
-        ? IDLE_MS.group
-        : count > 1
-        ? IDLE_MS.key
-        : count === 1
-        ? 0
-        : this.parts.pace.stretch(IDLE_MS.unused);
-      if (isCrowded || nowMs - atMs >= idleMs) this.#leaveUnlessPinned(name, Infinity);
+    const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
+    for (const [name, use] of this.#inUse) {
+      const { count, atMs, pinnedMs = -Infinity } = use;
+      const idleMs = isGroup(name) ? IDLE_MS.group : count > 1 ? IDLE_MS.key : count === 1 ? 0 : unusedMs;
+      if (!isCrowded && nowMs - atMs < idleMs) continue;
+      if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
+      else if (isCrowded || nowMs - pinnedMs >= unusedMs) this.#leave(name);
     }
     if (this.#inFlight === undefined && this.#isCommitted(this.#unsent[0]?.position.number ?? Infinity)) {
       this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
       if (this.#unsentBytes > DEFERRED_BYTES_MAX || !this.#hasGroup) this.hurry();
     }
-    // A holder that keeps a recalled name for an older command shows that it is alive.
-    if (this.#hasRecalls && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
+    // A holder that keeps a recalled name for an older command shows that it is alive. A full disk may have room again.
+    const keepsInTouch = this.#hasRecalls || this.shortage !== undefined;
+    if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;
     if (inFlight === undefined || nowMs - inFlight.sentMs < inFlight.resendMs) return;
     inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
@@ -250,6 +259,7 @@ export class Holding {
     this.#isWanted = false;
     this.#waitingSinceMs = Infinity;
     const { records, more } = this.#committedRecords();
+    if (!more && staying.length < this.#leaving.size) this.#assertCovered(records.length, staying);
     const exchange: Exchange = {
       id: { epoch: this.parts.owner.epoch, number: this.parts.nextExchange() },
       base: this.#base,
@@ -263,6 +273,19 @@ export class Holding {
       this.#inFlight = { exchange, records: records.length, resendMs: RESEND_MS_MIN, sentMs: nowMs },
       nowMs,
     );
+  }
+
+  /** The records from the `first` on stay behind while names end. Those of a former owner are all committed. */
+  #assertCovered(first: number, staying: readonly Name[]): void {
+    const names = new Map(staying.map((name) => [name, true]));
+    for (const { position, effects } of this.#unsent.slice(first)) {
+      if (position.epoch !== this.parts.owner.epoch) continue;
+      for (const { space, key } of effects) {
+        const name = rowName(space, key);
+        const isKept = !isKeySpace(space) || this.has(name) || overlapping(names, name).length > 0;
+        assert(isKept, "a name ends only when all its rows go home");
+      }
+    }
   }
 
   replied(message: ExchangeReply, nowMs: number): void {
@@ -281,6 +304,10 @@ export class Holding {
       const version = record.position.epoch === this.parts.owner.epoch ? grant.lsn : undefined;
       this.rows.writtenBack(record.effects, record.position.number, version);
     }
+    assert(
+      !this.isDelivered || !this.rows.hasUnacknowledged,
+      "a row that its grantor lacks is in the outbox",
+    );
     if (inFlight.exchange.more) this.#isWanted = true;
     else this.#adopt(inFlight.exchange, new Set(grant.names.map((name) => readBinary(name))), nowMs);
   }
@@ -298,6 +325,7 @@ export class Holding {
     for (const name of asked) {
       this.#asks.delete(name);
       if (granted.has(name) && !kept.has(name)) this.#inUse.set(name, { count: 0, atMs: nowMs });
+      assert(!this.#inUse.has(name) || !this.#leaving.has(name), "a name in use is not on its way home");
     }
     if (asked.every((name) => granted.has(name))) return void (this.#backoffMs = 0);
     this.#backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, 2 * this.#backoffMs));
@@ -324,24 +352,25 @@ export class Holding {
   }
 
   #deliver(count: number): Unsent[] {
+    assert(count <= this.#unsent.length, "records that were sent had committed, so none is lost");
     const records = this.#unsent.splice(0, count);
     for (const { effects, delivered } of records) {
       for (const effect of effects) this.#unsentBytes -= bytesOf(effect);
       delivered();
     }
+    assert(this.isDelivered === (this.#unsentBytes === 0), "the backlog counts the unsent records");
     return records;
   }
 
   #obeyRecalls(): void {
     for (const [name, { recall }] of this.#inUse) {
-      if (recall !== undefined) this.#leaveUnlessPinned(name, recall);
+      if (recall !== undefined && !this.parts.pins.defends(name, this.grantor, recall)) this.#leave(name);
     }
     this.#hasRecalls = this.#inUse.values().some(({ recall }) => recall !== undefined);
   }
 
-  #leaveUnlessPinned(name: Name, priority: number): void {
-    const { pins, owner: { appender }, wake } = this.parts;
-    if (pins.defends(name, this.grantor, priority)) return;
+  #leave(name: Name): void {
+    const { owner: { appender }, wake } = this.parts;
     this.#inUse.delete(name);
     this.parts.longRuns.changed(name, this.grantor);
     // Records that only read it count too: they must not commit after another slot has changed it.
@@ -352,7 +381,7 @@ export class Holding {
   /** After a rejection an LSN may lie beyond the log. */
   #isCommitted(lsn: number): boolean {
     const { owner } = this.parts;
-    return lsn <= owner.committedLsn || lsn < Infinity && owner.idle;
+    return lsn <= owner.committedLsn || lsn < Infinity && owner.idle && owner.state !== "closed";
   }
 
   /** The oldest asks that fit, and that overlap no name on its way home. */
@@ -399,6 +428,7 @@ export class Holding {
   }
 
   #send(inFlight: InFlight, nowMs: number): void {
+    assert(inFlight === this.#inFlight, "one exchange is in flight");
     inFlight.sentMs = nowMs;
     const exchange = { ...inFlight.exchange, sentMs: nowMs };
     this.parts.send(this.parts.owner.slot, this.grantor, { $case: "exchange", exchange });
@@ -409,6 +439,7 @@ function countUse(use: Use | undefined, nowMs: number): void {
   if (use === undefined) return;
   use.count++;
   use.atMs = nowMs;
+  use.pinnedMs = undefined;
 }
 
 function bytesOfNames(names: ReadonlyMap<Name, unknown>): number {

@@ -33,11 +33,14 @@ export class Overlay {
   #savedSize = 0;
   #savedBytes = 0;
 
-  /** Whether the writes take more space than the rows that they replace. If not, they may use the disk's reserve. */
-  get grows(): boolean {
+  /**
+   * Whether the writes to these slots take more space than the rows that they replace. If not, they may use the disk's
+   * reserve.
+   */
+  grows(slots?: ReadonlySet<number>): boolean {
     let growth = 0;
-    for (const { space, effect, storedBytes } of this.#written) {
-      if (space !== Space.Garbage) growth += sizeOf(effect!.row) - storedBytes;
+    for (const { slot, space, effect, storedBytes } of this.#written) {
+      if (space !== Space.Garbage && slots?.has(slot) !== false) growth += sizeOf(effect!.row) - storedBytes;
     }
     return growth > 0;
   }

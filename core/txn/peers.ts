@@ -15,16 +15,22 @@ export const delegation = methodsOf(DelegationDefinition, Infinity);
 
 /** Small messages of one turn share a frame up to this size. A larger one goes alone. */
 const FRAME_BYTES = 256 << 10;
+/** So much waits for a stream that takes no more, so that a burst of fetched rows is not lost and read again. */
+const WAITING_BYTES_MAX = 8 << 20;
 /** The most that the numbers and tags take: of a message, and of an element of its lists. */
 const [FIELDS_BYTES, ELEMENT_BYTES] = [160, 48];
 
 /** Slots of one node converse in microtasks. Every so often a timer takes over, so that they cannot starve the event loop. */
 const FLUSHES_PER_YIELD = 256;
 
+type Frame = readonly [messages: SlotMessage[], bytes: number];
+
 interface Peer {
   readonly stream: Outgoing<SlotMessages>;
-  /** While the stream takes no more, messages are dropped: their senders repeat them. */
   isBlocked: boolean;
+  /** Empty unless it is blocked. Frames that do not fit are dropped: their senders repeat them. */
+  readonly waiting: Frame[];
+  waitingBytes: number;
 }
 
 /** Delivery is best effort, and a message may reach a former owner. */
@@ -78,35 +84,46 @@ export class Peers {
     for (const [address, messages] of remote) {
       const peer = this.#peers.get(address) ?? this.#open(address);
       for (const frame of framesOf(messages)) {
-        if (!peer.isBlocked) peer.isBlocked = !peer.stream.send({ messages: frame, clock: this.ages.now });
+        if (peer.waitingBytes >= WAITING_BYTES_MAX) break;
+        peer.waiting.push(frame);
+        peer.waitingBytes += frame[1];
+        this.#sendWaiting(peer);
       }
+    }
+  }
+
+  #sendWaiting(peer: Peer): void {
+    while (!peer.isBlocked && peer.waiting.length > 0) {
+      const [messages, bytes] = peer.waiting.shift()!;
+      peer.waitingBytes -= bytes;
+      peer.isBlocked = !peer.stream.send({ messages, clock: this.ages.now });
     }
   }
 
   #open(address: Address): Peer {
     const stream = this.world.transport.stream(address, delegation.deliver, {
       message: () => {},
-      drained: () => void (peer.isBlocked = false),
+      drained: () => (peer.isBlocked = false, this.#sendWaiting(peer)),
       closed: () => void this.#peers.delete(address),
     });
-    const peer: Peer = { stream, isBlocked: false };
+    const peer: Peer = { stream, isBlocked: false, waiting: [], waitingBytes: 0 };
     this.#peers.set(address, peer);
     return peer;
   }
 }
 
-function* framesOf(messages: readonly SlotMessage[]): Generator<SlotMessage[]> {
+function* framesOf(messages: readonly SlotMessage[]): Generator<Frame> {
   let [frame, bytes]: [SlotMessage[], number] = [[], 0];
   for (const message of messages) {
     const size = sizeOf(message);
     if (frame.length > 0 && bytes + size > FRAME_BYTES) {
-      yield frame;
+      yield [frame, bytes];
       [frame, bytes] = [[], 0];
     }
     frame.push(message);
     bytes += size;
   }
-  yield frame;
+  yield [frame, bytes];
 }
 
 /** An upper bound of the encoded size. */
@@ -121,7 +138,7 @@ function sizeOf({ body }: SlotMessage): number {
     }
     case "exchangeReply":
       return FIELDS_BYTES + sizeOfNames(body.exchangeReply.grant?.names ?? []) +
-        sizeOfNames(body.exchangeReply.overdue);
+        sizeOfNames(body.exchangeReply.overdue) + 3 * (body.exchangeReply.shortage?.length ?? 0);
     case "fetch":
       return FIELDS_BYTES + body.fetch.key.length + sizeOfNames(body.fetch.rows);
     case "fetchReply":

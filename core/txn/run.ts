@@ -15,7 +15,7 @@ import type { Atomic, Batch, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { bytesOfMessage, type Message } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
-import { type Miss, MISSED, type RunHooks, RunRows } from "./run_rows.ts";
+import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
@@ -28,6 +28,8 @@ const STEP_UNITS_MAX = 300_000;
 const SHORT_UNITS_MAX = 20_000;
 /** So is a front end's command that needs this many names and misses any: their grants take longer than a batch waits. */
 export const MANY_NAMES = 1000;
+/** And one whose trial takes this much work: each further attempt would repeat that. */
+const TRIAL_UNITS_MAX = 5000;
 /** A long command lets the event loop turn after this much work. */
 const SLICE_UNITS = 5000;
 const UNITS_PER_STEP = 0.125;
@@ -36,6 +38,8 @@ const BATCH_UNITS = 10_000;
 /** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
+/** What a run's rows may take before its end. It is more than a record holds, since a command may delete what it has written. */
+const OVERLAY_BYTES_MAX = 32 << 20;
 
 /** Ends a command that belongs at another slot. */
 class Redirect extends Abort {
@@ -47,6 +51,9 @@ class Redirect extends Abort {
 /** A command's result, or why it is not done. */
 type Attempted = Required<CommandResult> | Partial<NotDone>;
 
+/** One instance of each: they are thrown often, and never shown. */
+const MISSED = new Abort("a row is missing");
+const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long command, whose runs pause. */
@@ -141,7 +148,7 @@ export class Run implements RunHooks {
         this.results.push({ result: { $case: "notDone", notDone } });
       }
     }
-    if (this.#waiting !== undefined) this.#tryHeldBack(this.#waiting);
+    if (this.#waiting !== undefined && this.batch.commands.length > 1) this.#tryHeldBack(this.#waiting);
   }
 
   /**
@@ -153,13 +160,14 @@ export class Run implements RunHooks {
     const lastPlaces = new Map(commands.map(({ connection }, i) => [connection, i]));
     const unitsMax = this.#units + BATCH_UNITS, { pendingLsn } = rows;
     this.#savepoint();
+    rows.next(false);
     for (const [i, command] of commands.entries()) {
       const first = waiting.get(command.connection) ?? Infinity;
       if (i < first || first === lastPlaces.get(command.connection)) continue;
       if (this.#units > unitsMax || this.missedClaims.length >= MANY_NAMES) break;
       const claims = this.#try(command, i);
       if (claims === undefined) waiting.delete(command.connection);
-      else if (i > first) this.#waitFor(claims);
+      else this.#waitFor(i > first ? claims : []);
     }
     this.#rollBack();
     rows.pendingLsn = pendingLsn;
@@ -168,11 +176,16 @@ export class Run implements RunHooks {
   /** Runs a command as a trial. Returns its claims; undefined if it will not be done in this batch. */
   #try(command: Atomic, index: number): readonly Claim[] | undefined {
     if (command.keys.length >= MANY_NAMES || this.#betterSlot(command) !== undefined) return undefined;
+    this.rows.next(true);
     try {
       const result = this.#begin(command, index);
       if (isSteps(result)) finished(this.#inSlices(result));
     } catch (error) {
-      if (error instanceof Redirect || error instanceof ScriptMissing || error === TOO_LONG) return undefined;
+      // It may have left a collection half written, which no further trial must see.
+      if (error instanceof Refusal || error === TOO_LARGE || error === TOO_LONG) {
+        return void this.#waiting?.clear();
+      }
+      if (error instanceof Redirect || error instanceof ScriptMissing) return undefined;
       // A trial has read wrong values, so it may fail in any other way.
     }
     const nowMs = this.parts.clock.monotonicMs(), { claims, misses } = this.rows;
@@ -180,9 +193,8 @@ export class Run implements RunHooks {
     return misses.length === 0 ? claims.all : [...claims.all, ...this.#prefetch()];
   }
 
-  /** A trial may end early, as a script does that adds up absent values. Returns the claims on the other declared keys. */
   #prefetch(): Claim[] {
-    return this.#command!.keys.slice(0, RECORD_ROWS_MAX).flatMap((key) => this.rows.prefetch(key) ?? []);
+    return this.rows.prefetch(this.#command!.keys.slice(0, RECORD_ROWS_MAX));
   }
 
   #waitFor(claims: Iterable<Claim>): void {
@@ -198,6 +210,13 @@ export class Run implements RunHooks {
     const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
     const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";
     throw new Refusal("too-large", `the command exceeds ${limit}${where}; split it into smaller ones`);
+  }
+
+  checkSize(): void {
+    const { size, bytes } = this.rows.overlay;
+    if (size > RECORD_ROWS_MAX || bytes > OVERLAY_BYTES_MAX || this.#publishedBytes > RECORD_BYTES_MAX) {
+      throw TOO_LARGE;
+    }
   }
 
   /** A script that touches an undeclared key of its first key's group runs at the group's home, which asks for all of it. */
@@ -225,6 +244,7 @@ export class Run implements RunHooks {
     const slot = this.#betterSlot(command);
     if (slot !== undefined) return { slot };
     this.#savepoint();
+    this.rows.next(false);
     let result: Uint8Array | Abort | Steps<Uint8Array>;
     try {
       result = this.#begin(command, index);
@@ -240,7 +260,6 @@ export class Run implements RunHooks {
     this.#index = index;
     this.#draws = 0;
     this.#commandStart = this.#stepStart = this.#units;
-    this.rows.next();
     return command.run(this.#context);
   }
 
@@ -269,7 +288,7 @@ export class Run implements RunHooks {
   /** Keeps what the current command has done, or rolls it back. */
   #conclude(outcome: Uint8Array | Abort): Attempted {
     const { rows } = this, before = this.#before;
-    const overflow = outcome instanceof Uint8Array ? this.#overflow(outcome.length) : undefined;
+    const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       this.#replyBytes += outcome.length + 8;
       for (const claim of rows.claims.all) this.claims.push(claim);
@@ -279,7 +298,7 @@ export class Run implements RunHooks {
     if (outcome instanceof Redirect) return { slot: outcome.slot };
     if (outcome instanceof ScriptMissing) return { needsScript: true };
     if (outcome === TOO_LONG) return { isLong: true };
-    if (rows.misses.length > 0) return this.#missed();
+    if (rows.misses.length > 0) return this.#missed(outcome);
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
     return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
@@ -323,7 +342,7 @@ export class Run implements RunHooks {
     return new Refusal("internal", `internal error: ${messageOf(error)}`);
   }
 
-  #missed(): Attempted {
+  #missed(outcome: Uint8Array | Abort): Attempted {
     const claims: readonly Claim[] = this.rows.claims.all;
     // The keys of a group need one name per slot, however many they are.
     const names = new Map(claims.map((claim) => [partOf(claim.name, claim.slot), claim]));
@@ -334,9 +353,12 @@ export class Run implements RunHooks {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);
     }
-    const ahead = this.#prefetch(), { connection, isLong } = this.#command!;
+    // A trial that has reached a limit would not get to its further keys.
+    const ahead = outcome instanceof Refusal || outcome === TOO_LARGE ? [] : this.#prefetch();
+    const { connection, isLong } = this.#command!;
     for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
-    if (names.size >= MANY_NAMES && isLong === false) return { isLong: true };
+    const isCostly = names.size >= MANY_NAMES || this.#units - this.#commandStart > TRIAL_UNITS_MAX;
+    if (isCostly && isLong === false) return { isLong: true };
     // A long run has pinned its keys already.
     this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
     if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
@@ -404,6 +426,7 @@ export class Run implements RunHooks {
         this.spend(2 + (message.length >> 8));
         const index = this.published.push({ channel, payload: message, isSharded: isSharded === true }) - 1;
         this.#publishedBytes += bytesOfMessage(this.published[index]!);
+        this.checkSize();
         this.messages.push((to, record) => to.publish(channel, message, isSharded, { ...record, index }));
         return subscribers().count(channel, isSharded);
       },

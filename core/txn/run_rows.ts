@@ -1,6 +1,6 @@
 /** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
 
-import { Abort, type ClockReading, NO_SKEW, Refusal, type Rows } from "../keyspace/context.ts";
+import { type ClockReading, NO_SKEW, PageMissing, Refusal, type Rows } from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import {
   type Effect,
@@ -13,6 +13,7 @@ import {
   RowType,
   Space,
 } from "../keyspace/rows.ts";
+import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
@@ -20,24 +21,20 @@ import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { Claims, type KeyClaim } from "./claims.ts";
+import { Fetches, type Wanted } from "./fetches.ts";
+import type { Need } from "./foreign_rows.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 
-/** What one command may fetch from another node. */
-const FETCHED_BYTES_MAX = 32 << 20;
+/** Pages are guessed for a command that declares so many keys for each collection in which its trial has missed one. */
+const KEYS_PER_PAGE_MISS = 16;
 
 /** A key that lives this much longer outlasts a run, so the run's commands agree on whether it exists. */
 const FAR_OFF_MS = 5000;
 
 /** Something that a run needed and could not have in its turn. Returns whether it can be had now, and repeats the request if not. */
 export type Miss = () => boolean;
-
-/** Ends a trial run that cannot go on without what it has missed. One instance: it is thrown often, and never shown. */
-export const MISSED = new Abort("a row is missing");
-
-/** How much of a row a command uses. */
-type Need = "head" | "value";
 
 const ABSENT: AppendedRow = { row: undefined, changedLsn: 0, pendingLsn: 0 };
 
@@ -54,6 +51,8 @@ export interface RunHooks {
   /** The name to ask for. It may throw, to send the command to another slot. */
   nameFor(key: RowName): Name;
   spend(units: number): void;
+  /** The overlay has grown. Throws if it is too large. */
+  checkSize(): void;
 }
 
 /** Rows are stored with expiry times by their slot's clock, and shown to commands in Unix time. */
@@ -67,6 +66,10 @@ export class RunRows implements Rows {
   /** The latest of `claims`, and the stored row of its key once that has been read. Most accesses repeat the last key. */
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
+  #fetches: Fetches | undefined;
+  /** Of the current command: the keys of which it has read a fetched page, and those of which it has missed a page. */
+  #pagesRead: Set<RowName> | undefined;
+  #pagesMissed: Set<RowName> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
   /** Of this slot's clock. It stands still during a run, as the readings do. */
   #ownOffsetMs: number | undefined;
@@ -77,22 +80,55 @@ export class RunRows implements Rows {
     private readonly run: RunHooks,
   ) {}
 
-  /** Starts the next command. */
-  next(): void {
+  /** Starts the next command. With `sharesFetches` it counts towards the limits of the one before. */
+  next(sharesFetches: boolean): void {
+    if (!sharesFetches) this.#fetches = undefined;
+    this.#pagesRead = this.#pagesMissed = undefined;
     if (this.misses.length > 0) this.misses = [];
     this.claims.clear();
     this.#last = this.#lastStored = undefined;
   }
 
-  /** Asks for and fetches a declared key that the trial has not reached, unless it is forbidden or unavailable. */
-  prefetch(name: RowName): Claim | undefined {
+  /**
+   * A trial may end early, as a script does that adds up absent values. This asks for and fetches the declared keys that it
+   * has not reached, and returns their claims. If it goes from one collection to the next, their pages are guessed too.
+   */
+  prefetch(declared: readonly RowName[]): Claim[] {
+    const ahead = declared.flatMap((name) => this.#prefetchKey(name) ?? []), missed = this.#pagesMissed;
+    if (missed === undefined || declared.length < KEYS_PER_PAGE_MISS * missed.size) return ahead;
+    // A pop declares many queues, and reads only one.
+    if (this.#pagesRead?.isSubsetOf(missed) !== false) return ahead;
+    for (const claim of [...ahead, ...this.claims.all]) this.#guessPages(claim);
+    return ahead;
+  }
+
+  #guessPages(claim: KeyClaim): void {
+    const holding = this.access.holder.find(claim.slot);
+    if (holding?.has(claim.key) !== true) return;
+    try {
+      this.#guess(claim, Space.Pages, (this.#fetches ??= new Fetches()).pagesToGuess(holding.rows, claim));
+    } catch (error) {
+      // The command reports that if it reads the collection.
+      if (!(error instanceof DamagedCollection)) throw error;
+    }
+  }
+
+  #guess(claim: KeyClaim, space: number, keys: readonly string[]): void {
+    const { access, parts: { owner }, run: { priority } } = this, fetches = this.#fetches ??= new Fetches();
+    const isResolved = () =>
+      access.acquire(claim, priority) &&
+      (claim.slot === owner.slot || fetches.pollGuess(access.holder.of(claim.slot).rows, claim, space, keys));
+    if (!isResolved()) this.misses.push(isResolved);
+  }
+
+  /** Leaves out a key that is forbidden or unavailable: the command may not touch it at all. */
+  #prefetchKey(name: RowName): KeyClaim | undefined {
     const space = name.charCodeAt(0), key = name.slice(1);
     if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;
     if (this.run.caller.refusal("read", bytesFromBinary(key)) !== undefined) return undefined;
     const claim = this.#newClaim(space, key, false, undefined);
     if (this.access.isStuck(claim, this.parts.clock.monotonicMs())) return undefined;
-    const isResolved = () => this.#isReadable(claim, space, key);
-    if (!isResolved()) this.misses.push(isResolved);
+    this.#guess(claim, space, [key]);
     return claim;
   }
 
@@ -130,8 +166,9 @@ export class RunRows implements Rows {
     const written = this.overlay.get(claim.slot, Space.Pages, page);
     if (written !== undefined) return written.row?.value;
     const found = claim.holds ? this.#stored(claim, Space.Pages, page, "value", upcoming) : undefined;
-    if (found === undefined) throw MISSED;
-    return found.row?.value;
+    if (found !== undefined) return found.row?.value;
+    (this.#pagesMissed ??= new Set()).add(claim.key);
+    throw new PageMissing(() => this.overlay.set(claim.slot, { space, key, row: undefined, expired: false }));
   }
 
   writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
@@ -221,7 +258,7 @@ export class RunRows implements Rows {
   /** A key's row. One that has expired is deleted first. One that is missing reads as absent, so a trial finds further misses. */
   #keyRow(space: number, key: string, need: Need): AppendedRow {
     if (!isValid(key)) return ABSENT;
-    const claim = this.#claim(space, key, false);
+    const claim = this.#claim(space, key, false, need);
     const written = this.overlay.get(claim.slot, space, key);
     if (need === "value" && this.#lastStored?.unreadBytes !== undefined) this.#lastStored = undefined;
     const found = written !== undefined
@@ -254,17 +291,8 @@ export class RunRows implements Rows {
     need: Need,
     upcoming?: () => Iterable<string>,
   ): AppendedRow | undefined {
-    const found = this.#tryRead(claim, space, key, need, upcoming);
-    if (found === undefined) {
-      if ((this.access.holder.find(claim.slot)?.rows.cachedBytes ?? 0) > 2 * FETCHED_BYTES_MAX) {
-        throw new Refusal(
-          "too-large",
-          `the command reads more than ${FETCHED_BYTES_MAX} bytes from other nodes`,
-        );
-      }
-      this.misses.push(() => this.#isReadable(claim, space, key));
-      return undefined;
-    }
+    const found = this.#tryRead(claim, space, key, need);
+    if (found === undefined) return void this.#miss({ claim, space, key, need, upcoming });
     const bytes = found.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.pendingLsn = Math.max(this.pendingLsn, found.pendingLsn);
@@ -272,21 +300,27 @@ export class RunRows implements Rows {
     return found;
   }
 
-  #isReadable(claim: KeyClaim, space: number, key: string): boolean {
-    return this.access.acquire(claim, this.run.priority) &&
-      this.#tryRead(claim, space, key, "head") !== undefined;
+  /** Notes the miss, and makes its first request. */
+  #miss(wanted: Wanted): void {
+    const { access, parts: { engine, owner }, run: { priority } } = this, { claim, key } = wanted;
+    const fetches = this.#fetches ??= new Fetches();
+    const isResolved = () => {
+      if (!access.acquire(claim, priority)) return false;
+      if (claim.slot === owner.slot) return isFileFree(engine, key, "read");
+      return fetches.poll(access.holder.of(claim.slot).rows, wanted);
+    };
+    this.misses.push(isResolved);
+    if (claim.holds) isResolved();
   }
 
-  #tryRead(
-    claim: KeyClaim,
-    space: number,
-    key: string,
-    need: Need,
-    upcoming?: () => Iterable<string>,
-  ): AppendedRow | undefined {
+  #tryRead(claim: KeyClaim, space: number, key: string, need: Need): AppendedRow | undefined {
     const { engine, owner } = this.parts;
     if (claim.slot !== owner.slot) {
-      return this.access.holder.of(claim.slot).rows.read(space, key, claim.key, upcoming);
+      const found = this.access.holder.of(claim.slot).rows.read(space, key, claim.key, need);
+      if (found?.fetchedBytes === undefined || need === "head") return found;
+      (this.#fetches ??= new Fetches()).count(found);
+      if (space === Space.Pages) (this.#pagesRead ??= new Set()).add(claim.key);
+      return found;
     }
     const hash = space === claim.space ? claim.hash : fnv1a32Binary(key);
     if (!isFileFree(engine, key, "read", hash)) return undefined;
@@ -294,7 +328,7 @@ export class RunRows implements Rows {
   }
 
   /** Checks the user's right, and whether this slot may use the key. */
-  #claim(space: number, key: string, writes: boolean): KeyClaim {
+  #claim(space: number, key: string, writes: boolean, need: Need = "head"): KeyClaim {
     const last = this.#last, isLast = last?.bareKey === key && last.space === space;
     const known = isLast ? last : this.claims.find(space, key);
     if (!isLast) {
@@ -311,10 +345,8 @@ export class RunRows implements Rows {
     else this.claims.replace(claim);
     this.#last = claim;
     if (claim.holds) return claim;
-    const isResolved = writes
-      ? () => this.access.acquire(claim, this.run.priority)
-      : () => this.#isReadable(claim, space, key);
-    this.misses.push(isResolved);
+    if (writes) this.misses.push(() => this.access.acquire(claim, this.run.priority));
+    else this.#miss({ claim, space, key, need });
     return claim;
   }
 
@@ -363,6 +395,7 @@ export class RunRows implements Rows {
     const bytes = effect.row?.value.length ?? 0;
     this.run.spend(2 + (bytes >> 11));
     this.overlay.set(slot, effect);
+    this.run.checkSize();
   }
 
   #offsetMs(slot: number): number {

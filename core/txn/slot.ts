@@ -1,9 +1,10 @@
 /** What the parts of one slot's transaction layer share. */
 
-import type { Effect, RowType } from "../keyspace/rows.ts";
+import { type Effect, RowType } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
 import type { World } from "../platform/ports.ts";
+import type { AppendedRow } from "../replication/appender.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
@@ -47,6 +48,9 @@ export const STUCK_MS = 1000;
 /** A native operation waits this long at most for keys that are merely contended. Its retry would lose its place in the order. */
 export const CONTENDED_MS_MAX = 30_000;
 
+/** The longest value that a brief read returns. */
+const BRIEF_BYTES_MAX = 4096;
+
 export const NO_MARK: Mark = { epoch: 0, number: 0 };
 
 /** Negative if `a` comes before `b`. An absent mark comes first. */
@@ -66,6 +70,24 @@ export function isFileFree(
   if (access === "read") lock.releaseRead();
   else lock.releaseWrite();
   return true;
+}
+
+/** A row of this node's replica. If `isBrief`, a large string or page comes from the index alone, without its value. */
+export function committedRow(
+  engine: Engine,
+  slot: number,
+  space: number,
+  key: string,
+  isBrief: boolean,
+): AppendedRow {
+  const info = isBrief ? engine.rowInfo(slot, space, key) : undefined;
+  if (info?.type === RowType.String && info.valueBytes > BRIEF_BYTES_MAX) {
+    const row = { type: info.type, value: new Uint8Array(0), expiresAtMs: info.expiresAtMs };
+    return { row, changedLsn: info.version, pendingLsn: 0, unreadBytes: info.valueBytes };
+  }
+  const entry = engine.readRow(slot, space, key);
+  const row = entry && { type: entry.type, value: entry.value, expiresAtMs: entry.expiresAtMs };
+  return { row, changedLsn: entry?.version ?? engine.changedLsn(slot, space, key), pendingLsn: 0 };
 }
 
 /** An effect as it is stored in the outbox, and sent. */

@@ -193,10 +193,11 @@ export class SlotTransactions {
     this.#wake();
   }
 
-  /** Drops fetched rows, unless a waiting command may need them. */
+  /** Drops fetched rows, except those that a waiting command may need. */
   shedCache(): void {
-    if (this.#parts.waiters.size === 0) {
-      for (const { rows } of this.#parts.access.holder.holdings) rows.clearCache();
+    for (const { rows } of this.#parts.access.holder.holdings) {
+      if (this.#parts.waiters.size === 0) rows.clearCache();
+      else rows.sweep();
     }
   }
 

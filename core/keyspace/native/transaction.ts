@@ -1,9 +1,10 @@
 /** A native transaction as a pure function: conditions on versions, and then writes or reads of strings in database 0. */
 
 import { readBinary } from "../../platform/bytes.ts";
+import { TRANSACTION_BYTES_MAX } from "../../platform/limits.ts";
 import type { Condition } from "./command.ts";
 import { holds, notAString } from "./table.ts";
-import type { Context, Rows } from "../context.ts";
+import { type Context, Refusal, type Rows } from "../context.ts";
 import { type Database, deleteKey, replaceKey } from "../redis/access.ts";
 import { RowType } from "../rows.ts";
 import type { FailedCondition, GetReply, TxnWrite } from "../../../proto/gen/kv/v1/kv.ts";
@@ -34,7 +35,12 @@ export function runTransaction(context: Context, transaction: Transaction): Tran
     const version = rows.version(0, readBinary(key));
     return holds(condition, { version }) ? [] : [{ index, version }];
   });
-  const values = transaction.reads.map((key) => read(rows, readBinary(key)));
+  let bytes = 0;
+  const values = transaction.reads.map((key) => {
+    const reply = read(rows, readBinary(key));
+    if ((bytes += reply.value.length) <= TRANSACTION_BYTES_MAX) return reply;
+    throw new Refusal("too-large", `the values exceed the limit of ${TRANSACTION_BYTES_MAX} bytes`);
+  });
   // Of several writes to a key, the last one counts.
   const writes = new Map(transaction.writes.map((write) => [readBinary(write.key), write]));
   const database: Database = { rows, db: 0, notify: (...args) => context.notify(...args) };

@@ -1,7 +1,7 @@
 /** The replies of Redis commands as values, and their encoding in RESP2 and RESP3. */
 
 import { bytesFromBinary, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
-import { type Context, Refusal, REPLY_BYTES_MAX } from "../context.ts";
+import { checkReplyBytes, type Context } from "../context.ts";
 import type { Steps } from "../steps.ts";
 
 export type Protocol = 2 | 3;
@@ -89,12 +89,12 @@ export function isAggregate(reply: Reply): boolean {
   return itemsOf(reply) !== undefined;
 }
 
-/** Like {@link encodeReply}, for an aggregate of any size. It is refused as soon as it exceeds `bytesMax`. */
+/** Like {@link encodeReply}, for an aggregate of any size. It is refused as soon as it exceeds the limit, with `bytesBefore`. */
 export function* encodeInSteps(
   reply: Reply,
   protocol: Protocol,
   context: Pick<Context, "spend">,
-  bytesMax: number,
+  bytesBefore: number,
 ): Steps<Uint8Array> {
   const [parts, open]: [Uint8Array[], Iterator<Reply>[]] = [[], [[reply].values()]];
   let [text, count, bytes] = ["", 0, 0];
@@ -104,9 +104,7 @@ export function* encodeInSteps(
     if (items !== undefined) open.push(items.values());
     if (!next.done) text += items === undefined ? textOf(next.value, protocol) : headOf(next.value, protocol);
     if (++count < PART_ITEMS && text.length < PART_BYTES) continue;
-    if ((bytes += text.length) > bytesMax) {
-      throw new Refusal("too-large", `the reply exceeds the limit of ${REPLY_BYTES_MAX} bytes`);
-    }
+    checkReplyBytes(bytesBefore + (bytes += text.length));
     context.spend((count >> 3) + (text.length >> 9));
     parts.push(bytesFromBinary(text));
     [text, count] = ["", 0];

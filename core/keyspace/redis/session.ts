@@ -1,7 +1,7 @@
 /** Runs what a front end sends as one atomic unit: a Redis command, a script, or a whole MULTI. */
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
-import { type Context, REPLY_BYTES_MAX, type Rows } from "../context.ts";
+import { checkReplyBytes, type Context, PageMissing, type Rows } from "../context.ts";
 import { finished, isSteps, type Steps } from "../steps.ts";
 import { type Args, Blocked, hasArity, type Session } from "./command.ts";
 import { CommandError, encodeInSteps, encodeReply, isAggregate, type Protocol, type Reply } from "./reply.ts";
@@ -36,20 +36,35 @@ export function openSession(
     scripts,
     isWoken: false,
     commandNamed,
-    call(args) {
-      const reply = dispatch(session, args);
-      return reply instanceof Blocked ? reply.nestedReply : reply;
-    },
+    call: (args) => callNested(session, args),
   };
   return session;
 }
 
-/** Runs one command without a pause. An error of the command becomes its reply. */
-export function dispatch(session: Session, args: Args): Reply | Blocked {
-  return finished(begin(session, args));
+/**
+ * A script's trial goes on after a missing page, as if the key were absent, so that loops over it end. The call that has
+ * missed returns "0" for nil, which a script that counts on a value can add up or join.
+ */
+function callNested(session: Session, args: Args): Reply {
+  try {
+    return nested(dispatch(session, args));
+  } catch (error) {
+    if (!(error instanceof PageMissing)) throw error;
+    error.hideKey();
+    return nested(finished(begin(session, args, errorOrTrialReply))) ?? "0";
+  }
 }
 
-function begin(session: Session, args: Args): Begun {
+function nested(result: Reply | Blocked): Reply {
+  return result instanceof Blocked ? result.nestedReply : result;
+}
+
+/** Runs one command without a pause. An error of the command becomes its reply. */
+export function dispatch(session: Session, args: Args): Reply | Blocked {
+  return finished(begin(session, args, errorReply));
+}
+
+function begin(session: Session, args: Args, replyTo: typeof errorReply): Begun {
   const command = session.commandNamed(args[0] ?? "");
   if (command === undefined) return { type: "error", text: "ERR unknown command" };
   if (!hasArity(command, args)) {
@@ -58,23 +73,28 @@ function begin(session: Session, args: Args): Begun {
   session.spend(1 + (args.length >> 2));
   try {
     const result = command.run(session, args);
-    return isSteps(result) ? withErrorReply(result) : result;
+    return isSteps(result) ? withErrorReply(result, replyTo) : result;
   } catch (error) {
-    return errorReply(error);
+    return replyTo(error);
   }
 }
 
-function* withErrorReply(steps: Steps<Reply | Blocked>): Steps<Reply | Blocked> {
+function* withErrorReply(steps: Steps<Reply | Blocked>, replyTo: typeof errorReply): Steps<Reply | Blocked> {
   try {
     return yield* steps;
   } catch (error) {
-    return errorReply(error);
+    return replyTo(error);
   }
 }
 
 function errorReply(error: unknown): Reply {
   if (error instanceof CommandError) return { type: "error", text: error.message };
   throw error;
+}
+
+/** Lets a trial go on with its next call. */
+function errorOrTrialReply(error: unknown): Reply {
+  return error instanceof PageMissing ? [] : errorReply(error);
 }
 
 /** Runs the unit's calls, unless a watched key has changed. One call with a plain reply needs no generator. */
@@ -89,7 +109,7 @@ export function runUnit(
   session.isWoken = unit.awaited !== undefined;
   if (unit.watched.length > 0 && hasChanged(context.rows, unit.watched)) return completionOf([], true);
   if (calls.length === 0) return completionOf([]);
-  const first = begin(session, calls[0]!);
+  const first = begin(session, calls[0]!, errorOrTrialReply);
   const isPlain = calls.length === 1 && !isSteps(first) && !(first instanceof Blocked) && !isAggregate(first);
   return isPlain ? completionOf([encodeReply(first, protocol)]) : completeCalls(session, unit, calls, first);
 }
@@ -115,9 +135,9 @@ function* completeCalls(
   let replyBytes = 0;
   for (let i = 0; i < calls.length; i++) {
     if (i > 0) yield;
-    const begun = i === 0 ? first : begin(session, calls[i]!);
+    const begun = i === 0 ? first : begin(session, calls[i]!, errorOrTrialReply);
     const result = isSteps(begun) ? yield* begun : begun;
-    const reply = unit.multi && result instanceof Blocked ? result.nestedReply : result;
+    const reply = unit.multi ? nested(result) : result;
     if (reply instanceof Blocked) {
       const keys = reply.keys.map((key) => (
         { db: session.db, key: bytesFromBinary(key), position: rows.position(session.db, key) }
@@ -130,10 +150,10 @@ function* completeCalls(
     }
     const sent = reply instanceof Blocked ? reply.timeoutReply : reply;
     const encoded = isAggregate(sent)
-      ? yield* encodeInSteps(sent, protocol, session, REPLY_BYTES_MAX - replyBytes)
+      ? yield* encodeInSteps(sent, protocol, session, replyBytes)
       : encodeReply(sent, protocol);
     completion.replies.push(encoded);
-    replyBytes += encoded.length;
+    checkReplyBytes(replyBytes += encoded.length);
   }
   return completion;
 }

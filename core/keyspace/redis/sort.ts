@@ -1,8 +1,9 @@
 /** SORT and SORT_RO. The keys that `BY` and `GET` name are not declared: they are read as a script reads them. */
 
 import { readBinary } from "../../platform/bytes.ts";
+import { unlessPageMissing } from "../context.ts";
 import { RowType } from "../rows.ts";
-import { collected, type Steps } from "../steps.ts";
+import { collected, finished, type Steps } from "../steps.ts";
 import type { Entry } from "../tree/page.ts";
 import { checkElementBytes, newCollection, StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
@@ -68,7 +69,9 @@ function lookUp(session: Session, pattern: string, element: string): string | nu
   const key = pattern.slice(0, star) + element + pattern.slice(star + 1, field === "" ? undefined : arrow);
   const row = session.rows.read(session.db, key);
   if (row?.type !== (field === "" ? RowType.String : RowType.Hash)) return null;
-  const value = field === "" ? readBinary(row.value) : MemberMap.of(session, key, row).get(field);
+  const value = field === ""
+    ? readBinary(row.value)
+    : finished(unlessPageMissing(() => MemberMap.of(session, key, row).get(field)));
   return spendOnRepeat(session, value ?? null);
 }
 

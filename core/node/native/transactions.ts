@@ -1,13 +1,12 @@
 /** Runs a `TxnRequest` for the stream and for the unary call: validates it, and hands it to the transaction layer. */
 
-import { Refusal } from "../../keyspace/context.ts";
 import { COMMANDS, conditionFrom } from "../../keyspace/native/table.ts";
 import { rowName } from "../../keyspace/rows.ts";
 import { runTransaction, type Transaction } from "../../keyspace/native/transaction.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { crc32 } from "../../platform/checksum.ts";
 import { KvError } from "../../platform/errors.ts";
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../platform/limits.ts";
+import { TRANSACTION_KEYS_MAX } from "../../platform/limits.ts";
 import type { Caller, Clock } from "../../platform/ports.ts";
 import { NO_IDENTITY, type WriteIdentity, type WriteRequest } from "../../replication/write.ts";
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
@@ -82,11 +81,7 @@ export class NativeTransactions {
         run: (context) => {
           const { failed, values } = runTransaction(context, transaction);
           if (writes.length > 0 && failed.length === 0) return COMMITTED;
-          const valueBytes = sum(values, ({ value }) => value.length);
-          if (valueBytes > TRANSACTION_BYTES_MAX) {
-            throw new Refusal("too-large", `the values exceed the limit of ${TRANSACTION_BYTES_MAX} bytes`);
-          }
-          hold(valueBytes);
+          hold(sum(values, ({ value }) => value.length));
           const outcome = failed.length === 0 ? Outcome.DONE : Outcome.CONDITION_FAILED;
           return TxnReply.encode({ outcome, failed, values, age: 0 }).finish();
         },

@@ -78,8 +78,8 @@ const ROWS: readonly Row[] = [
   [
     "a stale fetch is used",
     "foreign_rows.ts",
-    "if (lsn >= this.grantorLsn)",
-    "if (lsn >= 0)",
+    "if (lsn >= this.grantorLsn &&",
+    "if (lsn >= 0 &&",
     "a read is stale",
   ],
   [
@@ -240,6 +240,33 @@ const ROWS: readonly Row[] = [
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test }, ROWS),
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/held_back_test.ts" }, [
+    [
+      "held-back commands get no trial",
+      "run.ts",
+      "this.#tryHeldBack(this.#waiting);",
+      ";",
+      "a pipeline takes a run per key",
+    ],
+  ]),
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/cost_test.ts" }, [
+    [
+      "a row without its value is read as empty",
+      "foreign_rows.ts",
+      "row.unreadBytes === undefined);",
+      "true);",
+      "a large value is lost",
+    ],
+  ]),
+  ...mutantsOf("core/txn", { test: "tests/unit/txn/full_disk_test.ts" }, [
+    [
+      "a holder ignores a full grantor",
+      "batch_job.ts",
+      "this.#checkGrantorsDisks(run, foreign);",
+      ";",
+      "write-backs use up the reserve that deletes need",
+    ],
+  ]),
   ...mutantsOf("core/txn", { test: "tests/unit/txn/long_test.ts" }, [
     [
       "a long run survives a write to its key",

@@ -1,5 +1,6 @@
 /** XREAD and XREADGROUP. */
 
+import { unlessPageMissing } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import type { Steps } from "../../steps.ts";
 import { type Entry, PAGE_BYTES } from "../../tree/page.ts";
@@ -115,9 +116,11 @@ function* xread(session: Session, args: Args): Steps<Reply | Blocked> {
   });
   const found: (Reply[] | undefined)[] = [];
   for (const { stream, after } of reads) {
-    const from = stream.rankAfter(after);
-    const entries = yield* entryReplies(stream.entries.ascending(from, from + request.count));
-    found.push(entries.length > 0 ? entries : undefined);
+    const entries = yield* unlessPageMissing(() => {
+      const from = stream.rankAfter(after);
+      return entryReplies(stream.entries.ascending(from, from + request.count));
+    });
+    found.push(entries?.length === 0 ? undefined : entries);
   }
   return outcome(session, { ...request, ids: reads.map(({ after }) => formatId(after)) }, found, ["xread"]);
 }
@@ -141,11 +144,14 @@ function* xreadgroup(session: Session, args: Args): Steps<Reply | Blocked> {
   });
   const delivery = { ...request, consumerName, allowance: new Allowance(consumerName) };
   const found: (Reply[] | undefined)[] = [];
+  // A missing page leaves its stream half changed, so the trial must end if that is named again.
+  const mayGoOn = new Set(request.keys).size === reads.length;
   for (const { stream, after } of reads) {
-    const group = requireGroup(stream, groupName);
-    const entries = yield* after === ID_MAX
-      ? deliverNew(group, delivery)
-      : deliverAgain(group, after, delivery);
+    const deliver = () => {
+      const group = requireGroup(stream, groupName);
+      return after === ID_MAX ? deliverNew(group, delivery) : deliverAgain(group, after, delivery);
+    };
+    const entries = yield* mayGoOn ? unlessPageMissing(deliver) : deliver();
     if (entries !== undefined) stream.save();
     found.push(entries);
   }

@@ -1,6 +1,7 @@
 /** Commands that get and set strings, whole or in ranges. */
 
 import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
+import { checkReplyBytes } from "../../context.ts";
 import { RowType } from "../../rows.ts";
 import { deleteKey, readAll, readTyped, replaceKey } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
@@ -90,7 +91,13 @@ function getdel(session: Session, args: Args): Reply {
 }
 
 function mget(session: Session, args: Args): Reply {
-  return readAll(session, args.slice(1)).map((row) => row?.type === RowType.String ? row.value : null);
+  let bytes = 0;
+  return args.slice(1).map((key) => {
+    const row = session.rows.read(session.db, key);
+    if (row?.type !== RowType.String) return null;
+    checkReplyBytes(bytes += row.value.length);
+    return row.value;
+  });
 }
 
 function mset(session: Session, args: Args): Reply {

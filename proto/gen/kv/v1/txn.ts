@@ -49,6 +49,8 @@ export interface ForeignRow {
   slot: number;
   /** In a FetchReply: the LSN of the row's last change, or a later one if the row does not exist. */
   changedLsn: number;
+  /** In the reply to a brief Fetch: the length of a value that was left out. `value` is then empty. */
+  unreadBytes?: number | undefined;
 }
 
 /** The effects of one record of the holder. Stored as a row of the space Outbox, and sent in an Exchange. */
@@ -115,6 +117,8 @@ export interface ExchangeReply {
   offsetMs: number;
   /** Refused names whose present holder has not returned them for a while. */
   overdue: Uint8Array[];
+  /** Present while the grantor's disk is full: the reason to give for refusing commands that would grow its data. */
+  shortage?: string | undefined;
 }
 
 /** Holder to grantor: reads committed rows. */
@@ -125,6 +129,8 @@ export interface Fetch {
   /** The holder's epoch, and its monotonic time. */
   epoch: number;
   sentMs: number;
+  /** The values of large strings and pages may be left out. */
+  isBrief?: boolean | undefined;
 }
 
 export interface FetchReply {
@@ -408,7 +414,16 @@ export const Mark = {
 };
 
 function createBaseForeignRow(): ForeignRow {
-  return { name: _m0.EMPTY_BYTES, value: undefined, type: 0, expiresAtMs: 0, expired: false, slot: 0, changedLsn: 0 };
+  return {
+    name: _m0.EMPTY_BYTES,
+    value: undefined,
+    type: 0,
+    expiresAtMs: 0,
+    expired: false,
+    slot: 0,
+    changedLsn: 0,
+    unreadBytes: undefined,
+  };
 }
 
 export const ForeignRow = {
@@ -433,6 +448,9 @@ export const ForeignRow = {
     }
     if (message.changedLsn !== 0) {
       writer.uint32(56).uint64(message.changedLsn);
+    }
+    if (message.unreadBytes !== undefined) {
+      writer.uint32(64).uint32(message.unreadBytes);
     }
     return writer;
   },
@@ -492,6 +510,13 @@ export const ForeignRow = {
           }
 
           message.changedLsn = reader.uint64();
+          continue;
+        case 8:
+          if (tag !== 64) {
+            break;
+          }
+
+          message.unreadBytes = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -796,6 +821,7 @@ function createBaseExchangeReply(): ExchangeReply {
     dueMs: 0,
     offsetMs: 0,
     overdue: [],
+    shortage: undefined,
   };
 }
 
@@ -824,6 +850,9 @@ export const ExchangeReply = {
     }
     for (const v of message.overdue) {
       writer.uint32(66).bytes(v!);
+    }
+    if (message.shortage !== undefined) {
+      writer.uint32(122).string(message.shortage);
     }
     return writer;
   },
@@ -892,6 +921,13 @@ export const ExchangeReply = {
           reader.countElement();
           message.overdue.push(reader.bytes());
           continue;
+        case 15:
+          if (tag !== 122) {
+            break;
+          }
+
+          message.shortage = reader.string();
+          continue;
       }
       reader.skip(tag);
     }
@@ -901,7 +937,7 @@ export const ExchangeReply = {
 };
 
 function createBaseFetch(): Fetch {
-  return { key: _m0.EMPTY_BYTES, rows: [], epoch: 0, sentMs: 0 };
+  return { key: _m0.EMPTY_BYTES, rows: [], epoch: 0, sentMs: 0, isBrief: undefined };
 }
 
 export const Fetch = {
@@ -917,6 +953,9 @@ export const Fetch = {
     }
     if (message.sentMs !== 0) {
       writer.uint32(33).double(message.sentMs);
+    }
+    if (message.isBrief !== undefined) {
+      writer.uint32(40).bool(message.isBrief);
     }
     return writer;
   },
@@ -956,6 +995,13 @@ export const Fetch = {
           }
 
           message.sentMs = reader.double();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.isBrief = reader.bool();
           continue;
       }
       reader.skip(tag);
