@@ -8,7 +8,7 @@ import { describe, writeAllTypes } from "./redis_data.ts";
 import { checkOut } from "./sources.ts";
 import { Cluster } from "../e2e/harness/cluster.ts";
 import { Load, openClient } from "../e2e/harness/load.ts";
-import { eventually, KvProcess, TempDirectory } from "../e2e/harness/process.ts";
+import { eventually, KvProcess, patient, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
 import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
 import { needs } from "../runner/tools.ts";
@@ -90,7 +90,7 @@ Deno.test("a rolling upgrade from a188a6f, with one queue behind a released fron
   const program = `${await checkOut("a188a6f", directory)}/scripts/kv`;
   const zk = running.use(await Ensemble.start(directory, 1)).addresses;
   const cluster = running.use(await Cluster.start({ zk, directory, data: 3, program }));
-  const args = ["redis", "--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()];
+  const args = patient(["redis", "--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()]);
   const released = await running.use(new KvProcess(args, { program })).ready("redis");
   const current = await running.use(new KvProcess(args)).ready("redis");
   const redis = running.use(new Connection(released));
