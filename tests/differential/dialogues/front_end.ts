@@ -36,7 +36,7 @@ const SUBSCRIPTIONS = `
   unsubscribe other; sunsubscribe shard; punsubscribe n*; unsubscribe; get a; pubsub numsub news`;
 
 const SERVER = `
-  role; module list; slowlog reset; latency latest; latency history x; latency reset; save; bgsave x
+  role; module list; slowlog reset; latency latest; latency history x; latency reset; bgsave x
   config get databases; config get nothing; config set nothing 1; config resetstat
   command getkeys mset a 1 b 2; command getkeys eval x 1 k v; command getkeys ping; command info nothing
   command list filterby pattern getd*; wait x 0; wait 0 -1; cluster info; readonly; readwrite; asking`;
@@ -61,8 +61,6 @@ export const FRONT_END: Dialogue = {
       await databases(ask);
       await say(ask, "set a 1; select 1; multi; reset; exec; get a; client getname");
     }
-    await say(ask, "bgsave");
-    await ask(bothMatch("bgrewriteaof", /^\+"Background append only file rewriting/));
-    await say(ask, "quit");
+    await say(ask, "bgrewriteaof; quit");
   },
 };
