@@ -84,47 +84,51 @@ Deno.test("a rolling upgrade from 5211838", needs("zookeeper", "history"), async
   });
 });
 
-Deno.test("a rolling upgrade from a188a6f, with one queue behind a released front end and a new one", async () => {
-  await using running = new AsyncDisposableStack();
-  const directory = running.use(await TempDirectory.make()).path;
-  const program = `${await checkOut("a188a6f", directory)}/scripts/kv`;
-  const zk = running.use(await Ensemble.start(directory, 1)).addresses;
-  const cluster = running.use(await Cluster.start({ zk, directory, data: 3, program }));
-  const args = patient(["redis", "--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()]);
-  const released = await running.use(new KvProcess(args, { program })).ready("redis");
-  const current = await running.use(new KvProcess(args)).ready("redis");
-  const redis = running.use(new Connection(released));
-  await writeAllTypes(redis, 0);
-  const before = await describe(redis);
-  const native = running.use(new Load(running.use(openClient(cluster.masterAddresses))));
-  const queues = [released, current].map((address) => running.use(new QueueLoad(address, JOB_PAUSE_MS)));
-  const more = () => Promise.all([native.more(OPERATIONS), ...queues.map((queue) => queue.more(JOBS))]);
+Deno.test(
+  "a rolling upgrade from a188a6f, with mixed front ends",
+  needs("zookeeper", "history"),
+  async () => {
+    await using running = new AsyncDisposableStack();
+    const directory = running.use(await TempDirectory.make()).path;
+    const program = `${await checkOut("a188a6f", directory)}/scripts/kv`;
+    const zk = running.use(await Ensemble.start(directory, 1)).addresses;
+    const cluster = running.use(await Cluster.start({ zk, directory, data: 3, program }));
+    const args = patient(["redis", "--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()]);
+    const released = await running.use(new KvProcess(args, { program })).ready("redis");
+    const current = await running.use(new KvProcess(args)).ready("redis");
+    const redis = running.use(new Connection(released));
+    await writeAllTypes(redis, 0);
+    const before = await describe(redis);
+    const native = running.use(new Load(running.use(openClient(cluster.masterAddresses))));
+    const queues = [released, current].map((address) => running.use(new QueueLoad(address, JOB_PAUSE_MS)));
+    const more = () => Promise.all([native.more(OPERATIONS), ...queues.map((queue) => queue.more(JOBS))]);
 
-  await more();
-  for (const master of cluster.masters) {
-    await master.stop();
-    master.program = undefined;
-    await cluster.restart(master);
-  }
-  await cluster.restartInTurn(async (node) => {
-    node.program = undefined;
     await more();
-  });
-  await more();
+    for (const master of cluster.masters) {
+      await master.stop();
+      master.program = undefined;
+      await cluster.restart(master);
+    }
+    await cluster.restartInTurn(async (node) => {
+      node.program = undefined;
+      await more();
+    });
+    await more();
 
-  for (const load of [native, ...queues]) {
-    await load.stop();
-    assertEquals(load.failures, []);
-  }
-  const adds = queues.reduce((sum, queue) => sum + queue.adds, 0);
-  for (const { acknowledged } of queues) {
-    assertEquals((await assertWholeQueue(current, acknowledged)).added, adds);
-  }
-  const after = await describe(running.use(new Connection(current)));
-  assertEquals(after.functions, before.functions);
-  for (const [key, value] of Object.entries(before.values)) {
-    assertEquals(after.values[key], value, key);
-    // A released node that stalls moves expiry times.
-    assert(Math.abs(after.expiryTimes[key]! - before.expiryTimes[key]!) < 60_000, key);
-  }
-});
+    for (const load of [native, ...queues]) {
+      await load.stop();
+      assertEquals(load.failures, []);
+    }
+    const adds = queues.reduce((sum, queue) => sum + queue.adds, 0);
+    for (const { acknowledged } of queues) {
+      assertEquals((await assertWholeQueue(current, acknowledged)).added, adds);
+    }
+    const after = await describe(running.use(new Connection(current)));
+    assertEquals(after.functions, before.functions);
+    for (const [key, value] of Object.entries(before.values)) {
+      assertEquals(after.values[key], value, key);
+      // A released node that stalls moves expiry times.
+      assert(Math.abs(after.expiryTimes[key]! - before.expiryTimes[key]!) < 60_000, key);
+    }
+  },
+);

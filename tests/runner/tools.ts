@@ -150,8 +150,10 @@ export function declaredTools(text: string): ToolName[] {
   return NAMES.filter((name) => calls?.some((call) => call.includes(`"${name}"`)));
 }
 
-/** The tools that the text of a test file uses without asking for them. */
+/** The tools that a test file, or one of its tests, uses without asking for them. */
 export function undeclaredTools(text: string): ToolName[] {
-  const declared = declaredTools(text);
-  return NAMES.filter((name) => TOOLS[name].use?.test(text) && !declared.includes(name));
+  const parts = [text, ...text.match(/^Deno\.test\(.*(\n( .*|\}, .*|$))*/gm) ?? []];
+  return NAMES.filter((name) =>
+    parts.some((part) => TOOLS[name].use?.test(part) && !declaredTools(part).includes(name))
+  );
 }

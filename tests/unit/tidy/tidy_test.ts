@@ -78,6 +78,8 @@ Deno.test("tidy: tests declare their tools, and skip in no other way", () => {
   check("skips", SOURCES.flatMap(({ path }) => unexplainedSkips(path, read(path))));
   const texts = ["{ ignore: true }", "Ensemble.start()", 'needs("git", "zookeeper"); Ensemble.start()'];
   assertEquals(texts.map((text) => unexplainedSkips("tests/e2e/a_test.ts", text).length), [1, 1, 0]);
+  const second = 'Deno.test("a", needs("history"), a);\nDeno.test("b", () => {\n\n  checkOut();\n});';
+  assertEquals(unexplainedSkips("tests/e2e/a_test.ts", second).length, 1);
 });
 
 Deno.test("tidy: imports point downwards", () => {
