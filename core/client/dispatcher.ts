@@ -1,7 +1,8 @@
 /** Routes operations to the owners of their slots, and retries them until they have a result, time out or are aborted. */
 
 import { closedError } from "./abort.ts";
-import { Connection, type ConnectionListener, type ConnectionPorts } from "./connection.ts";
+import { Connection, type ConnectionListener } from "./connection.ts";
+import type { StreamPorts } from "./node_stream.ts";
 import { answerOf, changedNothing, type Operation, WriteIds } from "./operation.ts";
 import type { RingListener, RingSource } from "./ring_source.ts";
 import { KvError } from "../platform/errors.ts";
@@ -37,7 +38,7 @@ export class Dispatcher implements ConnectionListener, RingListener {
   #connections = new Map<string, Connection>();
   #ids: WriteIds;
 
-  constructor(private readonly ports: ConnectionPorts, private readonly source: RingSource) {
+  constructor(private readonly ports: StreamPorts, private readonly source: RingSource) {
     this.#ids = this.#newIds();
   }
 

@@ -1,12 +1,10 @@
-/** The stream to one data node or standby: numbers requests, matches replies to them, and reconnects on demand. */
+/** A router's connection to one data node or standby: numbers requests, and matches replies to them. */
 
-import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import { NodeStream, type StreamPorts } from "../client/node_stream.ts";
+import { KvError, UnreachableError } from "../platform/errors.ts";
 import { NumberMap } from "../platform/number_map.ts";
-import type { Cancel, Outgoing, World } from "../platform/ports.ts";
-import { backoffMs } from "../platform/system.ts";
 import type { RingNode } from "../ring/ring.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
-import { routing } from "../rpc/messages.ts";
 import { redis } from "../rpc/server_messages.ts";
 import {
   type Published,
@@ -18,9 +16,6 @@ import {
 
 /** Requests of one turn share a message up to this size. A larger one goes alone. */
 const MESSAGE_BYTES = 256 << 10;
-/** A node that owes replies and is silent for this long is pinged. */
-const SILENCE_MS = 500;
-const PING_TIMEOUT_MS = 1000;
 /** Request IDs wrap after this one: above it, V8 no longer stores numbers as small integers. */
 const ID_MAX = 2 ** 30 - 1;
 
@@ -48,15 +43,9 @@ interface Pending {
   readonly done: OnResponse;
 }
 
-/** The node sends its ID first, and nothing is sent before that. So a write for a node that is down has a known outcome. */
+/** It takes requests only while it is open, and fails them all when its stream ends. */
 export class Link {
-  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
-  lastError: KvError | undefined;
-  #phase: "idle" | "opening" | "open" | "backoff" | "closed" = "idle";
-  /** Increases whenever a stream is left, so that its late callbacks are recognized. */
-  #generation = 0;
-  #stream: Outgoing<RedisRequests> | undefined;
-  #isBlocked = false;
+  readonly #stream: NodeStream<RedisRequests, RedisEvents>;
   #queue: { readonly request: RedisRequest; readonly bytes: number }[] = [];
   #pending = new NumberMap<Pending>();
   /** The pending requests that are not waits. */
@@ -64,43 +53,53 @@ export class Link {
   #lastId = 0;
   /** The beginning of an event that comes in several messages. */
   #parts: Uint8Array[] = [];
-  #hasHeard = false;
-  #isSilent = false;
-  #failures = 0;
-  /** The probe while open, and the backoff after a failure. */
-  #cancelTimer: Cancel | undefined;
 
   constructor(
     readonly node: RingNode,
-    private readonly ports: Pick<World, "clock" | "random" | "transport">,
+    ports: StreamPorts,
     private readonly listener: LinkListener,
-  ) {}
+  ) {
+    this.#stream = new NodeStream(node, redis.run, ports, {
+      opened: () => {
+        listener.opened(this);
+        listener.changed();
+      },
+      received: (events) => this.#receive(events),
+      drained: () => {
+        this.#flush();
+        listener.changed();
+      },
+      failed: (error, wasOpen) => {
+        this.#ended(error, wasOpen);
+        if (error.code === "forbidden") listener.changed();
+      },
+      mayOpen: () => listener.changed(),
+      awaitsReply: () => this.#owed > 0,
+    });
+  }
+
+  /** See `NodeStream.lastError`. */
+  get lastError(): KvError | undefined {
+    return this.#stream.lastError;
+  }
 
   get isOpen(): boolean {
-    return this.#phase === "open";
+    return this.#stream.isOpen;
   }
 
   /** It is open, and the node keeps up with the requests. */
   get isReady(): boolean {
-    return this.isOpen && !this.#isBlocked;
+    return this.isOpen && !this.#stream.isBlocked;
   }
 
   /** The node has owed replies for a while. */
   get isSilent(): boolean {
-    return this.#isSilent;
+    return this.#stream.isSilent;
   }
 
   /** Does nothing during a backoff. The listener hears when that is over. */
   open(): void {
-    if (this.#phase !== "idle") return;
-    this.#phase = "opening";
-    const generation = this.#generation;
-    const ifCurrent = (act: () => void) => void (generation === this.#generation && act());
-    this.#stream = this.ports.transport.stream(this.node.address, redis.run, {
-      message: (events) => ifCurrent(() => this.#receive(events)),
-      drained: () => ifCurrent(() => this.#drained()),
-      closed: (error) => ifCurrent(() => this.#failed(error ?? new Error("it closed the connection"))),
-    });
+    this.#stream.open();
   }
 
   /** Sends the request with the others of this turn, and returns its ID. The link must be open. */
@@ -130,7 +129,9 @@ export class Link {
   }
 
   close(error: KvError): void {
-    this.#leave("closed", error);
+    const wasOpen = this.isOpen;
+    this.#stream.close();
+    this.#ended(error, wasOpen);
   }
 
   #take(id: number): Pending | undefined {
@@ -148,33 +149,16 @@ export class Link {
       let [count, bytes] = [1, this.#queue[0]!.bytes];
       while (count < this.#queue.length && (bytes += this.#queue[count]!.bytes) <= MESSAGE_BYTES) count++;
       const requests = this.#queue.splice(0, count).map(({ request }) => request);
-      if (!this.#stream!.send({ requests })) this.#isBlocked = this.isOpen;
+      this.#stream.send({ requests });
     }
-    if (this.isOpen) this.#startProbe();
+    // Requests that wait behind a blocked stream are owed too.
+    this.#stream.probe();
   }
 
-  #drained(): void {
-    this.#isBlocked = false;
-    this.#flush();
-    this.listener.changed();
-  }
-
-  #receive({ nodeId, events, part, isLastPart }: RedisEvents): void {
-    if (this.#phase === "opening") return this.#opened(nodeId);
-    this.#hasHeard = true;
-    this.#isSilent = false;
-    this.#failures = 0;
+  #receive({ events, part, isLastPart }: RedisEvents): void {
     for (const event of events) this.#dispatch(event);
     if (part.length > 0) this.#parts.push(part);
     if (isLastPart) this.#dispatch(RedisEvent.decode(Buffer.concat(this.#parts.splice(0))));
-  }
-
-  #opened(nodeId: string): void {
-    if (nodeId !== this.node.ref.id) return this.#failed(new Error("another node has its address now"));
-    this.#phase = "open";
-    this.lastError = undefined;
-    this.listener.opened(this);
-    this.listener.changed();
   }
 
   #dispatch({ id, body }: RedisEvent): void {
@@ -184,53 +168,12 @@ export class Link {
     this.#take(id)?.done(response ?? new KvError("internal", "this version does not know the node's reply"));
   }
 
-  #failed(cause: unknown): void {
-    const error = this.lastError = cause instanceof KvError
-      ? cause
-      : new UnreachableError(`${this.node.address} does not answer (${messageOf(cause)})`, { cause });
-    this.#leave("backoff", error);
-    if (this.#phase !== "backoff") return;
-    this.#cancelTimer = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
-      this.#cancelTimer = undefined;
-      this.#phase = "idle";
-      this.listener.changed();
-    });
-    if (error.code === "forbidden") this.listener.changed();
-  }
-
-  #leave(phase: "backoff" | "closed", error: KvError): void {
-    const [wasOpen, pending, stream] = [this.isOpen, this.#pending, this.#stream];
-    this.#generation++;
-    this.#phase = phase;
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#stream = undefined;
-    this.#isBlocked = this.#isSilent = false;
+  #ended(error: KvError, wasOpen: boolean): void {
+    const pending = this.#pending;
     [this.#pending, this.#owed, this.#queue, this.#parts] = [new NumberMap(), 0, [], []];
-    stream?.cancel();
     if (wasOpen) this.listener.broke(this, error);
     // Whatever ended the stream, it says nothing about the requests in flight.
     const lost = new UnreachableError(error.message);
     for (const { done } of pending.values()) done(lost);
-  }
-
-  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
-  #startProbe(): void {
-    if (this.#cancelTimer !== undefined || this.#owed === 0) return;
-    this.#hasHeard = false;
-    this.#cancelTimer = this.ports.clock.after(SILENCE_MS, () => void this.#probe());
-  }
-
-  async #probe(): Promise<void> {
-    const generation = this.#generation;
-    this.#isSilent = !this.#hasHeard && this.#owed > 0;
-    if (this.#isSilent) {
-      const ping = this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
-      const error = await ping.then(() => undefined, (error: unknown) => error);
-      if (generation !== this.#generation) return;
-      if (error !== undefined && !this.#hasHeard) return this.#failed(error);
-    }
-    this.#cancelTimer = undefined;
-    if (this.#owed === 0) this.#isSilent = false;
-    this.#startProbe();
   }
 }

@@ -1,0 +1,182 @@
+/**
+ * The stream to one data node or standby, through its failures. The node sends its ID first, and nothing is sent before
+ * that. So a write for a node that is down was never sent, and its outcome is known.
+ */
+
+import { assert } from "../platform/assert.ts";
+import { KvError, messageOf, UnreachableError } from "../platform/errors.ts";
+import type { Cancel, Method, Outgoing, World } from "../platform/ports.ts";
+import { backoffMs } from "../platform/system.ts";
+import type { RingNode } from "../ring/ring.ts";
+import { routing } from "../rpc/messages.ts";
+
+/** A node that owes replies and is silent for this long is pinged. */
+const SILENCE_MS = 500;
+const PING_TIMEOUT_MS = 1000;
+const OTHER_NODE = "another node has its address now";
+
+export type StreamPorts = Pick<World, "clock" | "random" | "transport">;
+
+/** The user of a stream, which keeps the requests. It hears nothing after `close`. */
+export interface StreamListener<Reply> {
+  opened(): void;
+  received(message: Reply): void;
+  /** The stream is ready again. */
+  drained(): void;
+  /** The stream broke, or could not be opened. What was sent gets no reply. A backoff has begun. */
+  failed(error: KvError, wasOpen: boolean): void;
+  /** The backoff is over. */
+  mayOpen(): void;
+  /** Whether the node's silence is a reason to ping it. */
+  awaitsReply(): boolean;
+}
+
+/** Opens on request. */
+export class NodeStream<Request, Reply extends { readonly nodeId: string }> {
+  #phase: "idle" | "opening" | "open" | "backoff" | "closed" = "idle";
+  /** Increases whenever a stream is left, so that its late callbacks are recognized. */
+  #generation = 0;
+  /** Defined => the phase is opening or open. */
+  #outgoing: Outgoing<Request> | undefined = undefined;
+  #isBlocked = false;
+  #hasHeard = false;
+  #isSilent = false;
+  #failures = 0;
+  #lastError: KvError | undefined = undefined;
+  /** The probe while open, and the backoff after a failure. */
+  #cancelTimer: Cancel | undefined = undefined;
+
+  constructor(
+    private readonly node: RingNode,
+    private readonly method: Method<Request, Reply>,
+    private readonly ports: StreamPorts,
+    private readonly listener: StreamListener<Reply>,
+  ) {}
+
+  get isOpen(): boolean {
+    return this.#phase === "open";
+  }
+
+  /** The transport has asked to wait for `drained`. */
+  get isBlocked(): boolean {
+    return this.#isBlocked;
+  }
+
+  /** The node has owed replies for a while. */
+  get isSilent(): boolean {
+    return this.#isSilent;
+  }
+
+  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
+  get lastError(): KvError | undefined {
+    return this.#lastError;
+  }
+
+  /** Does nothing during a backoff. */
+  open(): void {
+    if (this.#phase === "idle") this.#open();
+  }
+
+  send(message: Request): void {
+    assert(this.isOpen, "nothing is sent before the node's ID has come");
+    this.probe();
+    if (!this.#outgoing!.send(message)) this.#isBlocked = this.isOpen;
+  }
+
+  /** While replies are awaited, checks periodically whether any came, and pings the node if none did. */
+  probe(): void {
+    if (this.#cancelTimer !== undefined || !this.isOpen || !this.listener.awaitsReply()) return;
+    this.#hasHeard = false;
+    this.#cancelTimer = this.ports.clock.after(SILENCE_MS, () => void this.#checkSilence());
+  }
+
+  close(): void {
+    this.#leave("closed");
+  }
+
+  #open(): void {
+    this.#phase = "opening";
+    const generation = this.#generation, isCurrent = () => generation === this.#generation;
+    const outgoing = this.ports.transport.stream(this.node.address, this.method, {
+      message: (message) => void (isCurrent() && this.#receive(message)),
+      drained: () => void (isCurrent() && this.#drained()),
+      // Nodes of older releases do not begin with their ID, so a ping checks it.
+      fellBack: async () => {
+        const fault = await this.#ping();
+        if (!isCurrent() || this.isOpen) return;
+        if (fault === undefined) this.#opened();
+        else this.#failed(fault);
+      },
+      closed: (error) => void (isCurrent() && this.#failed(error ?? new Error("it closed the connection"))),
+    });
+    if (isCurrent()) this.#outgoing = outgoing;
+    else outgoing.cancel();
+  }
+
+  #receive(message: Reply): void {
+    if (this.#phase === "opening") {
+      return message.nodeId === this.node.ref.id ? this.#opened() : this.#failed(new Error(OTHER_NODE));
+    }
+    this.#hasHeard = true;
+    this.#isSilent = false;
+    this.#failures = 0;
+    this.listener.received(message);
+  }
+
+  #opened(): void {
+    this.#phase = "open";
+    this.#lastError = undefined;
+    this.listener.opened();
+  }
+
+  #drained(): void {
+    this.#isBlocked = false;
+    this.listener.drained();
+  }
+
+  #failed(cause: unknown): void {
+    const wasOpen = this.isOpen;
+    const error = this.#lastError = cause instanceof KvError
+      ? cause
+      : new UnreachableError(`${this.node.address} does not answer (${messageOf(cause)})`, { cause });
+    this.#leave("backoff");
+    this.#cancelTimer = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+      this.#cancelTimer = undefined;
+      this.#phase = "idle";
+      this.listener.mayOpen();
+    });
+    this.listener.failed(error, wasOpen);
+  }
+
+  #leave(phase: "backoff" | "closed"): void {
+    const outgoing = this.#outgoing;
+    this.#generation++;
+    this.#phase = phase;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#outgoing = undefined;
+    this.#isBlocked = this.#isSilent = false;
+    outgoing?.cancel();
+  }
+
+  async #checkSilence(): Promise<void> {
+    const generation = this.#generation;
+    this.#isSilent = !this.#hasHeard && this.listener.awaitsReply();
+    if (this.#isSilent) {
+      const fault = await this.#ping();
+      if (generation !== this.#generation) return;
+      if (fault !== undefined && !this.#hasHeard) return this.#failed(fault);
+    }
+    this.#cancelTimer = undefined;
+    this.#isSilent &&= this.listener.awaitsReply();
+    this.probe();
+  }
+
+  /** Resolves with undefined if the node that is meant answers, and otherwise with the error. */
+  #ping(): Promise<unknown> {
+    const { address, ref } = this.node;
+    return this.ports.transport.call(address, routing.ping, {}, PING_TIMEOUT_MS).then(
+      ({ node }) => node === undefined || node.id === ref.id ? undefined : new Error(OTHER_NODE),
+      (error: unknown) => error,
+    );
+  }
+}
