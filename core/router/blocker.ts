@@ -22,6 +22,7 @@ export class Blocker {
   /** It has timed out or been unblocked during a try. This is its reply, unless that try succeeds. */
   ending: Completion | CommandError | undefined;
   cancelTimer: Cancel | undefined;
+  isOver = false;
 
   /**
    * @param pops it takes what it finds

@@ -15,11 +15,11 @@ import type { World } from "../platform/ports.ts";
 import type { Done, Unit } from "./backend.ts";
 import { Blocker } from "./blocker.ts";
 import type { Dispatcher } from "./dispatcher.ts";
-import { isUnknown, refusal } from "./errors.ts";
+import { isUnknown, refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import type { Line } from "./line.ts";
 import type { Links } from "./links.ts";
-import { PushBacks } from "./push_back.ts";
+import { poppedOf, PushBacks } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
 import { Untried } from "./untried.ts";
@@ -30,8 +30,11 @@ import type { BlockedOn, Completion } from "../../proto/gen/kv/v1/redis.ts";
 const TIMER_MS_MAX = 2 ** 31 - 1;
 /** A pop of so many keys is queued without a try, which would bring them all to one slot. */
 const MANY_KEYS = 4;
-/** Unless so many pops in a row have succeeded: a queue serves one client at a time, and tries share commits. */
-const BACKLOG_STREAK = 3;
+/**
+ * A queue serves one client at a time, while tries of their own share commits. So from this many pops in a row on,
+ * each lets one new client pass the queue.
+ */
+const BACKLOG_MIN = 3;
 
 type List = Waitlist<Blocker>;
 
@@ -40,6 +43,7 @@ interface Before {
   /** The try sees these changes, even if a slot that holds the key returns an older position. By `Blocker.lists`. */
   readonly changedAt: readonly number[];
   readonly arrivals: number;
+  readonly losses: number;
 }
 
 /** The blocked clients of one user. */
@@ -53,12 +57,15 @@ export class Blocking {
 
   constructor(
     private readonly dispatcher: Dispatcher,
-    links: Links,
+    private readonly links: Links,
     routes: Routes,
     private readonly ports: Pick<World, "clock" | "random" | "log">,
   ) {
     this.#lists = new Waitlists(links, ports, (list, error) => this.#fired(list, error));
-    this.#untried = new Untried(dispatcher, ports.clock, (blocker) => this.#retry(blocker));
+    this.#untried = new Untried(dispatcher, ports.clock, {
+      retry: (blocker) => this.#retry(blocker),
+      timeOut: (blocker) => this.end(blocker),
+    });
     this.#precedence = new TriesFirst(routes, ports.clock);
     this.#pushBacks = new PushBacks(dispatcher, ports);
   }
@@ -97,7 +104,7 @@ export class Blocking {
     const { attempt } = blocker, isUntried = this.#untried.has(blocker);
     blocker.ending ??= error ?? blocker.onTimeout;
     if (isUntried && error !== undefined) blocker.ending = error;
-    else if (isUntried && blocker.done !== undefined) return void (attempt ?? this.#retry(blocker));
+    else if (isUntried && blocker.done !== undefined) return this.#awaitConfirmation(blocker);
     if (attempt?.withdraw() === false) return;
     blocker.attempt = undefined;
     blocker.line.wake();
@@ -124,7 +131,9 @@ export class Blocking {
     // It must see the earlier commands of its connection.
     if (this.#isClosed || line.jobs.some(({ state }) => state !== "over")) return false;
     const lists = keys.map((key) => this.#lists.open(db, key));
-    if (lists.some(({ streak }) => streak >= BACKLOG_STREAK)) {
+    const busy = lists.find(({ backlog }) => backlog >= BACKLOG_MIN);
+    if (busy !== undefined) {
+      busy.backlog--;
       for (const list of lists) if (list.isEmpty) this.#lists.release(list);
       return false;
     }
@@ -144,10 +153,7 @@ export class Blocking {
 
   #queue(blocker: Blocker, lists: readonly List[], timeoutMs: number, timeoutReply: Uint8Array): void {
     // A key may be named twice.
-    blocker.lists = lists.filter((list) => {
-      const clients = blocker.pops ? list.poppers : list.readers;
-      return clients.size < clients.add(blocker).size;
-    });
+    blocker.lists = lists.filter((list) => (blocker.pops ? list.poppers : list.readers).add(blocker));
     for (const list of blocker.lists) list.count(blocker.kind, 1);
     blocker.onTimeout = { replies: [timeoutReply], aborted: false, blocked: undefined };
     if (timeoutMs > 0) this.#endAfter(blocker, timeoutMs);
@@ -158,11 +164,19 @@ export class Blocking {
     blocker.cancelTimer = this.ports.clock.after(Math.min(ms, TIMER_MS_MAX), fire);
   }
 
+  #awaitConfirmation(blocker: Blocker): void {
+    const giveUp = () => this.end(blocker, tryAgain("a key is in use, or is at a slot that does not reply"));
+    blocker.cancelTimer?.();
+    blocker.cancelTimer = this.ports.clock.after(this.links.timeoutMs, giveUp);
+    this.#untried.hurry(blocker);
+  }
+
   #newTry(blocker: Blocker): Job {
     assert(blocker.attempt === undefined, "a client has one try at a time");
     const before = {
       changedAt: blocker.lists.map((list) => list.changedAt),
       arrivals: this.#untried.arrivals,
+      losses: this.#lists.losses,
     };
     const job = blocker.attempt = new Job(blocker.unit, (result) => this.#tried(blocker, result, before));
     job.patience = this.#hasFoundNothing(blocker) ? "unlimited" : "unless-in-flight";
@@ -198,7 +212,7 @@ export class Blocking {
       if (blocker.lists.length === 0) this.#queueTried(blocker, completion, blocked);
       this.#foundNothing(blocker, blocked, before);
     }
-    if (blocker.done === undefined || blocker.ending !== undefined) this.#finish(blocker, blocker.ending);
+    if (blocker.done === undefined || blocker.ending !== undefined) this.end(blocker);
     else this.#serveAll(blocker.lists);
   }
 
@@ -211,14 +225,25 @@ export class Blocking {
 
   #succeeded(blocker: Blocker, attempt: Job, completion: Completion): void {
     if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);
-    if (blocker.kind === ABSENT) { for (const list of blocker.lists) list.streak++; }
     // More may be left for the next client, and BLMOVE has pushed to its destination.
-    this.#finish(blocker, completion, blocker.pops ? this.#markWritten(attempt.keys) : []);
+    if (blocker.kind !== ABSENT) {
+      return this.#finish(blocker, completion, blocker.pops ? this.#markWritten(attempt.keys) : []);
+    }
+    const [key] = poppedOf(readBinary(completion.replies[0]!));
+    const written = this.#markWritten(key === undefined ? [] : [rowName(blocker.unit.db, key)]);
+    for (const list of written) list.backlog++;
+    this.#finish(blocker, completion, written);
   }
 
-  #foundNothing({ kind, lists }: Blocker, { keys }: BlockedOn, { changedAt, arrivals }: Before): void {
+  #foundNothing(blocker: Blocker, { keys }: BlockedOn, { changedAt, arrivals, losses }: Before): void {
+    const { kind, lists } = blocker;
     const positions = new Map(keys.map(({ db, key, position }) => [rowName(db, readBinary(key)), position]));
-    lists.forEach((list, i) => list.foundEmpty(kind, Math.max(positions.get(list.name)!, changedAt[i] ?? 0)));
+    if (losses === this.#lists.losses) {
+      lists.forEach((list, i) =>
+        list.foundEmpty(kind, Math.max(positions.get(list.name)!, changedAt[i] ?? 0))
+      );
+    }
+    this.#untried.delete(blocker);
     if (kind === ABSENT) this.#untried.confirm(lists, arrivals);
   }
 
@@ -230,11 +255,11 @@ export class Blocking {
 
   #finish(blocker: Blocker, reply: Completion | CommandError | undefined, written: List[] = []): void {
     const { lists, done } = blocker;
-    [blocker.lists, blocker.done] = [[], undefined];
+    [blocker.lists, blocker.done, blocker.isOver] = [[], undefined, true];
     blocker.cancelTimer?.();
     this.#untried.delete(blocker);
     for (const list of lists) {
-      (blocker.pops ? list.poppers : list.readers).delete(blocker);
+      (blocker.pops ? list.poppers : list.readers).left();
       list.count(blocker.kind, -1);
       if (list.isEmpty) this.#lists.release(list);
     }

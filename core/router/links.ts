@@ -60,6 +60,15 @@ export class Links implements RingListener, LinkListener {
     return new Set(this.#owners.filter((link) => link !== undefined));
   }
 
+  /** Changes when a slot may have lost the end of its log, so that its positions are used again. */
+  get losses(): number {
+    const slots = this.#source.current?.slots ?? [];
+    return slots.reduce(
+      (sum, { lineage = 0, alone }) => sum + Math.max(lineage, alone?.at(-1)?.epoch ?? 0),
+      0,
+    );
+  }
+
   /** 0 before the first ring. */
   get slotCount(): number {
     return this.#owners.length;

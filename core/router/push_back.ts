@@ -16,8 +16,13 @@ const FULL_DISK_RETRY_MS = 1000;
 
 /** The command that puts the elements of the reply back. Undefined if it has none, or if they are stored. */
 export function pushBackOf(args: Args, reply: string): Args | undefined {
-  const popped = stringsOf(decodeReply(reply, () => null)?.[0] ?? null);
+  const popped = poppedOf(reply);
   return popped.length === 0 ? undefined : commandNamed(args[0])?.blocking?.undo?.(args, popped);
+}
+
+/** The strings of a pop's reply, without their nesting. An error has none. */
+export function poppedOf(reply: string): string[] {
+  return stringsOf(decodeReply(reply, () => null)?.[0] ?? null);
 }
 
 function stringsOf(reply: Decoded): string[] {

@@ -3,6 +3,7 @@
 import { type RowName, rowName } from "../keyspace/rows.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
+import { ClientQueue, type Queued } from "./client_queue.ts";
 import { KeyWait } from "./key_wait.ts";
 import type { Links } from "./links.ts";
 
@@ -16,15 +17,15 @@ const LINGERING_MAX = 10_000;
 const NEVER = -1;
 
 /** The clients that are blocked on one key, in the order of their arrival. */
-export class Waitlist<Client> {
-  readonly poppers = new Set<Client>();
-  readonly readers = new Set<Client>();
+export class Waitlist<Client extends Queued> {
+  readonly poppers = new ClientQueue<Client>();
+  readonly readers = new ClientQueue<Client>();
   /** The highest position that the wait has reported. A kind that has seen less is due for a try. */
   changedAt = 0;
   /** This router has written the key, so its clients are due for a try before the wait has reported that. */
   isWritten = false;
-  /** The pops that have succeeded for its clients since a try last found the key empty. */
-  streak = 0;
+  /** The pops from this key since a try last found it empty, less the clients that have passed the queue for that. */
+  backlog = 0;
   /** `seen`: a position at which the key had nothing for them. Only {@link ABSENT} stays without clients. */
   readonly #kinds = new Map<string, { seen: number; clients: number }>();
 
@@ -63,7 +64,14 @@ export class Waitlist<Client> {
   foundEmpty(kind: string, position: number): void {
     const known = this.#kinds.get(kind)!;
     known.seen = Math.max(known.seen, position);
-    this.streak = 0;
+    this.backlog = 0;
+  }
+
+  /** Its positions no longer mean anything. */
+  forget(): void {
+    this.wait.disarm();
+    this.changedAt = 0;
+    for (const kind of this.#kinds.values()) kind.seen = NEVER;
   }
 
   /** Waits for the next change, on behalf of the clients that are not due. */
@@ -77,7 +85,9 @@ export class Waitlist<Client> {
 }
 
 /** A list exists while it has clients, or lingers. */
-export class Waitlists<Client> {
+export class Waitlists<Client extends Queued> {
+  /** `Links.losses`, as of the positions in the lists. */
+  losses = 0;
   readonly #lists = new Map<RowName, Waitlist<Client>>();
   /** The lists that were left empty, and whether that was since the last sweep. */
   readonly #lingering = new Map<Waitlist<Client>, boolean>();
@@ -88,7 +98,9 @@ export class Waitlists<Client> {
     private readonly links: Links,
     private readonly ports: Pick<World, "clock" | "random">,
     private readonly fired: (list: Waitlist<Client>, refusal?: KvError) => void,
-  ) {}
+  ) {
+    links.onRing(() => this.#ringChanged());
+  }
 
   get size(): number {
     return this.#lists.size;
@@ -129,6 +141,13 @@ export class Waitlists<Client> {
     const list: Waitlist<Client> = new Waitlist(name, db, key, wait);
     this.#lists.set(name, list);
     return list;
+  }
+
+  #ringChanged(): void {
+    if (this.losses === this.links.losses) return;
+    this.losses = this.links.losses;
+    for (const list of this.#lists.values()) list.forget();
+    for (const list of this.#lists.values()) this.fired(list);
   }
 
   #drop(list: Waitlist<Client>): void {

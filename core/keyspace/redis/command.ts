@@ -87,7 +87,10 @@ export interface BlockingSpec {
   readonly awaits?: RowType;
   /** Calls with the same answer find the same keys empty. It gets the words of a further try. */
   readonly kind: (args: Args) => string;
-  /** For a pop that blocks exactly if all its keys are absent: its result then. Throws as `run` does. */
+  /**
+   * For a pop that blocks exactly if all its keys are absent, and whose reply begins with the key that it took from:
+   * its result while they are absent. Throws as `run` does.
+   */
   readonly ifAbsent?: (args: Args) => Blocked;
   /**
    * For a pop whose reply has the only copy of its elements: the command that puts them back. It gets the

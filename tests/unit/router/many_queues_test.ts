@@ -56,7 +56,7 @@ Deno.test("many queues: idle workers cause no try, and a job a few, however many
 });
 
 Deno.test("many queues: a pop that is queued without a try", async (t) => {
-  const { call, connect, count, newRouter, run, stage } = await world();
+  const { batches, call, connect, count, newRouter, run, stage } = await world();
   const { network, clients } = stage.cluster, other = connect(newRouter());
   const pop = (seconds: number) => connect().send(`blpop a b c d a ${seconds}`);
   /** Afterwards the router knows the keys as absent. */
@@ -116,6 +116,19 @@ Deno.test("many queues: a pop that is queued without a try", async (t) => {
       for (let i = 0; i < 20; i++) assertEquals(await pop(0), "c x");
     })));
     assert(count(BatchKind.WRITE_BATCH) - before < 150);
+  });
+
+  await t.step("shares a try with others that are overdue", async () => {
+    const text = `blpop ${Array.from({ length: 300 }, (_, i) => `w${i}`).join(" ")} 0.05`;
+    for (const { name } of stage.cluster.nodes) network.slow(name, clients[0]!.name, 200);
+    batches.length = 0;
+    const replies = await run(Promise.all(Array.from({ length: 50 }, () => connect().send(text))));
+    network.healAll();
+    const tries = batches.flatMap(({ units }) => units).filter(({ calls }) => calls.length > 0);
+    assertEquals([new Set(replies), new Set(tries.map(({ connection }) => connection)).size], [
+      new Set(["nil"]),
+      2,
+    ]);
   });
 
   await t.step("is served after a failover", async () => {

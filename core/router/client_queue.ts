@@ -1,0 +1,36 @@
+/** A queue that clients leave from any place. A `Set` would take most of the time of a pop of hundreds of keys. */
+
+export interface Queued {
+  /** It has left all its queues, for good. */
+  readonly isOver: boolean;
+}
+
+/** Clients that have left are skipped, and dropped when they are the majority. */
+export class ClientQueue<Client extends Queued> {
+  /** The clients that have not left. */
+  size = 0;
+  #clients: Client[] = [];
+  /** All before this index have left. */
+  #head = 0;
+
+  /** False if it is the last one already. */
+  add(client: Client): boolean {
+    if (this.#clients.at(-1) === client) return false;
+    this.#clients.push(client);
+    this.size++;
+    return true;
+  }
+
+  /** One of its clients is now over. */
+  left(): void {
+    if (2 * --this.size >= this.#clients.length) return;
+    this.#clients = this.#clients.filter(({ isOver }) => !isOver);
+    this.#head = 0;
+  }
+
+  *[Symbol.iterator](): Generator<Client> {
+    const clients = this.#clients;
+    while (clients[this.#head]?.isOver) this.#head++;
+    for (let i = this.#head; i < clients.length; i++) if (!clients[i]!.isOver) yield clients[i]!;
+  }
+}
