@@ -165,7 +165,14 @@ export class Blocking {
   }
 
   #awaitConfirmation(blocker: Blocker): void {
-    const giveUp = () => this.end(blocker, tryAgain("a key is in use, or is at a slot that does not reply"));
+    const giveUp = () => {
+      if (!this.#untried.has(blocker)) return;
+      blocker.line.failWithoutJob();
+      this.end(
+        blocker,
+        tryAgain("one of its keys is in use by older commands, or is at a slot that does not reply"),
+      );
+    };
     blocker.cancelTimer?.();
     blocker.cancelTimer = this.ports.clock.after(this.links.timeoutMs, giveUp);
     this.#untried.hurry(blocker);

@@ -57,6 +57,11 @@ export class Line {
     this.wake();
   }
 
+  /** Its last command fails because of an outage, without a job. */
+  failWithoutJob(): void {
+    if (this.order === "strict") this.failing?.();
+  }
+
   /** Fails the jobs that have made no progress for too long. */
   timeOut(nowMs: number, timeoutMs: number, troubleOf: (job: Job) => string): void {
     const overdueMs = nowMs - timeoutMs, longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;

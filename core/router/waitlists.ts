@@ -16,6 +16,14 @@ const LINGERING_MAX = 10_000;
 /** Below all positions. */
 const NEVER = -1;
 
+/** Clients that find the same keys empty. */
+interface Kind {
+  readonly name: string;
+  /** A position at which the key had nothing for them. */
+  seen: number;
+  clients: number;
+}
+
 /** The clients that are blocked on one key, in the order of their arrival. */
 export class Waitlist<Client extends Queued> {
   readonly poppers = new ClientQueue<Client>();
@@ -26,8 +34,8 @@ export class Waitlist<Client extends Queued> {
   isWritten = false;
   /** The pops from this key since a try last found it empty, less the clients that have passed the queue for that. */
   backlog = 0;
-  /** `seen`: a position at which the key had nothing for them. Only {@link ABSENT} stays without clients. */
-  readonly #kinds = new Map<string, { seen: number; clients: number }>();
+  /** Only {@link ABSENT} stays without clients. There is seldom more than one. */
+  readonly #kinds: Kind[] = [];
 
   constructor(readonly name: RowName, readonly db: number, readonly key: string, readonly wait: KeyWait) {}
 
@@ -37,32 +45,34 @@ export class Waitlist<Client extends Queued> {
 
   /** Whether any client is due for a try. */
   get isDue(): boolean {
-    for (const { seen, clients } of this.#kinds.values()) {
+    for (const { seen, clients } of this.#kinds) {
       if (clients > 0 && seen < this.changedAt) return true;
     }
     return this.isWritten;
   }
 
   knows(kind: string): boolean {
-    return this.#kinds.has(kind);
+    return this.#find(kind) !== undefined;
   }
 
   /** A position at which the key had nothing for this kind. Undefined if a later change has been reported. */
   emptyAt(kind: string): number | undefined {
-    const seen = this.#kinds.get(kind)?.seen ?? NEVER;
+    const seen = this.#find(kind)?.seen ?? NEVER;
     return seen < this.changedAt ? undefined : seen;
   }
 
   /** A client of this kind comes or goes. */
   count(kind: string, change: 1 | -1): void {
-    const known = this.#kinds.get(kind);
-    if (known === undefined) this.#kinds.set(kind, { seen: NEVER, clients: change });
-    else if ((known.clients += change) === 0 && kind !== ABSENT) this.#kinds.delete(kind);
+    const known = this.#find(kind);
+    if (known === undefined) this.#kinds.push({ name: kind, seen: NEVER, clients: change });
+    else if ((known.clients += change) === 0 && kind !== ABSENT) {
+      this.#kinds.splice(this.#kinds.indexOf(known), 1);
+    }
   }
 
   /** The try of one of its clients has found nothing. */
   foundEmpty(kind: string, position: number): void {
-    const known = this.#kinds.get(kind)!;
+    const known = this.#find(kind)!;
     known.seen = Math.max(known.seen, position);
     this.backlog = 0;
   }
@@ -71,16 +81,20 @@ export class Waitlist<Client extends Queued> {
   forget(): void {
     this.wait.disarm();
     this.changedAt = 0;
-    for (const kind of this.#kinds.values()) kind.seen = NEVER;
+    for (const kind of this.#kinds) kind.seen = NEVER;
   }
 
   /** Waits for the next change, on behalf of the clients that are not due. */
   arm(): void {
     let oldest = Infinity;
-    for (const { seen, clients } of this.#kinds.values()) {
+    for (const { seen, clients } of this.#kinds) {
       if (clients > 0 && seen >= this.changedAt) oldest = Math.min(oldest, seen);
     }
     this.wait.arm(oldest);
+  }
+
+  #find(name: string): Kind | undefined {
+    for (const kind of this.#kinds) if (kind.name === name) return kind;
   }
 }
 

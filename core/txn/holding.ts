@@ -16,7 +16,7 @@ const [RESEND_MS_MIN, RESEND_MS_MAX] = [40, 320];
 /** Likewise a refused ask. */
 const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [1, 16];
 /** A name that no command has used for this long goes home. A key that has been used only once goes with its rows. */
-const IDLE_MS = { unused: 250, key: 1000, group: 10_000 };
+const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000 };
 /** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
 const EXCHANGE_BYTES = 2 << 20;
 /** With more than this to write back, commands wait. */
@@ -41,6 +41,8 @@ interface Use {
   atMs: number;
   /** When a pin last kept it from going home, since its last use. That command may be between two attempts. */
   pinnedMs?: number | undefined;
+  /** A blocking command has named it, and is likely to come again. */
+  isAwaited: boolean;
   /** The oldest recall that a pin has held off. */
   recall?: number;
 }
@@ -70,6 +72,8 @@ export class Holding {
   #waitingSinceMs = Infinity;
   /** Keys that a client may be blocked on at the grantor, until their next write. Only a hint. */
   readonly #awaited = new Set<RowName>();
+  /** Those of the asks that a blocking command has made. */
+  readonly #awaitedAsks = new Set<Name>();
   #inFlight: InFlight | undefined;
   /** See `Exchange.base`. */
   #base = NO_MARK;
@@ -125,6 +129,9 @@ export class Holding {
 
   /** A client may block on this key. Its wait fires at the grantor, so the key's next write goes there as soon as it commits. */
   awaits(key: RowName): void {
+    const use = this.#inUse.get(key);
+    if (use !== undefined) use.isAwaited = true;
+    else if (this.#asks.has(key)) this.#awaitedAsks.add(key);
     if (!this.#hasGroup || this.#awaited.add(key).size <= AWAITED_MAX) return;
     this.#awaited.delete(this.#awaited.values().next().value!);
   }
@@ -230,7 +237,8 @@ export class Holding {
     const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
     for (const [name, use] of this.#inUse) {
       const { count, atMs, pinnedMs = -Infinity } = use;
-      const idleMs = isGroup(name) ? IDLE_MS.group : count > 1 ? IDLE_MS.key : count === 1 ? 0 : unusedMs;
+      const keyMs = count > 1 ? IDLE_MS.key : count === 1 ? 0 : unusedMs;
+      const idleMs = isGroup(name) || use.isAwaited ? IDLE_MS.groupOrAwaited : keyMs;
       if (!isCrowded && nowMs - atMs < idleMs) continue;
       if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
       else if (isCrowded || nowMs - pinnedMs >= unusedMs) this.#leave(name);
@@ -324,7 +332,8 @@ export class Holding {
     const asked = asks.map(({ name }) => readBinary(name));
     for (const name of asked) {
       this.#asks.delete(name);
-      if (granted.has(name) && !kept.has(name)) this.#inUse.set(name, { count: 0, atMs: nowMs });
+      const isAwaited = this.#awaitedAsks.delete(name);
+      if (granted.has(name) && !kept.has(name)) this.#inUse.set(name, { count: 0, atMs: nowMs, isAwaited });
       assert(!this.#inUse.has(name) || !this.#leaving.has(name), "a name in use is not on its way home");
     }
     if (asked.every((name) => granted.has(name))) return void (this.#backoffMs = 0);

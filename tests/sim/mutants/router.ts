@@ -111,4 +111,44 @@ const CHECKED_MUTANTS = mutantsOf("core", { profile: "transactions" }, [
   ],
 ]);
 
-export const ROUTER_MUTANTS: readonly Mutant[] = [...STORY_MUTANTS, ...ORDER_MUTANTS, ...CHECKED_MUTANTS];
+const QUEUE_MUTANTS = mutantsOf("core", { test: "tests/unit/router/many_queues_test.ts" }, [
+  [
+    "a pop of many keys times out unconfirmed",
+    "router/blocking.ts",
+    "isUntried && blocker.done !== undefined",
+    "false",
+    "it returns nil although a key has an element",
+  ],
+  [
+    "a pop of many keys is confirmed by a changed key",
+    "router/untried.ts",
+    "if (isAbsent) absent.push(list);",
+    "absent.push(list);",
+    "it returns nil although a key has an element",
+  ],
+  [
+    "a pop of many keys keeps the positions of a lost log",
+    "router/waitlists.ts",
+    "list.forget();",
+    "void list;",
+    "workers get no jobs after a forced owner",
+  ],
+]);
+
+const STOP_MUTANTS = mutantsOf("core", { test: "tests/unit/frontend/stop_test.ts" }, [
+  [
+    "a stop does not wait for a pop in flight",
+    "frontend/front_end.ts",
+    "this.accounts.isWriting() ||",
+    "",
+    "the element is lost",
+  ],
+]);
+
+export const ROUTER_MUTANTS: readonly Mutant[] = [
+  ...STORY_MUTANTS,
+  ...ORDER_MUTANTS,
+  ...CHECKED_MUTANTS,
+  ...QUEUE_MUTANTS,
+  ...STOP_MUTANTS,
+];

@@ -8,7 +8,7 @@ import { world } from "../router/world.ts";
 import { TestClient } from "./front_world.ts";
 
 Deno.test("a pop in flight", async (t) => {
-  const { call, hooks, killAtCommit, ports, run, stage } = await world();
+  const { call, client, hooks, killAtCommit, ports, run, stage } = await world();
   const { network, clients, nodes } = stage.cluster;
   /** Starts a front end, and resolves when it has sent the command. The owner's reply takes `delayMs`. */
   const begin = async (command: string, delayMs = 100) => {
@@ -60,7 +60,8 @@ Deno.test("a pop in flight", async (t) => {
     for (const [setup, pop, reply] of cases) {
       await call(`del q; ${setup}`);
       assertEquals(await (await begin(pop)).stop(), [reply], pop);
-      await stage.pass(1500);
+      // A key that is away would redirect the next pop, which then ends undone.
+      await run(client.get("q").catch(() => {}));
     }
   });
 

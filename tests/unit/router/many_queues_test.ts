@@ -2,22 +2,25 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
+import type { Stage } from "../../sim/stories/stage.ts";
 import { world } from "./world.ts";
+
+/** The records of all slots. Each grant, and each return of one, is among them. */
+function recordsOf({ cluster: { nodes, rings } }: Stage): number {
+  return rings.ring!.slots.reduce((sum, _, slot) => sum + nodes[0]!.program!.storage.slot(slot).lastLsn, 0);
+}
 
 /** What so many workers on so many queues cause in 6 s without jobs, and then for 10 jobs. */
 async function costs(workers: number, queues: number) {
   const { batches, connect, newRouter, run, sent, stage } = await world();
   const names = Array.from({ length: queues }, (_, i) => `queue:${i}`), got: string[] = [];
-  const { storage } = stage.cluster.nodes[0]!.program!;
-  const slots = [...stage.cluster.rings.ring!.slots.keys()], pusher = connect(newRouter());
-  /** Each grant, and each return of one, is among them. */
-  const records = () => slots.reduce((sum, slot) => sum + storage.slot(slot).lastLsn, 0);
+  const pusher = connect(newRouter());
   const measure = async (work: () => Promise<unknown>) => {
-    const before = records();
+    const before = recordsOf(stage);
     batches.length = sent.messages = sent.requests = 0;
     await work();
     const tries = batches.flatMap(({ units }) => units).filter(({ calls }) => calls[0]?.args[0] === "brpop");
-    return { ...sent, tries: tries.length, records: records() - before };
+    return { ...sent, tries: tries.length, records: recordsOf(stage) - before };
   };
   const work = async (first: number) => {
     const connection = connect(),
@@ -25,7 +28,8 @@ async function costs(workers: number, queues: number) {
     while (true) got.push(await connection.send(text));
   };
   for (let i = 0; i < workers; i++) void work(i % queues), await stage.pass(2000 / workers);
-  await stage.pass(4000);
+  // The keys of the first try go home.
+  await stage.pass(12_000);
   const idle = await measure(() => stage.pass(6000));
   assertEquals([new Set(got), got.length >= 4 * workers], [new Set(["nil"]), true]);
   const jobs = Array.from({ length: 10 }, (_, i) => `${names[7 * i % queues]} job${i}`);
@@ -55,6 +59,37 @@ Deno.test("many queues: idle workers cause no try, and a job a few, however many
   }
 });
 
+Deno.test("many queues: jobs that come seconds apart need no new grants", async () => {
+  const { call, connect, run, stage } = await world();
+  const pop = `brpop ${Array.from({ length: 50 }, (_, i) => `q${i}`).join(" ")} 0`;
+  const replies = [0, 1, 2].map(() => connect().send(pop));
+  await stage.pass(2000);
+  const before = recordsOf(stage);
+  for (const [i, reply] of replies.entries()) {
+    await call(`lpush q${i} x`);
+    assertEquals(await run(reply), `q${i} x`);
+    await stage.pass(2000);
+  }
+  const records = recordsOf(stage) - before;
+  assert(records <= 3 * 6, `${records} records for three pushes, pops, and their write-backs`);
+});
+
+Deno.test("many queues: a pop is served when a forced owner uses positions again", async () => {
+  const { call, connect, keysBeside, newRouter, run, stage } = await world();
+  const { network, nodes } = stage.cluster, keys = keysBeside("q", "q", 4);
+  const lost = nodes.filter(({ name }) => name !== "standby1");
+  for (const { name } of lost) network.cut(name, "standby1"), network.cut("standby1", name);
+  for (let i = 0; i < 20; i++) await call("incr q");
+  const reply = connect().send(`brpop ${keys.join(" ")} 0`);
+  await stage.pass(5000);
+  for (const node of lost) node.kill("power");
+  await stage.pass(5000);
+  await stage.force("standby1");
+  await stage.pass(3000);
+  assertEquals(await run(connect(newRouter()).send(`lpush ${keys[2]} x`)), "1");
+  assertEquals(await run(reply), `${keys[2]} x`);
+});
+
 Deno.test("many queues: a pop that is queued without a try", async (t) => {
   const { batches, call, connect, count, newRouter, run, stage } = await world();
   const { network, clients } = stage.cluster, other = connect(newRouter());
@@ -71,6 +106,8 @@ Deno.test("many queues: a pop that is queued without a try", async (t) => {
 
   await t.step("does not time out while the report of a push is on its way", async () => {
     await reset();
+    // This brings the key home, so the push commits without a redirect.
+    await run(other.watch("c")), await run(other.send("llen c"));
     network.slow(stage.ownerOf("c").name, clients[0]!.name, 300);
     void other.send("rpush c x");
     await stage.pass(100);
