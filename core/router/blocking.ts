@@ -18,7 +18,7 @@ import type { Dispatcher } from "./dispatcher.ts";
 import { isUnknown, refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import type { Line } from "./line.ts";
-import type { Links } from "./links.ts";
+import type { Upstreams } from "./upstreams.ts";
 import { poppedOf, PushBacks } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
 import { TriesFirst } from "./tries_first.ts";
@@ -57,11 +57,11 @@ export class Blocking {
 
   constructor(
     private readonly dispatcher: Dispatcher,
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     routes: Routes,
     private readonly ports: Pick<World, "clock" | "random" | "log">,
   ) {
-    this.#lists = new Waitlists(links, ports, (list, error) => this.#fired(list, error));
+    this.#lists = new Waitlists(upstreams, ports, (list, error) => this.#fired(list, error));
     this.#untried = new Untried(dispatcher, ports.clock, {
       retry: (blocker) => this.#retry(blocker),
       timeOut: (blocker) => this.end(blocker),
@@ -174,7 +174,7 @@ export class Blocking {
       );
     };
     blocker.cancelTimer?.();
-    blocker.cancelTimer = this.ports.clock.after(this.links.timeoutMs, giveUp);
+    blocker.cancelTimer = this.ports.clock.after(this.upstreams.timeoutMs, giveUp);
     this.#untried.hurry(blocker);
   }
 

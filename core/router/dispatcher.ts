@@ -10,8 +10,8 @@ import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
 import { type Gathering, gatheringOf } from "./gathering.ts";
 import type { Job } from "./job.ts";
 import { Line } from "./line.ts";
-import type { Link } from "./link.ts";
-import type { Links } from "./links.ts";
+import type { Upstream } from "./upstream.ts";
+import type { Upstreams } from "./upstreams.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
 import type { Routes } from "./routes.ts";
 import type { Settled, SlotWriter } from "./writer.ts";
@@ -37,7 +37,7 @@ class Batch {
 
   /** @param writer undefined for a read batch */
   constructor(
-    readonly link: Link,
+    readonly upstream: Upstream,
     readonly slot: number,
     readonly traffic: Traffic,
     readonly writer: SlotWriter | undefined,
@@ -96,12 +96,12 @@ export class Dispatcher {
   #isClosed = false;
 
   constructor(
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     private readonly routes: Routes,
     private readonly ports: Pick<World, "clock" | "random">,
   ) {
-    this.#writers = new Writers(links, ports);
-    links.onRing(() => this.#ringChanged());
+    this.#writers = new Writers(upstreams, ports);
+    upstreams.onRing(() => this.#ringChanged());
   }
 
   /** The jobs of all lines that are not over. */
@@ -185,8 +185,10 @@ export class Dispatcher {
   /** Puts the jobs into one batch, or has the line wait for a writer. False if the slot cannot be reached. */
   #gather(line: Line, gathering: Gathering, round: Round): boolean {
     const { slot, jobs } = gathering;
-    const link = this.links.refusal(slot) === undefined ? this.links.ready(slot, line.wake) : undefined;
-    if (link === undefined) {
+    const upstream = this.upstreams.refusal(slot) === undefined
+      ? this.upstreams.ready(slot, line.wake)
+      : undefined;
+    if (upstream === undefined) {
       this.routes.avoid(slot);
       return false;
     }
@@ -194,7 +196,7 @@ export class Dispatcher {
     if (!batch?.hasSpaceForAll(gathering)) {
       const writer = this.#writerFor(line, slot, "gathered");
       if (writer === undefined) return true;
-      round.gathered.set(slot, batch = new Batch(link, slot, "gathered", writer));
+      round.gathered.set(slot, batch = new Batch(upstream, slot, "gathered", writer));
       round.batches.push(batch);
     }
     for (const job of jobs) {
@@ -216,22 +218,22 @@ export class Dispatcher {
     if (earlier === HELD) return undefined;
     if (job.notBeforeMs > round.nowMs) return void this.#wakeAt(line, job.notBeforeMs);
     const slot = this.routes.slotFor(job);
-    const error = this.links.refusal(slot) ?? sizeFault(job);
+    const error = this.upstreams.refusal(slot) ?? sizeFault(job);
     if (error !== undefined) return void job.finish(refusal(error));
     // A read joins a write batch only here, because its reply is then logged.
     if (earlier !== undefined) {
       const mayJoin = earlier.slot === slot && (earlier.writes || !job.writes) && earlier.hasSpaceFor(job);
       return mayJoin ? earlier : undefined;
     }
-    const link = this.links.ready(slot, line.wake);
-    if (link === undefined || slot === undefined) return undefined;
+    const upstream = this.upstreams.ready(slot, line.wake);
+    if (upstream === undefined || slot === undefined) return undefined;
     const traffic = job.isLong ? "long" : "short";
     const open = job.isLong ? undefined : job.writes ? round.writes : round.reads;
     const known = open?.get(slot);
     if (known?.hasSpaceFor(job)) return known;
     const writer = job.writes ? this.#writerFor(line, slot, traffic) : undefined;
     if (job.writes && writer === undefined) return undefined;
-    const batch = new Batch(link, slot, traffic, writer);
+    const batch = new Batch(upstream, slot, traffic, writer);
     open?.set(slot, batch);
     round.batches.push(batch);
     return batch;
@@ -249,10 +251,10 @@ export class Dispatcher {
   }
 
   #send(batch: Batch): void {
-    const { link, slot, entries, bytes, writer } = batch;
+    const { upstream, slot, entries, bytes, writer } = batch;
     const units = entries.map(({ job, line }) => job.attempt(line.id));
     if (writer !== undefined) {
-      return writer.send(link, units, bytes, (settled) => this.#settled(batch, settled));
+      return writer.send(upstream, units, bytes, (settled) => this.#settled(batch, settled));
     }
     const read = {
       slot,
@@ -262,9 +264,9 @@ export class Dispatcher {
       sequence: 0,
       requestHash: 0,
     };
-    link.request({ $case: "batch", batch: read }, bytes, slot, (response) => {
+    upstream.request({ $case: "batch", batch: read }, bytes, slot, (response) => {
       if (response instanceof KvError) {
-        this.links.refused(link, response);
+        this.upstreams.refused(upstream, response);
         return this.#settled(batch, response);
       }
       const results = response.$case === "results" ? response.results.results : [];
@@ -344,7 +346,7 @@ export class Dispatcher {
         line.fail(job, (job.writes ? unknown : tryAgain)(error.message));
       } else if (isTransient(error)) {
         job.failures++;
-        // The link has a backoff of its own.
+        // The upstream has a backoff of its own.
         delayMs ??= error.code === "unreachable" || job.failures === 1
           ? 0
           : backoffMs(job.failures - 1, this.ports.random);
@@ -377,8 +379,8 @@ export class Dispatcher {
     }
     const nowMs = this.ports.clock.monotonicMs();
     const troubleOf = (job: Job) =>
-      this.links.trouble(job.gatheredAt ?? this.routes.slotFor(job), job.lastReason);
-    for (const line of this.#active) line.timeOut(nowMs, this.links.timeoutMs, troubleOf);
+      this.upstreams.trouble(job.gatheredAt ?? this.routes.slotFor(job), job.lastReason);
+    for (const line of this.#active) line.timeOut(nowMs, this.upstreams.timeoutMs, troubleOf);
   }
 }
 

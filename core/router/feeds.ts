@@ -4,23 +4,23 @@
  */
 
 import { KvError } from "../platform/errors.ts";
-import type { Link } from "./link.ts";
+import type { Upstream } from "./upstream.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 
 interface Feed {
   /** All messages through it have arrived. */
   place: MessagePlace;
   /** The stream that sends the messages after `place`, in the epoch of `place`. Undefined: the feed must be resumed. */
-  source: Link | undefined;
+  source: Upstream | undefined;
   /** Where a request to resume is in flight. */
-  resumingAt: Link | undefined;
+  resumingAt: Upstream | undefined;
 }
 
 export interface FeedListener {
   /** Messages are lost. */
   gap(reason: string): void;
   /** The node could not resume a feed yet. Its places are to be asked for again soon. */
-  retry(link: Link): void;
+  retry(upstream: Upstream): void;
 }
 
 /** Empty while nobody is subscribed. */
@@ -34,20 +34,20 @@ export class Feeds {
     return this.#feeds.size;
   }
 
-  /** The link has sent all messages through this place. Returns whether they continue the slot's feed. */
-  reached(link: Link, place: MessagePlace): boolean {
+  /** The upstream has sent all messages through this place. Returns whether they continue the slot's feed. */
+  reached(upstream: Upstream, place: MessagePlace): boolean {
     const feed = this.#feeds.get(place.slot);
-    if (feed === undefined) this.#feeds.set(place.slot, { place, source: link, resumingAt: undefined });
-    else if (feed.source === link && feed.place.epoch === place.epoch) feed.place = place;
+    if (feed === undefined) this.#feeds.set(place.slot, { place, source: upstream, resumingAt: undefined });
+    else if (feed.source === upstream && feed.place.epoch === place.epoch) feed.place = place;
     else {
-      if (place.epoch >= feed.place.epoch && feed.resumingAt !== link) this.#resume(link, feed);
+      if (place.epoch >= feed.place.epoch && feed.resumingAt !== upstream) this.#resume(upstream, feed);
       return false;
     }
     return true;
   }
 
-  broke(link: Link): void {
-    for (const feed of this.#feeds.values()) if (feed.source === link) feed.source = undefined;
+  broke(upstream: Upstream): void {
+    for (const feed of this.#feeds.values()) if (feed.source === upstream) feed.source = undefined;
   }
 
   clear(): void {
@@ -55,15 +55,15 @@ export class Feeds {
   }
 
   /** The missed messages follow the reply. Until then none is taken, because the node sends all after the place again. */
-  #resume(link: Link, feed: Feed): void {
+  #resume(upstream: Upstream, feed: Feed): void {
     const { place } = feed;
-    [feed.source, feed.resumingAt] = [undefined, link];
-    link.request({ $case: "resume", resume: place }, 32, undefined, (response) => {
-      if (this.#feeds.get(place.slot) !== feed || feed.resumingAt !== link) return;
+    [feed.source, feed.resumingAt] = [undefined, upstream];
+    upstream.request({ $case: "resume", resume: place }, 32, undefined, (response) => {
+      if (this.#feeds.get(place.slot) !== feed || feed.resumingAt !== upstream) return;
       feed.resumingAt = undefined;
-      if (response instanceof KvError || response.$case !== "resumed") return this.listener.retry(link);
+      if (response instanceof KvError || response.$case !== "resumed") return this.listener.retry(upstream);
       const { epoch, isComplete } = response.resumed;
-      [feed.source, feed.place] = [link, { ...place, epoch }];
+      [feed.source, feed.place] = [upstream, { ...place, epoch }];
       if (!isComplete) this.listener.gap(`the owner of slot ${place.slot} no longer has the missed messages`);
     });
   }

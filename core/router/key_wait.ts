@@ -5,7 +5,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
 import { isTransient } from "./errors.ts";
-import type { Links } from "./links.ts";
+import type { Upstreams } from "./upstreams.ts";
 
 /** Fires once for each {@link arm}. */
 export class KeyWait {
@@ -17,7 +17,7 @@ export class KeyWait {
 
   /** @param fired gets a committed position of the slot that includes the change, or the reason why the wait is refused */
   constructor(
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     private readonly ports: Pick<World, "clock" | "random">,
     private readonly db: number,
     private readonly key: string,
@@ -40,13 +40,13 @@ export class KeyWait {
 
   readonly #send = (): void => {
     if (this.#position === Infinity || this.#cancel !== undefined) return;
-    const slot = this.links.slotOf(this.key);
-    const refusal = this.links.refusal(slot);
+    const slot = this.upstreams.slotOf(this.key);
+    const refusal = this.upstreams.refusal(slot);
     if (refusal !== undefined) return this.#fire(refusal);
-    const link = this.links.ready(slot, this.#send);
-    if (link === undefined) return;
+    const upstream = this.upstreams.ready(slot, this.#send);
+    if (upstream === undefined) return;
     const wait = { db: this.db, key: bytesFromBinary(this.key), position: this.#position };
-    const id = link.request({ $case: "wait", wait }, this.key.length + 32, slot, (response) => {
+    const id = upstream.request({ $case: "wait", wait }, this.key.length + 32, slot, (response) => {
       this.#cancel = undefined;
       if (!(response instanceof KvError)) {
         return this.#fire(
@@ -54,14 +54,14 @@ export class KeyWait {
         );
       }
       if (!isTransient(response)) return this.#fire(response);
-      this.links.refused(link, response);
+      this.upstreams.refused(upstream, response);
       if (response.code === "unreachable") return this.#send();
       this.#cancel = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
         this.#cancel = undefined;
         this.#send();
       });
     });
-    this.#cancel = () => link.cancel(id);
+    this.#cancel = () => upstream.cancel(id);
   };
 
   #fire(result: number | KvError): void {

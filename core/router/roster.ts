@@ -1,7 +1,7 @@
 /** Tells every node of one user's named connections, so that CLIENT LIST at any front end can show them. */
 
-import type { Link } from "./link.ts";
-import type { Links } from "./links.ts";
+import type { Upstream } from "./upstream.ts";
+import type { Upstreams } from "./upstreams.ts";
 import type { NamedClient } from "../../proto/gen/kv/v1/redis.ts";
 
 /** A connection with a longer name is listed by its own front end only. */
@@ -12,10 +12,10 @@ export class Roster {
   /** By the connection's ID. */
   readonly #clients = new Map<number, NamedClient>();
 
-  constructor(private readonly links: Links) {
-    links.onOpened((link) => this.#clients.forEach((client) => tell(link, client)));
-    links.onBroke(this.#connect);
-    links.onRing(this.#connect);
+  constructor(private readonly upstreams: Upstreams) {
+    upstreams.onOpened((upstream) => this.#clients.forEach((client) => tell(upstream, client)));
+    upstreams.onBroke(this.#connect);
+    upstreams.onRing(this.#connect);
   }
 
   /** A client without a name is removed. */
@@ -23,17 +23,19 @@ export class Roster {
     const client = given.name.length > NAME_BYTES_MAX ? { ...given, name: "" } : given;
     if (client.name !== "") this.#clients.set(client.id, client);
     else if (!this.#clients.delete(client.id)) return;
-    for (const link of this.links.all) if (link.isOpen) tell(link, client);
+    for (const upstream of this.upstreams.all) if (upstream.isOpen) tell(upstream, client);
     this.#connect();
   }
 
   readonly #connect = (): void => {
-    const closed = this.#clients.size === 0 ? [] : [...this.links.all].filter((link) => !link.isOpen);
-    for (const link of closed) link.open();
-    if (closed.length > 0) this.links.afterChange(this.#connect);
+    const closed = this.#clients.size === 0
+      ? []
+      : [...this.upstreams.all].filter((upstream) => !upstream.isOpen);
+    for (const upstream of closed) upstream.open();
+    if (closed.length > 0) this.upstreams.afterChange(this.#connect);
   };
 }
 
-function tell(link: Link, namedClient: NamedClient): void {
-  link.request({ $case: "namedClient", namedClient }, namedClient.name.length + 256, undefined, () => {});
+function tell(upstream: Upstream, namedClient: NamedClient): void {
+  upstream.request({ $case: "namedClient", namedClient }, namedClient.name.length + 256, undefined, () => {});
 }

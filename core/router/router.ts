@@ -24,8 +24,8 @@ import { refusal, tryAgain } from "./errors.ts";
 import { Job } from "./job.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
 import type { Line } from "./line.ts";
-import type { Request, Response } from "./link.ts";
-import { Links } from "./links.ts";
+import type { Request, Response } from "./upstream.ts";
+import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
 import { Roster } from "./roster.ts";
 import { Routes } from "./routes.ts";
@@ -53,7 +53,7 @@ export function createRouter(options: RouterOptions): Backend {
 }
 
 class Router implements Backend {
-  readonly links: Links;
+  readonly upstreams: Upstreams;
   readonly routes: Routes;
   readonly dispatcher: Dispatcher;
   readonly blocking: Blocking;
@@ -68,12 +68,12 @@ class Router implements Backend {
     this.clock = clock;
     this.#log = options.log;
     this.order = order;
-    this.links = new Links(options);
-    this.routes = new Routes(this.links);
-    this.dispatcher = new Dispatcher(this.links, this.routes, options);
-    this.blocking = new Blocking(this.dispatcher, this.links, this.routes, options);
-    this.subscriptions = new Subscriptions(this.links, keyspaceEvents, clock);
-    this.roster = new Roster(this.links);
+    this.upstreams = new Upstreams(options);
+    this.routes = new Routes(this.upstreams);
+    this.dispatcher = new Dispatcher(this.upstreams, this.routes, options);
+    this.blocking = new Blocking(this.dispatcher, this.upstreams, this.routes, options);
+    this.subscriptions = new Subscriptions(this.upstreams, keyspaceEvents, clock);
+    this.roster = new Roster(this.upstreams);
   }
 
   open(listener: LaneListener): Lane {
@@ -97,14 +97,15 @@ class Router implements Backend {
   /** Every owner knows all subscriptions and named connections. */
   #askAnyOwner(request: Request, bytes: number): Promise<Response> {
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
-    const { links } = this;
+    const { upstreams } = this;
     let isOver = false;
     const ask = (): void => {
       if (isOver) return;
-      const error = links.refusal(0);
+      const error = upstreams.refusal(0);
       if (error !== undefined) return reject(refusal(error));
-      const link = [...links.owners].find(({ isReady }) => isReady) ?? links.ready(links.slotOf(""), ask);
-      link?.request(request, bytes, undefined, (response) => {
+      const upstream = [...upstreams.owners].find(({ isReady }) => isReady) ??
+        upstreams.ready(upstreams.slotOf(""), ask);
+      upstream?.request(request, bytes, undefined, (response) => {
         if (response instanceof KvError) {
           return response.code === "unreachable" ? ask() : reject(refusal(response));
         }
@@ -112,8 +113,8 @@ class Router implements Backend {
       });
     };
     const cancel = this.clock.after(
-      this.links.timeoutMs,
-      () => reject(tryAgain(links.trouble(links.slotOf("")))),
+      this.upstreams.timeoutMs,
+      () => reject(tryAgain(upstreams.trouble(upstreams.slotOf("")))),
     );
     ask();
     return promise.finally(() => (isOver = true, cancel()));
@@ -136,7 +137,7 @@ class Router implements Backend {
     this.blocking.close();
     this.dispatcher.close();
     this.subscriptions.close();
-    this.links.close();
+    this.upstreams.close();
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { groupOf } from "../keyspace/groups.ts";
 import type { Job } from "./job.ts";
-import type { Links } from "./links.ts";
+import type { Upstreams } from "./upstreams.ts";
 
 const REMEMBERED_MAX = 10_000;
 /** A request may name keys of any length. Longer routes are not worth their memory. */
@@ -21,7 +21,7 @@ export class Routes {
   readonly #usesGroup = new Map<string, boolean>();
   #shared: { readonly slot: number; readonly untilMs: number } | undefined;
 
-  constructor(private readonly links: Pick<Links, "slotOf">) {}
+  constructor(private readonly upstreams: Pick<Upstreams, "slotOf">) {}
 
   /** Undefined before the first ring. */
   slotFor(job: Job): number | undefined {
@@ -65,7 +65,7 @@ export class Routes {
   ran(job: Job): void {
     if (this.#usesGroup.has(job.name)) return;
     const group = firstGroupOf(job);
-    if (group === undefined || this.slotFor(job) === this.links.slotOf(group.slice(1))) return;
+    if (group === undefined || this.slotFor(job) === this.upstreams.slotOf(group.slice(1))) return;
     remember(this.#usesGroup, job.name, false);
   }
 
@@ -75,7 +75,7 @@ export class Routes {
     if (slot === this.homeOf(job)) this.#slots.delete(routeOf(job));
     else remember(this.#slots, routeOf(job), slot);
     const group = firstGroupOf(job);
-    if (group === undefined || slot !== this.links.slotOf(group.slice(1))) return;
+    if (group === undefined || slot !== this.upstreams.slotOf(group.slice(1))) return;
     remember(this.#busyGroups, group, slot);
     if (job.isScripted) remember(this.#usesGroup, job.name, true);
   }
@@ -90,9 +90,9 @@ export class Routes {
   homeOf(job: Job): number | undefined {
     if (job.home !== undefined) return job.home;
     const { bareKeys: keys, subject } = job;
-    let home = this.links.slotOf(keys[0] ?? subject);
+    let home = this.upstreams.slotOf(keys[0] ?? subject);
     if (home === undefined) return undefined;
-    for (let i = 1; i < keys.length; i++) home = Math.min(home, this.links.slotOf(keys[i]!)!);
+    for (let i = 1; i < keys.length; i++) home = Math.min(home, this.upstreams.slotOf(keys[i]!)!);
     return job.home = home;
   }
 }

@@ -13,8 +13,8 @@ import type { Done, LaneListener, Topic } from "./backend.ts";
 import { refusal, tryAgain } from "./errors.ts";
 import { Feeds } from "./feeds.ts";
 import type { KeyspaceEvents } from "./keyspace_events.ts";
-import type { Link } from "./link.ts";
-import type { Links } from "./links.ts";
+import type { Upstream } from "./upstream.ts";
+import type { Upstreams } from "./upstreams.ts";
 import { type Published, type Subscription, Topic as WireTopic } from "../../proto/gen/kv/v1/redis.ts";
 
 /** So a request stays well below the message limit. */
@@ -60,32 +60,32 @@ export class Subscriptions {
   readonly #byName = new Map<Name, Set<Subscriber>>();
   /** Counts the changes. */
   #version = 0;
-  /** The newest version that each open link has confirmed. */
-  readonly #confirmed = new Map<Link, number>();
+  /** The newest version that each open upstream has confirmed. */
+  readonly #confirmed = new Map<Upstream, number>();
   readonly #unconfirmed = new Set<Unconfirmed>();
   /** The owners, and the former owners whose last messages may still be on their way. */
-  readonly #publishers = new Set<Link>();
+  readonly #publishers = new Set<Upstream>();
   readonly #stopListening: Cancel;
   readonly #feeds = new Feeds({
     gap: (reason) => this.#gap(reason),
-    retry: (link) => this.#refreshSoon(link),
+    retry: (upstream) => this.#refreshSoon(upstream),
   });
   /** Defined while anybody is subscribed. */
   #cancelRefresh: Cancel | undefined;
-  readonly #retries = new Map<Link, Cancel>();
+  readonly #retries = new Map<Upstream, Cancel>();
 
   constructor(
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     private readonly events: KeyspaceEvents,
     private readonly clock: Clock,
   ) {
-    links.onOpened((link) => this.#send(link, [...this.#byName.keys()]));
-    links.onPublished((link, message) => this.#deliver(link, message));
-    links.onRing(() => this.#ringChanged());
-    links.onBroke((link, error) => {
-      this.#confirmed.delete(link);
-      this.#feeds.broke(link);
-      if (this.#publishers.delete(link)) {
+    upstreams.onOpened((upstream) => this.#send(upstream, [...this.#byName.keys()]));
+    upstreams.onPublished((upstream, message) => this.#deliver(upstream, message));
+    upstreams.onRing(() => this.#ringChanged());
+    upstreams.onBroke((upstream, error) => {
+      this.#confirmed.delete(upstream);
+      this.#feeds.broke(upstream);
+      if (this.#publishers.delete(upstream)) {
         this.#failing(`the connection to an owner broke: ${error.message}`);
       }
       this.#connect();
@@ -99,7 +99,7 @@ export class Subscriptions {
   }
 
   subscribe(subscriber: Subscriber, topic: Topic, given: readonly string[], done: Done<undefined>): void {
-    const error = this.links.refusal() ?? given.map(lengthFault).find((fault) => fault !== undefined);
+    const error = this.upstreams.refusal() ?? given.map(lengthFault).find((fault) => fault !== undefined);
     if (error !== undefined) return done(refusal(error));
     const names = given.map((name) => nameOf(WIRE_TOPICS[topic], name));
     const added = [...new Set(names)].filter((name) => !subscriber.names.has(name));
@@ -107,7 +107,7 @@ export class Subscriptions {
       subscriber.names.set(name, false);
       this.#byName.set(name, (this.#byName.get(name) ?? new Set<Subscriber>()).add(subscriber));
     }
-    this.#cancelRefresh ??= this.clock.every(REFRESH_MS, () => this.#refresh(this.links.all));
+    this.#cancelRefresh ??= this.clock.every(REFRESH_MS, () => this.#refresh(this.upstreams.all));
     this.#change(subscriber, added, done);
   }
 
@@ -130,15 +130,15 @@ export class Subscriptions {
     this.#rest();
   }
 
-  #refresh(links: Iterable<Link>): void {
+  #refresh(upstreams: Iterable<Upstream>): void {
     if (this.#byName.size === 0) return this.#rest();
-    for (const link of links) if (link.isReady) this.#send(link, []);
+    for (const upstream of upstreams) if (upstream.isReady) this.#send(upstream, []);
   }
 
-  #refreshSoon(link: Link): void {
-    if (this.#retries.has(link)) return;
-    const fire = () => (this.#retries.delete(link), this.#refresh([link]));
-    this.#retries.set(link, this.clock.after(RETRY_MS, fire));
+  #refreshSoon(upstream: Upstream): void {
+    if (this.#retries.has(upstream)) return;
+    const fire = () => (this.#retries.delete(upstream), this.#refresh([upstream]));
+    this.#retries.set(upstream, this.clock.after(RETRY_MS, fire));
   }
 
   /** Nobody is subscribed. */
@@ -151,16 +151,18 @@ export class Subscriptions {
 
   /** An owner could not send for a while. Messages are resumed where their feed is known; notifications are not logged. */
   #failing(reason: string): void {
-    if (this.#feeds.size < this.links.slotCount) return this.#gap(reason);
+    if (this.#feeds.size < this.upstreams.slotCount) return this.#gap(reason);
     if (!/[KE]/.test(this.events.letters)) return;
     this.#gap(reason, [...this.#byName].flatMap(([name, each]) => mayBeNotified(name) ? [...each] : []));
   }
 
   #change(subscriber: Subscriber | undefined, names: readonly Name[], done: Done<undefined>): void {
-    const cancelTimer = this.clock.after(this.links.timeoutMs, () => {
-      const late = [...this.links.owners].find((link) => (this.#confirmed.get(link) ?? -1) < change.version);
+    const cancelTimer = this.clock.after(this.upstreams.timeoutMs, () => {
+      const late = [...this.upstreams.owners].find((upstream) =>
+        (this.#confirmed.get(upstream) ?? -1) < change.version
+      );
       const reason = late?.lastError?.message ?? (late && `${late.node.address} does not answer`);
-      this.#fail(change, tryAgain(reason ?? this.links.trouble(undefined)));
+      this.#fail(change, tryAgain(reason ?? this.upstreams.trouble(undefined)));
     });
     const change = {
       version: ++this.#version,
@@ -172,7 +174,7 @@ export class Subscriptions {
       earlyBytes: 0,
     };
     this.#unconfirmed.add(change);
-    for (const link of this.links.all) if (link.isOpen) this.#send(link, names);
+    for (const upstream of this.upstreams.all) if (upstream.isOpen) this.#send(upstream, names);
     this.#connect();
   }
 
@@ -184,24 +186,24 @@ export class Subscriptions {
       if (subscribers.delete(subscriber) && subscribers.size === 0) this.#byName.delete(name);
     }
     if (this.#byName.size === 0) this.#rest();
-    for (const link of this.links.all) if (link.isOpen) this.#send(link, names);
+    for (const upstream of this.upstreams.all) if (upstream.isOpen) this.#send(upstream, names);
   }
 
-  /** Keeps all links open while anybody is subscribed. */
+  /** Keeps all upstreams open while anybody is subscribed. */
   readonly #connect = (): void => {
     if (this.#byName.size === 0) return;
-    const closed = [...this.links.all].filter((link) => !link.isOpen);
-    const error = this.links.refusal() ??
-      closed.find((link) => link.lastError?.code === "forbidden")?.lastError;
-    for (const link of closed) link.open();
-    if (closed.length > 0 || this.links.owners.size === 0) this.links.afterChange(this.#connect);
+    const closed = [...this.upstreams.all].filter((upstream) => !upstream.isOpen);
+    const error = this.upstreams.refusal() ??
+      closed.find((upstream) => upstream.lastError?.code === "forbidden")?.lastError;
+    for (const upstream of closed) upstream.open();
+    if (closed.length > 0 || this.upstreams.owners.size === 0) this.upstreams.afterChange(this.#connect);
     if (error === undefined) return;
     for (const change of this.#unconfirmed) this.#fail(change, refusal(error));
     this.#gap(error.message);
   };
 
-  /** Sends the present state of the names. The reply to the last request confirms all that the link has carried. */
-  #send(link: Link, names: readonly Name[]): void {
+  /** Sends the present state of the names. The reply to the last request confirms all that the upstream has carried. */
+  #send(upstream: Upstream, names: readonly Name[]): void {
     const version = this.#version;
     for (let from = 0; from === 0 || from < names.length; from += NAMES_PER_REQUEST) {
       const subscriptions = names.slice(from, from + NAMES_PER_REQUEST).map((name): Subscription => ({
@@ -212,17 +214,17 @@ export class Subscriptions {
       }));
       const subscribe = { subscriptions, keyspaceEvents: this.events.letters, places: [] };
       const bytes = subscriptions.reduce((sum, { name }) => sum + name.length + 16, 32);
-      const wasOwner = this.links.owners.has(link);
-      link.request({ $case: "subscribe", subscribe }, bytes, undefined, (response) => {
+      const wasOwner = this.upstreams.owners.has(upstream);
+      upstream.request({ $case: "subscribe", subscribe }, bytes, undefined, (response) => {
         if (response instanceof KvError || response.$case !== "refused") return;
         for (const refused of response.refused.subscriptions) this.#refused(refused);
         if (from + NAMES_PER_REQUEST < names.length) return;
         if (this.#byName.size > 0) {
-          for (const place of response.refused.places) this.#feeds.reached(link, place);
+          for (const place of response.refused.places) this.#feeds.reached(upstream, place);
         }
-        this.#confirmed.set(link, version);
-        if (this.links.owners.has(link)) this.#publishers.add(link);
-        else if (!wasOwner) this.#publishers.delete(link);
+        this.#confirmed.set(upstream, version);
+        if (this.upstreams.owners.has(upstream)) this.#publishers.add(upstream);
+        else if (!wasOwner) this.#publishers.delete(upstream);
         this.#confirm();
       });
     }
@@ -241,7 +243,7 @@ export class Subscriptions {
   }
 
   #confirm(): void {
-    const versions = [...this.links.owners].map((link) => this.#confirmed.get(link) ?? -1);
+    const versions = [...this.upstreams.owners].map((upstream) => this.#confirmed.get(upstream) ?? -1);
     for (const change of this.#unconfirmed) {
       if (versions.length === 0 || change.version > Math.min(...versions)) return;
       const { subscriber, names, done, cancelTimer } = change;
@@ -261,27 +263,29 @@ export class Subscriptions {
   }
 
   #ringChanged(): void {
-    const { owners } = this.links;
-    for (const link of new Set([...this.#publishers, ...owners])) {
-      if (link.isOpen && (this.#byName.size > 0 || !owners.has(link))) this.#send(link, []);
+    const { owners } = this.upstreams;
+    for (const upstream of new Set([...this.#publishers, ...owners])) {
+      if (upstream.isOpen && (this.#byName.size > 0 || !owners.has(upstream))) this.#send(upstream, []);
     }
-    for (const link of owners) {
-      if (this.#confirmed.has(link)) this.#publishers.add(link);
-      else this.#failing(`${link.node.address} became an owner before it had the subscriptions`);
+    for (const upstream of owners) {
+      if (this.#confirmed.has(upstream)) this.#publishers.add(upstream);
+      else this.#failing(`${upstream.node.address} became an owner before it had the subscriptions`);
     }
     this.#confirm();
     this.#connect();
   }
 
-  #deliver(link: Link, message: Published | undefined): void {
+  #deliver(upstream: Upstream, message: Published | undefined): void {
     if (message === undefined) return this.#gap("the front end has fallen too far behind a node's messages");
-    if (this.#byName.size === 0 || message.place !== undefined && !this.#feeds.reached(link, message.place)) {
+    if (
+      this.#byName.size === 0 || message.place !== undefined && !this.#feeds.reached(upstream, message.place)
+    ) {
       return;
     }
     const name = nameOf(message.topic, readBinary(message.name));
     tell(this.#byName.get(name) ?? [], message);
     for (const change of this.#unconfirmed) {
-      if (change.version > (this.#confirmed.get(link) ?? -1) || !change.names.includes(name)) continue;
+      if (change.version > (this.#confirmed.get(upstream) ?? -1) || !change.names.includes(name)) continue;
       change.early.push(message);
       change.earlyBytes += bytesOf(message);
       while (change.earlyBytes > EARLY_BYTES_MAX) change.earlyBytes -= bytesOf(change.early.shift()!);

@@ -5,7 +5,7 @@ import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { ClientQueue, type Queued } from "./client_queue.ts";
 import { KeyWait } from "./key_wait.ts";
-import type { Links } from "./links.ts";
+import type { Upstreams } from "./upstreams.ts";
 
 /** The kind of the clients whose tries find nothing only if their keys do not exist, with any type. */
 export const ABSENT = "absent";
@@ -100,7 +100,7 @@ export class Waitlist<Client extends Queued> {
 
 /** A list exists while it has clients, or lingers. */
 export class Waitlists<Client extends Queued> {
-  /** `Links.losses`, as of the positions in the lists. */
+  /** `Upstreams.losses`, as of the positions in the lists. */
   losses = 0;
   readonly #lists = new Map<RowName, Waitlist<Client>>();
   /** The lists that were left empty, and whether that was since the last sweep. */
@@ -109,11 +109,11 @@ export class Waitlists<Client extends Queued> {
 
   /** @param fired the list's key has changed, or its wait is refused */
   constructor(
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     private readonly ports: Pick<World, "clock" | "random">,
     private readonly fired: (list: Waitlist<Client>, refusal?: KvError) => void,
   ) {
-    links.onRing(() => this.#ringChanged());
+    upstreams.onRing(() => this.#ringChanged());
   }
 
   get size(): number {
@@ -147,7 +147,7 @@ export class Waitlists<Client extends Queued> {
   }
 
   #create(name: RowName, db: number, key: string): Waitlist<Client> {
-    const wait = new KeyWait(this.links, this.ports, db, key, (result) => {
+    const wait = new KeyWait(this.upstreams, this.ports, db, key, (result) => {
       if (result instanceof KvError) return this.fired(list, result);
       list.changedAt = Math.max(list.changedAt, result);
       this.fired(list);
@@ -158,8 +158,8 @@ export class Waitlists<Client extends Queued> {
   }
 
   #ringChanged(): void {
-    if (this.losses === this.links.losses) return;
-    this.losses = this.links.losses;
+    if (this.losses === this.upstreams.losses) return;
+    this.losses = this.upstreams.losses;
     for (const list of this.#lists.values()) list.forget();
     for (const list of this.#lists.values()) this.fired(list);
   }

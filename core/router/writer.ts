@@ -8,8 +8,8 @@ import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs, uuidV7 } from "../platform/system.ts";
-import type { Link, Response } from "./link.ts";
-import type { Links } from "./links.ts";
+import type { Response, Upstream } from "./upstream.ts";
+import type { Upstreams } from "./upstreams.ts";
 import { BatchKind, type RedisBatch, type RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -30,13 +30,13 @@ export class SlotWriter {
 
   constructor(
     readonly slot: number,
-    private readonly links: Links,
+    private readonly upstreams: Upstreams,
     private readonly ports: Pick<World, "clock" | "random">,
   ) {
     this.#clientId = uuidV7(ports.clock, ports.random);
   }
 
-  send(link: Link, units: RedisUnit[], bytes: number, done: (settled: Settled) => void): void {
+  send(upstream: Upstream, units: RedisUnit[], bytes: number, done: (settled: Settled) => void): void {
     assert(this.#flight === undefined, "a writer has one batch in flight");
     const batch = {
       slot: this.slot,
@@ -48,11 +48,11 @@ export class SlotWriter {
     };
     this.#flight = { batch, done };
     this.#failures = 0;
-    link.request(
+    upstream.request(
       { $case: "batch", batch },
       bytes,
       this.slot,
-      (response) => this.#replied(link, response, false),
+      (response) => this.#replied(upstream, response, false),
     );
   }
 
@@ -72,14 +72,14 @@ export class SlotWriter {
   readonly #inquire = (): void => {
     this.#cancelBackoff = undefined;
     const batch = this.#flight?.batch;
-    const link = batch && this.links.ready(this.slot, this.#inquire);
-    if (batch === undefined || link === undefined) return;
-    const replied = (response: Response | KvError) => this.#replied(link, response, true);
+    const upstream = batch && this.upstreams.ready(this.slot, this.#inquire);
+    if (batch === undefined || upstream === undefined) return;
+    const replied = (response: Response | KvError) => this.#replied(upstream, response, true);
     const inquiry = { ...batch, kind: BatchKind.INQUIRY, units: [] };
-    link.request({ $case: "batch", batch: inquiry }, INQUIRY_BYTES, this.slot, replied);
+    upstream.request({ $case: "batch", batch: inquiry }, INQUIRY_BYTES, this.slot, replied);
   };
 
-  #replied(link: Link, response: Response | KvError, isInquiry: boolean): void {
+  #replied(upstream: Upstream, response: Response | KvError, isInquiry: boolean): void {
     if (this.#flight === undefined) return;
     if (!(response instanceof KvError)) {
       if (response.$case === "allEmpty") {
@@ -93,7 +93,7 @@ export class SlotWriter {
           : new KvError("outcome-unknown", "this version does not know the node's reply"),
       );
     }
-    this.links.refused(link, response);
+    this.upstreams.refused(upstream, response);
     const { code, fields: { clientIdAboveMs } } = response;
     if (code === "client-forgotten" || clientIdAboveMs !== undefined) {
       this.#clientId = uuidV7(this.ports.clock, this.ports.random, (clientIdAboveMs ?? 0) + 1);

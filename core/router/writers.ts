@@ -1,7 +1,7 @@
 /** Limits the write batches in flight for each slot, and gives each one a writer. */
 
 import type { World } from "../platform/ports.ts";
-import type { Links } from "./links.ts";
+import type { Upstreams } from "./upstreams.ts";
 import { SlotWriter } from "./writer.ts";
 
 /** Other writes must wait neither for a long job, nor for the grants of gathered ones. */
@@ -22,7 +22,10 @@ export class Writers {
   /** By slot. */
   readonly #pools: Record<Traffic, (Pool | undefined)[]> = { short: [], gathered: [], long: [] };
 
-  constructor(private readonly links: Links, private readonly ports: Pick<World, "clock" | "random">) {}
+  constructor(
+    private readonly upstreams: Upstreams,
+    private readonly ports: Pick<World, "clock" | "random">,
+  ) {}
 
   get all(): SlotWriter[] {
     return Object.values(this.#pools).flat().flatMap((pool) => pool?.all ?? []);
@@ -32,7 +35,7 @@ export class Writers {
   take(slot: number, traffic: Traffic): SlotWriter | undefined {
     const { all, idle } = this.#pools[traffic][slot] ??= { all: [], idle: [] };
     if (idle.length > 0 || all.length === IN_FLIGHT_MAX[traffic]) return idle.pop();
-    const writer = new SlotWriter(slot, this.links, this.ports);
+    const writer = new SlotWriter(slot, this.upstreams, this.ports);
     all.push(writer);
     return writer;
   }

@@ -25,14 +25,14 @@ export type Response = NonNullable<RedisEvent["body"]>;
 /** Called once, unless the request is cancelled. After `unreachable` the node may or may not have handled the request. */
 export type OnResponse = (response: Response | KvError) => void;
 
-export interface LinkListener {
-  opened(link: Link): void;
+export interface UpstreamListener {
+  opened(upstream: Upstream): void;
   /** The stream has ended, after it had been open. */
-  broke(link: Link, error: KvError): void;
-  /** The link may have become ready, or may be opened again. */
+  broke(upstream: Upstream, error: KvError): void;
+  /** The upstream may have become ready, or may be opened again. */
   changed(): void;
   /** Undefined: the node has dropped messages. */
-  published(link: Link, message: Published | undefined): void;
+  published(upstream: Upstream, message: Published | undefined): void;
 }
 
 interface Pending {
@@ -44,7 +44,7 @@ interface Pending {
 }
 
 /** It takes requests only while it is open, and fails them all when its stream ends. */
-export class Link {
+export class Upstream {
   readonly #stream: NodeStream<RedisRequests, RedisEvents>;
   #queue: { readonly request: RedisRequest; readonly bytes: number }[] = [];
   #pending = new NumberMap<Pending>();
@@ -57,7 +57,7 @@ export class Link {
   constructor(
     readonly node: RingNode,
     ports: StreamPorts,
-    private readonly listener: LinkListener,
+    private readonly listener: UpstreamListener,
   ) {
     this.#stream = new NodeStream(node, redis.run, ports, {
       opened: () => {
@@ -102,7 +102,7 @@ export class Link {
     this.#stream.open();
   }
 
-  /** Sends the request with the others of this turn, and returns its ID. The link must be open. */
+  /** Sends the request with the others of this turn, and returns its ID. The upstream must be open. */
   request(body: Request, bytes: number, slot: number | undefined, done: OnResponse): number {
     do this.#lastId = this.#lastId % ID_MAX + 1; while (this.#pending.get(this.#lastId) !== undefined);
     const isWait = body.$case === "wait";

@@ -1,4 +1,4 @@
-/** One user's links to all nodes of the newest ring, and which of them leads to each slot's owner. */
+/** One user's upstreams to all nodes of the newest ring, and which of them leads to each slot's owner. */
 
 import type { ClientOptions } from "../client/api.ts";
 import { type RingListener, RingSource } from "../client/ring_source.ts";
@@ -6,7 +6,7 @@ import { KvError, UnreachableError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
 import { keyOf, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
-import { Link, type LinkListener } from "./link.ts";
+import { Upstream, type UpstreamListener } from "./upstream.ts";
 import type { Published } from "../../proto/gen/kv/v1/redis.ts";
 
 /** A failover takes less. */
@@ -17,20 +17,20 @@ const UPGRADE_FIRST = new KvError(
   "Redis commands need every server to run this version of kv: finish the upgrade (see kv status)",
 );
 
-/** Links open on demand. Nothing here fails a request for being late: callers have their own deadlines. */
-export class Links implements RingListener, LinkListener {
-  readonly #opened = new Listeners<[Link]>();
+/** Upstreams open on demand. Nothing here fails a request for being late: callers have their own deadlines. */
+export class Upstreams implements RingListener, UpstreamListener {
+  readonly #opened = new Listeners<[Upstream]>();
   readonly onOpened = this.#opened.add;
-  readonly #broke = new Listeners<[Link, KvError]>();
+  readonly #broke = new Listeners<[Upstream, KvError]>();
   readonly onBroke = this.#broke.add;
-  readonly #published = new Listeners<[Link, Published | undefined]>();
+  readonly #published = new Listeners<[Upstream, Published | undefined]>();
   readonly onPublished = this.#published.add;
   readonly #rings = new Listeners<[]>();
   readonly onRing = this.#rings.add;
   readonly #source: RingSource;
-  #byNode = new Map<string, Link>();
+  #byNode = new Map<string, Upstream>();
   /** By slot; empty before the first ring. */
-  #owners: readonly (Link | undefined)[] = [];
+  #owners: readonly (Upstream | undefined)[] = [];
   readonly #waiting = new Set<() => void>();
   /** No server admits this user, and there is no ring. */
   #denial: KvError | undefined;
@@ -46,18 +46,18 @@ export class Links implements RingListener, LinkListener {
   }
 
   get needsRing(): boolean {
-    return this.#waiting.size > 0 && this.#owners.some((link) => link?.isOpen !== true) ||
-      this.#byNode.values().some((link) => link.isSilent);
+    return this.#waiting.size > 0 && this.#owners.some((upstream) => upstream?.isOpen !== true) ||
+      this.#byNode.values().some((upstream) => upstream.isSilent);
   }
 
   /** The data nodes and standbys: any of them may become an owner. */
-  get all(): Iterable<Link> {
+  get all(): Iterable<Upstream> {
     return this.#byNode.values();
   }
 
   /** The nodes that own slots. */
-  get owners(): Set<Link> {
-    return new Set(this.#owners.filter((link) => link !== undefined));
+  get owners(): Set<Upstream> {
+    return new Set(this.#owners.filter((upstream) => upstream !== undefined));
   }
 
   /** Changes when a slot may have lost the end of its log, so that its positions are used again. */
@@ -79,20 +79,20 @@ export class Links implements RingListener, LinkListener {
     return this.#owners.length === 0 ? undefined : slotOf(fnv1a32Binary(key), this.#owners.length);
   }
 
-  /** The link to the slot's owner, if it takes requests now. Otherwise it is opened, and `retry` is called once, later. */
-  ready(slot: number | undefined, retry: () => void): Link | undefined {
-    const link = slot === undefined ? undefined : this.#owners[slot];
-    if (link?.isReady) return link;
-    link?.open();
+  /** The upstream to the slot's owner, if it takes requests now. Otherwise it is opened, and `retry` is called once, later. */
+  ready(slot: number | undefined, retry: () => void): Upstream | undefined {
+    const upstream = slot === undefined ? undefined : this.#owners[slot];
+    if (upstream?.isReady) return upstream;
+    upstream?.open();
     // One of the other in-sync replicas takes over, unless the owner is back soon.
-    if (link?.lastError !== undefined) {
+    if (upstream?.lastError !== undefined) {
       for (const ref of this.#source.current!.slots[slot!]!.isr) this.#byNode.get(keyOf(ref))?.open();
     }
     this.afterChange(retry);
     return undefined;
   }
 
-  /** Calls back once, when a link or the ring has changed. */
+  /** Calls back once, when an upstream or the ring has changed. */
   afterChange(retry: () => void): void {
     this.#waiting.add(retry);
   }
@@ -102,27 +102,27 @@ export class Links implements RingListener, LinkListener {
     const ring = this.#source.current;
     if (ring === undefined) return this.#denial;
     if (ring.level < TRANSACTIONS_LEVEL) return UPGRADE_FIRST;
-    const link = slot === undefined ? undefined : this.#owners[slot];
-    if (link?.lastError?.code !== "forbidden") return undefined;
+    const upstream = slot === undefined ? undefined : this.#owners[slot];
+    if (upstream?.lastError?.code !== "forbidden") return undefined;
     // The user may have been added again.
-    link.open();
-    return link.lastError;
+    upstream.open();
+    return upstream.lastError;
   }
 
   /** For error messages: why the slot does not reply. */
   trouble(slot: number | undefined, lastReason?: string): string {
     if (this.#source.current === undefined || slot === undefined) return this.#source.trouble;
-    const link = this.#owners[slot];
-    if (link === undefined) return "no data node has joined the cluster yet";
-    const reason = link.lastError?.message ?? lastReason ?? `${link.node.address} does not answer`;
+    const upstream = this.#owners[slot];
+    if (upstream === undefined) return "no data node has joined the cluster yet";
+    const reason = upstream.lastError?.message ?? lastReason ?? `${upstream.node.address} does not answer`;
     return `slot ${slot}: ${reason}${this.#source.otherCluster}`;
   }
 
   /** A node has refused a request. If it knows of another owner, it has the ring that says so. */
-  refused(link: Link, { code, fields }: KvError): void {
+  refused(upstream: Upstream, { code, fields }: KvError): void {
     if (code !== "wrong-owner" || (fields.ringVersion ?? 0) <= (this.#source.current?.version ?? 0)) return;
     void this.#source.ask();
-    void this.#source.ask(link.node.address);
+    void this.#source.ask(upstream.node.address);
   }
 
   ringChanged(ring: Ring): void {
@@ -132,14 +132,14 @@ export class Links implements RingListener, LinkListener {
         const known = before.get(keyOf(node.ref));
         return [
           keyOf(node.ref),
-          known?.node.address === node.address ? known : new Link(node, this.options, this),
+          known?.node.address === node.address ? known : new Upstream(node, this.options, this),
         ];
       }),
     );
     this.#owners = ring.slots.map(({ owner }) => owner && this.#byNode.get(keyOf(owner)));
-    for (const [key, link] of before) {
-      if (this.#byNode.get(key) === link) link.abandon((slot) => this.#owners[slot] !== link);
-      else link.close(new UnreachableError(`${link.node.address} is no longer in the cluster`));
+    for (const [key, upstream] of before) {
+      if (this.#byNode.get(key) === upstream) upstream.abandon((slot) => this.#owners[slot] !== upstream);
+      else upstream.close(new UnreachableError(`${upstream.node.address} is no longer in the cluster`));
     }
     this.#rings.emit();
     this.changed();
@@ -150,16 +150,16 @@ export class Links implements RingListener, LinkListener {
     this.changed();
   }
 
-  opened(link: Link): void {
-    this.#opened.emit(link);
+  opened(upstream: Upstream): void {
+    this.#opened.emit(upstream);
   }
 
-  broke(link: Link, error: KvError): void {
-    this.#broke.emit(link, error);
+  broke(upstream: Upstream, error: KvError): void {
+    this.#broke.emit(upstream, error);
   }
 
-  published(link: Link, message: Published | undefined): void {
-    this.#published.emit(link, message);
+  published(upstream: Upstream, message: Published | undefined): void {
+    this.#published.emit(upstream, message);
   }
 
   changed(): void {
@@ -169,11 +169,11 @@ export class Links implements RingListener, LinkListener {
   }
 
   close(): void {
-    const links = [...this.all];
+    const upstreams = [...this.all];
     this.#source.close();
     this.#byNode.clear();
     this.#owners = [];
-    for (const link of links) link.close(new UnreachableError("the front end is stopping"));
+    for (const upstream of upstreams) upstream.close(new UnreachableError("the front end is stopping"));
     this.#waiting.clear();
   }
 }
