@@ -61,9 +61,14 @@ function puts({ client }: Application): (keys: string[]) => Promise<unknown>[] {
   return (keys) => keys.map((key) => client.put(key, VALUE));
 }
 
+/** Arrivals take connections from a pool. On one connection they would be ordered, as one long pipeline. */
 function sets(application: Application): (keys: string[]) => Promise<unknown>[] {
-  const connection = application.connect();
-  return (keys) => connection.pipeline(keys.map((key) => ["SET", key, VALUE]));
+  const idle: RedisClient[] = [];
+  return (keys) => {
+    const connection = idle.pop() ?? application.connect();
+    const replies = connection.pipeline(keys.map((key) => ["SET", key, VALUE]));
+    return [Promise.all(replies).then(() => idle.push(connection))];
+  };
 }
 
 /** Like BullMQ's scripts, these declare the queue's fixed keys, and derive the key of a job from a prefix. */
