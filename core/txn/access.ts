@@ -37,7 +37,7 @@ export class KeyAccess {
   isStuck({ key, slot }: Claim, nowMs: number): boolean {
     if (slot !== this.parts.owner.slot) return this.holder.find(slot)?.isStuck(key, nowMs) ?? false;
     const delegation = this.grantor.delegationOf(key);
-    return delegation !== undefined && isOverdue(delegation);
+    return delegation !== undefined && isOverdue(delegation, this.parts);
   }
 
   #isHere({ key, slot, name }: Claim, priority: number): boolean {

@@ -122,7 +122,7 @@ export class BatchJob implements Waiting {
     const extraMs = WAIT_MS_PER_KEY * Math.min(this.#missed.length, MANY_NAMES);
     // A command that is alone gains little by giving up.
     const sinceMs = this.#activeMs + (this.batch.commands.length === 1 ? extraMs / 4 : 0);
-    return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch);
+    return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch, this.parts);
   }
 
   #newRun(): Run {
@@ -371,10 +371,10 @@ export class BatchJob implements Waiting {
  * A pipeline that a front end has gathered here needs many grants. If it gave up as soon as other batches, it
  * would lose its age and its keys to a rival after every few commands.
  */
-function waitMsOf({ kind, commands }: Batch): number {
+function waitMsOf({ kind, commands }: Batch, { pace }: SlotParts): number {
   const isGathered = kind === "write" &&
     commands.some(({ stay, connection }, i) => stay && commands[i - 1]?.connection === connection);
-  return isGathered ? STUCK_MS : WAIT_MS;
+  return isGathered ? STUCK_MS : pace.scale(WAIT_MS);
 }
 
 function graceMs(claims: readonly Claim[]): number {

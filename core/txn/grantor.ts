@@ -45,8 +45,8 @@ export interface Delegation {
 }
 
 /** Whether its holder has been asked in vain for so long that it is probably unavailable. */
-export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation): boolean {
-  return endLsn === Infinity && recalledMs - wantedSinceMs >= STUCK_MS;
+export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { pace }: SlotParts): boolean {
+  return endLsn === Infinity && recalledMs - wantedSinceMs >= pace.scale(STUCK_MS);
 }
 
 /** The oldest refused ask for a name. */
@@ -96,7 +96,7 @@ export class Grantor {
   }
 
   /** Asks the holder to return the name, unless that was done within `everyMs` for a command as old. */
-  recall(delegation: Delegation, priority: number, everyMs = RECALL_MS): void {
+  recall(delegation: Delegation, priority: number, everyMs = this.parts.pace.scale(RECALL_MS)): void {
     const { clock, send, owner } = this.parts;
     const nowMs = clock.monotonicMs();
     const silentMs = nowMs - delegation.recalledMs;
@@ -157,7 +157,7 @@ export class Grantor {
       const { slot } = owner;
       const times = { sentMs: notBeforeMs(exchange.sentMs, keptMs), ...timesOf(this.parts, slot) };
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
-        this.#rivals(readBinary(name), holder).some(isOverdue)
+        this.#rivals(readBinary(name), holder).some((each) => isOverdue(each, this.parts))
       );
       const shortage = engine.isShort && engine.shortage || undefined;
       const exchangeReply = { id: exchange.id, grant, position, overdue, shortage, ...times };

@@ -220,7 +220,7 @@ export class Holding {
   /** Whether the grantor, or the key's present holder, does not reply. */
   isStuck(key: RowName, nowMs: number): boolean {
     if (this.has(key)) return false;
-    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= STUCK_MS) return true;
+    if (nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.pace.scale(STUCK_MS)) return true;
     if (this.#reply === undefined || this.#reply.message.overdue.length === 0) return false;
     return overlapping(new Map(this.#reply.message.overdue.map((name) => [readBinary(name), true])), key)
       .length > 0;
@@ -237,7 +237,7 @@ export class Holding {
     const unusedMs = this.parts.pace.stretch(IDLE_MS.unused);
     for (const [name, use] of this.#inUse) {
       const { count, atMs, pinnedMs = -Infinity } = use;
-      const keyMs = count > 1 ? IDLE_MS.key : count === 1 ? 0 : unusedMs;
+      const keyMs = count > 1 ? this.parts.pace.scale(IDLE_MS.key) : count === 1 ? 0 : unusedMs;
       const idleMs = isGroup(name) || use.isAwaited ? IDLE_MS.groupOrAwaited : keyMs;
       if (!isCrowded && nowMs - atMs < idleMs) continue;
       if (this.parts.pins.defends(name, this.grantor, Infinity)) use.pinnedMs = nowMs;
@@ -251,7 +251,10 @@ export class Holding {
     const keepsInTouch = this.#hasRecalls || this.shortage !== undefined;
     if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;
-    if (inFlight === undefined || nowMs - inFlight.sentMs < inFlight.resendMs) return;
+    if (
+      inFlight === undefined ||
+      nowMs - inFlight.sentMs < Math.max(inFlight.resendMs, this.parts.pace.scale(RESEND_MS_MIN))
+    ) return;
     inFlight.resendMs = Math.min(RESEND_MS_MAX, 2 * inFlight.resendMs);
     this.#send(inFlight, nowMs);
   }

@@ -4,6 +4,10 @@
 const COMMITS_PER_HANDOVER = 4;
 /** A slower commit is a failover or a stall, which says nothing about the next one. */
 const COMMIT_MS_MAX = 250;
+/** The limits on waiting for another slot suit commits up to this latency. */
+const USUAL_COMMIT_MS = 25;
+/** A slot that does not reply is still noticed within a client's default timeout. */
+const SCALED_MS_MAX = 4000;
 /** The weight of the latest commit in the moving average. */
 const GAIN = 1 / 16;
 
@@ -16,6 +20,11 @@ export class Pace {
 
   committed(latencyMs: number): void {
     this.#commitMs += GAIN * (Math.min(latencyMs, COMMIT_MS_MAX) - this.#commitMs);
+  }
+
+  /** A limit on waiting, longer by as much as commits are slower than usual. Giving up early only repeats work. */
+  scale(ms: number): number {
+    return Math.max(ms, Math.min(SCALED_MS_MAX, ms * this.#commitMs / USUAL_COMMIT_MS));
   }
 
   /** `ms`, or the time of a handover if that is longer; at most a second. */

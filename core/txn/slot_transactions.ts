@@ -152,7 +152,7 @@ export class SlotTransactions {
   /** The delegations that have been recalled in vain for a while. */
   overdue(nowMs: number): Delegation[] {
     return this.#parts.access.grantor.delegationsIn({}).filter((each) =>
-      isOverdue(each) && nowMs - each.recalledMs < 5 * STUCK_MS
+      isOverdue(each, this.#parts) && nowMs - each.recalledMs < 5 * STUCK_MS
     );
   }
 

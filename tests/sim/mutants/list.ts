@@ -533,6 +533,15 @@ export const MUTANTS: readonly Mutant[] = [
     filter: "a busy machine loses power",
   },
   {
+    name: "a busy slot is taken for unavailable",
+    file: "core/txn/holding.ts",
+    find: "this.parts.pace.scale(STUCK_MS)",
+    replace: "STUCK_MS",
+    why: "starved commands take each other's keys, and none finishes",
+    test: "tests/unit/txn/pace_test.ts",
+    filter: "on a starved node",
+  },
+  {
     name: "a busy node is taken for dead",
     file: "core/master/node_watch.ts",
     find: "return nowMs - this.failingSinceMs >= allowedMs ?",

@@ -45,6 +45,7 @@ const microtasks = async () => {
 export class Node {
   readonly clock = new TestClock();
   readonly clocks = clocksOn(this.clock);
+  readonly pace = new Pace();
   readonly logged: string[] = [];
   engine!: Engine;
   owner!: SlotOwner;
@@ -101,7 +102,7 @@ export class Node {
         ownership: { ring: undefined, clocks, owners: new Map() },
         config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20 },
         ages: this.bench.ages,
-        pace: new Pace(),
+        pace: this.pace,
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),
         nextExchange: () => ++this.#exchanges,
         send: (from, to, body) => void this.bench.inFlight.push({ from, to, body }),

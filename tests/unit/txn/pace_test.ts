@@ -1,0 +1,22 @@
+/** Where commits are slow, a slot that takes seconds to reply is busy, not unavailable. */
+
+import { assert, assertEquals } from "@std/assert";
+import { Bench, keyIn } from "./bench.ts";
+import { command, store } from "./world.ts";
+
+const write = (...keys: string[]) =>
+  command(keys, (context) => keys.forEach((key) => store(context, key, 1)));
+
+Deno.test("pace: on a starved node the oldest command keeps its keys longer, but not for good", async () => {
+  await using bench = new Bench();
+  const [holder, grantor] = [await bench.node(1), await bench.node(2)];
+  const [own, foreign] = [keyIn(holder.slot, "a"), keyIn(grantor.slot, "b")];
+  for (let i = 0; i < 50; i++) holder.pace.committed(200);
+  bench.delays = () => true;
+  holder.send(write(own, foreign));
+  const younger = holder.send(write(own));
+  await bench.pass(3000);
+  assertEquals({ ...younger }, {});
+  await bench.pass(1500);
+  assert(younger.reply !== undefined);
+});
