@@ -28,7 +28,7 @@ const SECONDS = `${PROJECT}/tests/runner/seconds.json`;
 /** A job is killed after this time. It only guards against hangs. */
 const TIMEOUT_MINUTES = { default: 15, long: 60 };
 /** The assumed duration of a job that seconds.json does not list. */
-const USUAL_SECONDS = { cpu: 2, servers: 30, contention: 60 };
+const USUAL_SECONDS = { cpu: 2, servers: 30, contention: 60, alone: 180 };
 
 function usage(problem?: string): never {
   const rows = STAGES.map(({ name, tier, about }) => `  ${name.padEnd(17)}${tier.padEnd(9)}${about}`);

@@ -9,7 +9,7 @@ Deno.test("BullMQ while data nodes are killed", needs("zookeeper"), async (t) =>
   const stage = await startStage(stack);
   // The last data node is not killed.
   const other = portOf(await stage.cluster.dataNodes[2]!.process.ready("redis"));
-  const { program, workloads } = startBullMq(stack, stage, other);
+  const { program, workloads } = startBullMq(stack, stage.port, other);
   await killInTurn(stage, workloads, { kills: 2, rounds: 2 });
   program.signal("SIGTERM");
   for (const name of workloads.keys()) await t.step(name, () => assertSucceeds(name, program));

@@ -17,9 +17,10 @@ export interface Job {
   readonly run: { readonly command: readonly string[] } | { readonly file: string };
   /**
    * A "cpu" job keeps one core busy. A "servers" job starts real servers, and mostly waits for them. The servers of a
-   * "contention" job need more than a core: with less, they spend it on repeating requests.
+   * "contention" job need more than a core: with less, they spend it on repeating requests. An "alone" job takes
+   * the whole machine.
    */
-  readonly load: "cpu" | "servers" | "contention";
+  readonly load: "cpu" | "servers" | "contention" | "alone";
   /** It tests bin/kv, so it waits for {@link BUILD}. */
   readonly needsBuild?: boolean;
   readonly env?: Readonly<Record<string, string>>;
@@ -38,7 +39,13 @@ export const BUILD: Job = { stage: "build", ...command("bin/kv", `${PROJECT}/scr
 
 const SEEDS = 200;
 const FUZZ_SECONDS = "60";
-const CONTENTION = ["tests/e2e/transactions_test.ts", "tests/e2e/chaos_test.ts"];
+/** The files whose load is not that of their directory. */
+const LOADS: Readonly<Record<string, Job["load"]>> = {
+  "tests/e2e/transactions_test.ts": "contention",
+  "tests/e2e/chaos_test.ts": "contention",
+  "tests/e2e/long/busy_machine_test.ts": "alone",
+  "tests/e2e/long/large_failover_test.ts": "alone",
+};
 
 export function stages(): Stage[] {
   // The source of core decides the seeds and the tables. So one commit always has the same result, and each change of
@@ -115,7 +122,7 @@ function command(name: string, ...command: string[]): Unstaged {
 
 function testFiles(directory: string, load: Job["load"]): Unstaged[] {
   return filesBelow(directory, "_test.ts").map((file) => (
-    { name: file, run: { file }, load: CONTENTION.includes(file) ? "contention" : load }
+    { name: file, run: { file }, load: LOADS[file] ?? load }
   ));
 }
 

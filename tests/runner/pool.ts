@@ -3,7 +3,7 @@
 import type { Job } from "./jobs.ts";
 
 /** In half cores. */
-const WEIGHT: Readonly<Record<Job["load"], number>> = { cpu: 2, servers: 1, contention: 4 };
+const WEIGHT: Readonly<Record<Job["load"], number>> = { cpu: 2, servers: 1, contention: 4, alone: Infinity };
 
 /** On two cores: three "servers" jobs and one "cpu" job, or two "cpu" jobs and one "servers" job. */
 function fits(jobs: readonly Job[], cores: number): boolean {

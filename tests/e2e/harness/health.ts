@@ -17,7 +17,9 @@ export interface Observer {
   readonly transport: Transport;
 }
 
-export async function statusOf({ transport }: Observer, server: Server): Promise<StatusReply | undefined> {
+type Observed = Pick<Server, "name"> & { readonly announced: { readonly address: string } | undefined };
+
+export async function statusOf({ transport }: Observer, server: Observed): Promise<StatusReply | undefined> {
   const address = server.announced?.address;
   if (address === undefined) return undefined;
   return await transport.call(address, routing.status, {}, ASK_MS).catch(() => undefined);
@@ -35,7 +37,7 @@ export async function activeMasters(observer: Observer, masters: readonly Server
  */
 export async function lackOfSync(
   observer: Observer,
-  nodes: readonly Server[],
+  nodes: readonly Observed[],
   copies: number,
 ): Promise<string | undefined> {
   const [ring, ...replies] = await Promise.all([
@@ -50,7 +52,7 @@ export async function lackOfSync(
 /** Waits until there is no {@link lackOfSync}. */
 export async function inSync(
   observer: Observer,
-  nodes: readonly Server[],
+  nodes: readonly Observed[],
   copies: number,
   patienceMs?: number,
 ): Promise<void> {

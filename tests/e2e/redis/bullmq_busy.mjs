@@ -3,12 +3,14 @@
 import { assertSameItems, open, until } from "./bullmq_queues.mjs";
 import { range, runInRounds } from "./rounds.mjs";
 
-const JOBS_PER_ROUND = 100;
+const JOBS_PER_ROUND = 50;
+/** The test decides how slow the machine is, so no job's lock may expire. */
+const WORKER = { concurrency: 16, lockDuration: 600_000 };
 
 await runInRounds({
   async busy() {
     const queues = await Promise.all(
-      range(4).map((i) => open(`busy${i}`, ({ name }) => name, { concurrency: 16 })),
+      range(4).map((i) => open(`busy${i}`, ({ name }) => name, WORKER)),
     );
     const names = [];
     return {

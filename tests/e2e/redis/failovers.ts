@@ -36,7 +36,7 @@ export async function startStage(stack: AsyncDisposableStack): Promise<Stage> {
 /** Starts the workloads of bullmq.mjs. Their last check also uses the Redis port `other`. */
 export function startBullMq(
   stack: AsyncDisposableStack,
-  { port }: Stage,
+  port: string,
   other = port,
 ): { readonly program: KvProcess; readonly workloads: Workloads } {
   const program = stack.use(startLibraries("bullmq.mjs", port, other));

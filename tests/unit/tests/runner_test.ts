@@ -19,7 +19,7 @@ Deno.test("runner: the two tiers together run each transfer table once", () => {
 
 Deno.test("runner: the pool runs every job, and never more server jobs than the cores allow", async () => {
   const jobs = Array.from({ length: 20 }, (_, i) => job(i < 12 ? "servers" : "cpu"));
-  const none = { cpu: 0, servers: 0, contention: 0 };
+  const none = { cpu: 0, servers: 0, contention: 0, alone: 0 };
   const [running, most] = [{ ...none }, { ...none }];
   const ran = new Set<Job>();
   const left = await runPool(jobs, 2, NEVER, async (each) => {
@@ -29,7 +29,7 @@ Deno.test("runner: the pool runs every job, and never more server jobs than the 
     running[each.load]--;
     return true;
   });
-  assertEquals([left, ran.size, most], [[], 20, { cpu: 2, servers: 3, contention: 0 }]);
+  assertEquals([left, ran.size, most], [[], 20, { cpu: 2, servers: 3, contention: 0, alone: 0 }]);
 });
 
 Deno.test("runner: a contention job shares two cores with one server job at most, and runs on one core too", async () => {
