@@ -31,6 +31,8 @@ export interface HeldRow extends AppendedRow {
 }
 
 interface CachedRow extends HeldRow {
+  /** The key that it was fetched for; undefined if it was written here. */
+  readonly of: RowName | undefined;
   readonly bytes: number;
   idleSweeps: number;
 }
@@ -118,7 +120,7 @@ export class ForeignRows {
   }
 
   /** Takes fetched rows, unless they were read before the grantor's last reply. The key's name must be in use. */
-  fetched({ rows, lsn }: FetchReply): void {
+  fetched({ key, rows, lsn }: FetchReply): void {
     this.#unansweredMs = -Infinity;
     // The first row is the one that was missed. An empty reply does not say which fetch it answers.
     const names = rows.length > 0 ? [readBinary(rows[0]!.name)] : [...this.#fetching.keys()];
@@ -127,7 +129,13 @@ export class ForeignRows {
       const bytes = rows.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
       for (const [i, row] of rows.entries()) {
         if (row.unreadBytes !== undefined && this.#cache.has(readBinary(row.name))) continue;
-        this.#keep(fromForeignRow(row), row.changedLsn, i === 0 ? bytes : 0, row.unreadBytes);
+        this.#keep(
+          fromForeignRow(row),
+          row.changedLsn,
+          readBinary(key),
+          i === 0 ? bytes : 0,
+          row.unreadBytes,
+        );
       }
     } else {
       const retry = { dueMs: this.parts.clock.monotonicMs() + RETRY_MS, waitMs: RETRY_MS };
@@ -144,10 +152,11 @@ export class ForeignRows {
     this.#written.clear();
   }
 
-  clearCache(): void {
-    this.#cache.clear();
+  /** Drops all cached rows but those that were fetched for the spared keys. */
+  clearCache(isSpared: (key: RowName) => boolean = () => false): void {
+    for (const [name, { of }] of this.#cache) if (of === undefined || !isSpared(of)) this.#drop(name);
     this.#fetching.clear();
-    this.cachedBytes = this.#lookups = 0;
+    this.#lookups = 0;
   }
 
   /**
@@ -163,9 +172,9 @@ export class ForeignRows {
     return Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
   }
 
-  #keep(effect: Effect, changedLsn: number, fetchedBytes = 0, unreadBytes?: number): void {
+  #keep(effect: Effect, changedLsn: number, of?: RowName, fetchedBytes = 0, unreadBytes?: number): void {
     const name = rowName(effect.space, effect.key), bytes = bytesOf(effect);
-    const row = { row: effect.row, changedLsn, pendingLsn: 0, fetchedBytes, bytes, idleSweeps: 0 };
+    const row = { row: effect.row, changedLsn, pendingLsn: 0, of, fetchedBytes, bytes, idleSweeps: 0 };
     this.#drop(name);
     this.#cache.set(name, unreadBytes === undefined ? row : { ...row, unreadBytes });
     this.cachedBytes += bytes;

@@ -39,6 +39,8 @@ export interface Unsent {
 interface Use {
   count: number;
   atMs: number;
+  /** It is one key, which has not been written here. So its pages are still its own. */
+  isUnwritten: boolean;
   /** When a pin last kept it from going home, since its last use. That command may be between two attempts. */
   pinnedMs?: number | undefined;
   /** A blocking command has named it, and is likely to come again. */
@@ -180,7 +182,9 @@ export class Holding {
     this.#unsent.push(record);
     for (const effect of record.effects) {
       this.#unsentBytes += bytesOf(effect);
-      this.parts.longRuns.changed(rowName(effect.space, effect.key), this.grantor);
+      const key = rowName(effect.space, effect.key), use = this.#inUse.get(key);
+      if (use !== undefined) use.isUnwritten = false;
+      this.parts.longRuns.changed(key, this.grantor);
     }
     this.rows.wrote(record.effects, record.position.number);
     if (this.#awaited.size > 0) this.#hurryIfAwaited(record);
@@ -326,17 +330,18 @@ export class Holding {
   /** Ends the names that the exchange has returned, and starts to use those that it was granted. */
   #adopt({ keep, asks }: Exchange, granted: ReadonlySet<Name>, nowMs: number): void {
     const kept = new Set(keep.map((name) => readBinary(name)));
-    for (const name of this.#leaving.keys()) {
-      if (kept.has(name)) continue;
-      this.#leaving.delete(name);
-      // All of it, because RENAME moves pages from one name to another.
-      this.rows.clearCache();
-    }
+    const ended = [...this.#leaving.keys().filter((name) => !kept.has(name))];
+    for (const name of ended) this.#leaving.delete(name);
+    // Not only their rows, because RENAME moves pages from one name to another.
+    if (ended.length > 0) this.rows.clearCache((key) => this.#inUse.get(key)?.isUnwritten === true);
     const asked = asks.map(({ name }) => readBinary(name));
     for (const name of asked) {
       this.#asks.delete(name);
       const isAwaited = this.#awaitedAsks.delete(name);
-      if (granted.has(name) && !kept.has(name)) this.#inUse.set(name, { count: 0, atMs: nowMs, isAwaited });
+      if (granted.has(name) && !kept.has(name)) {
+        const isUnwritten = !isGroup(name) && !kept.has(groupOf(name) ?? name);
+        this.#inUse.set(name, { count: 0, atMs: nowMs, isAwaited, isUnwritten });
+      }
       assert(!this.#inUse.has(name) || !this.#leaving.has(name), "a name in use is not on its way home");
     }
     if (asked.every((name) => granted.has(name))) return void (this.#backoffMs = 0);

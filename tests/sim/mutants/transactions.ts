@@ -92,8 +92,8 @@ const ROWS: readonly Row[] = [
   [
     "cached rows outlive their name",
     "holding.ts",
-    "from one name to another.\n      this.rows.clearCache();",
-    "",
+    "if (ended.length > 0)",
+    "if (false)",
     "a read is stale",
   ],
   [
@@ -211,15 +211,15 @@ const ROWS: readonly Row[] = [
   [
     "cached rows outlive their group",
     "holding.ts",
-    "from one name to another.\n      this.rows.clearCache();",
-    "\n      if (!isGroup(name)) this.rows.clearCache();",
+    "if (ended.length > 0)",
+    "if (!ended.every(isGroup))",
     "a key that is then granted alone is read stale",
   ],
   [
     "cached pages outlive RENAME and a recall",
-    "foreign_rows.ts",
-    "this.#cache.clear();",
-    "for (const name of this.#cache.keys()) if (name.charCodeAt(0) !== 16) this.#cache.delete(name);",
+    "holding.ts",
+    "use.isUnwritten = false;",
+    ";",
     "a collection is read with stale pages",
   ],
   [
@@ -278,7 +278,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     [
       "a long run survives a write to a key that it holds",
       "holding.ts",
-      "this.parts.longRuns.changed(rowName(effect.space, effect.key), this.grantor);",
+      "this.parts.longRuns.changed(key, this.grantor);",
       ";",
       "an update is lost",
     ],

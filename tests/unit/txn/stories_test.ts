@@ -170,6 +170,16 @@ story("rows that were fetched under an earlier grant are not used", async (bench
   assertEquals(read.text, "5");
 });
 
+story("a key that was only read stays cached when another name ends", async (bench, a, b) => {
+  await hold(bench, a, b1, b2);
+  b.send(set({ [b1]: 5 }));
+  await bench.settle();
+  bench.delays = ({ body }) => body?.$case === "fetch";
+  const read = a.send(get(b2), READ);
+  await bench.settle();
+  assertEquals([read.text, bench.delayed], ["0", []]);
+});
+
 story("cached rows go with their name", async (bench, a, b) => {
   await hold(bench, a, b1, b2);
   b.send(set({ [b1]: 5 }));
@@ -442,7 +452,9 @@ story("a cached page goes with the name that RENAME has moved it to", async (ben
   await hold(bench, a, b1, b2);
   a.send(read(b1), { kind: "read" });
   await bench.settle();
-  // As after RENAME b1 b2. The holder keeps b1, under which it has fetched the page.
+  // As RENAME b1 b2 does. The holder keeps b1, under which it has fetched the page.
+  a.send(command([b1, b2], (context) => (context.rows.write(0, b1, undefined), store(context, b2, 1))));
+  await bench.settle();
   b.send(write(b2, "new"));
   await bench.settle();
   const page = a.send(read(b2), { kind: "read" });
