@@ -16,6 +16,7 @@ export class DiskReserve {
   /** The free space at the last check, less what was admitted since. */
   #free = 0;
   #untilCheck = 0;
+  #checkedAtMs = 0;
   #refusedAtMs: number | undefined;
   /** The free space that the last refused put would have needed. */
   #neededBytes = 0;
@@ -44,7 +45,7 @@ export class DiskReserve {
   admit(bytes: number, isDelete: boolean): void {
     const reserve = isDelete ? this.reserveBytes / 2 : this.reserveBytes;
     if (this.#refusedAtMs !== undefined) this.#recheck(this.#refusedAtMs);
-    else if (this.#untilCheck < bytes || this.#free - 2 * bytes < reserve) this.#check();
+    else if (this.#untilCheck < bytes || this.#free - 2 * bytes < reserve && this.#isStale) this.#check();
     // Each byte is written twice: to the log and to a data file.
     if (this.#free - 2 * bytes < reserve) {
       this.#neededBytes = reserve + 2 * bytes;
@@ -87,7 +88,13 @@ export class DiskReserve {
     this.#check();
   }
 
+  /** A check forgets the bytes that were admitted but are not written yet, so a recent figure stands. */
+  get #isStale(): boolean {
+    return this.clock.monotonicMs() - this.#checkedAtMs >= RECHECK_MS;
+  }
+
   #check(): void {
+    this.#checkedAtMs = this.clock.monotonicMs();
     this.#free = this.freeBytes;
     this.#untilCheck = CHECK_EVERY_BYTES;
   }
