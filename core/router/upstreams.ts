@@ -60,7 +60,7 @@ export class Upstreams implements RingListener, UpstreamListener {
     return new Set(this.#owners.filter((upstream) => upstream !== undefined));
   }
 
-  /** Changes when a slot may have lost the end of its log, so that its positions are used again. */
+  /** Changes when a slot may have lost the end of its log, which changes keys without a record. */
   get losses(): number {
     const slots = this.#source.current?.slots ?? [];
     return slots.reduce(

@@ -131,7 +131,7 @@ const QUEUE_MUTANTS = mutantsOf("core", { test: "tests/unit/router/many_queues_t
     "router/waitlists.ts",
     "list.forget();",
     "void list;",
-    "workers get no jobs after a forced owner",
+    "workers miss the jobs that a forced owner has",
   ],
 ]);
 

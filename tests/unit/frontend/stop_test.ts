@@ -105,6 +105,14 @@ Deno.test("a pop in flight", async (t) => {
     assertMatch((await (await begin("blpop q 0", 60_000)).stop()).join(), /writes in flight.*blpop q/);
   });
 
+  await t.step("is logged if its key no longer takes the element back", async () => {
+    await fill();
+    const { client, stop } = await begin("blpop q 0", 300);
+    client.receiver.closed(undefined);
+    await stage.pass(50), await call("set q text");
+    assertMatch((await stop()).join(), /could not be pushed back.*"q".*WRONGTYPE/);
+  });
+
   await t.step("is logged if its client does not read", async () => {
     await call(`del q; rpush q ${"x".repeat(100_000)}`);
     const { client, stop } = await begin("blpop q 0");

@@ -1,8 +1,17 @@
 /** Blocking commands through routers, on a simulated cluster. */
 
 import { assert, assertEquals } from "@std/assert";
-import { CommandError } from "../../../core/keyspace/redis/reply.ts";
+import {
+  CommandError,
+  decodeReply,
+  encodeReply,
+  NULL_ARRAY,
+  OK,
+  type Reply,
+} from "../../../core/keyspace/redis/reply.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
+import { readBinary } from "../../../core/platform/bytes.ts";
 import { pushBackOf } from "../../../core/router/push_back.ts";
 import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
 import { world } from "./world.ts";
@@ -138,4 +147,25 @@ Deno.test("the reply of a pop says how to push its elements back", () => {
   assertEquals(undo("bzmpop 0 1 z min", "*2 $1 z *1 *2 $1 m $1 2"), ["zadd", "z", "nx", "2", "m"]);
   assertEquals(undo("blpop a 0", "-WRONGTYPE"), undefined);
   assertEquals(undo("blmove a b left left 0", "$1 x"), undefined);
+});
+
+Deno.test("a row says how it blocks exactly if it has the flag", () => {
+  for (const { name, flags, blocking } of REDIS_COMMANDS.values()) {
+    assertEquals(blocking !== undefined, flags.includes("blocking"), name);
+  }
+});
+
+Deno.test("a reply decodes alike in both protocols, and only when it is whole", () => {
+  const reply: Reply = [OK, -1, true, null, NULL_ARRAY, { type: "error", text: "ERR no" }, {
+    type: "map",
+    items: ["a\r\n", { type: "double", text: "1.5" }],
+  }, { type: "verbatim", format: "txt", text: "v" }];
+  const value = ["OK", -1, 1, null, null, "ERR no", ["a\r\n", "1.5"], "v"];
+  for (const protocol of [2, 3] as const) {
+    const text = readBinary(encodeReply(reply, protocol));
+    assertEquals(decodeReply(text, String), [value, text.length]);
+    for (let end = 0; end < text.length; end++) {
+      assertEquals(decodeReply(text.slice(0, end), String), undefined);
+    }
+  }
 });

@@ -74,19 +74,18 @@ Deno.test("many queues: jobs that come seconds apart need no new grants", async 
   assert(records <= 3 * 6, `${records} records for three pushes, pops, and their write-backs`);
 });
 
-Deno.test("many queues: a pop is served when a forced owner uses positions again", async () => {
-  const { call, connect, keysBeside, newRouter, run, stage } = await world();
+Deno.test("many queues: a pop finds an element that a forced owner has brought back", async () => {
+  const { call, connect, keysBeside, run, stage } = await world();
   const { network, nodes } = stage.cluster, keys = keysBeside("q", "q", 4);
   const lost = nodes.filter(({ name }) => name !== "standby1");
+  await call(`lpush ${keys[2]} x`);
   for (const { name } of lost) network.cut(name, "standby1"), network.cut("standby1", name);
-  for (let i = 0; i < 20; i++) await call("incr q");
+  await call(`del ${keys[2]}`);
   const reply = connect().send(`brpop ${keys.join(" ")} 0`);
   await stage.pass(5000);
   for (const node of lost) node.kill("power");
   await stage.pass(5000);
   await stage.force("standby1");
-  await stage.pass(3000);
-  assertEquals(await run(connect(newRouter()).send(`lpush ${keys[2]} x`)), "1");
   assertEquals(await run(reply), `${keys[2]} x`);
 });
 
