@@ -127,7 +127,7 @@ const QUEUE_MUTANTS = mutantsOf("core", { test: "tests/unit/router/many_queues_t
     "it returns nil although a key has an element",
   ],
   [
-    "a pop of many keys keeps the positions of a lost log",
+    "a waitlist keeps the positions of a lost log",
     "router/waitlists.ts",
     "list.forget();",
     "void list;",

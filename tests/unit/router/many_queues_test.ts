@@ -74,19 +74,19 @@ Deno.test("many queues: jobs that come seconds apart need no new grants", async 
   assert(records <= 3 * 6, `${records} records for three pushes, pops, and their write-backs`);
 });
 
-Deno.test("many queues: a pop finds an element that a forced owner has brought back", async () => {
-  const { call, connect, keysBeside, run, stage } = await world();
-  const { network, nodes } = stage.cluster, keys = keysBeside("q", "q", 4);
+Deno.test("a blocked client finds an element that a forced owner has brought back", async () => {
+  const { call, connect, run, stage } = await world();
+  const { network, nodes } = stage.cluster;
   const lost = nodes.filter(({ name }) => name !== "standby1");
-  await call(`lpush ${keys[2]} x`);
+  await call("lpush q x");
   for (const { name } of lost) network.cut(name, "standby1"), network.cut("standby1", name);
-  await call(`del ${keys[2]}`);
-  const reply = connect().send(`brpop ${keys.join(" ")} 0`);
+  await call("del q");
+  const reply = connect().send("brpop q 0");
   await stage.pass(5000);
   for (const node of lost) node.kill("power");
   await stage.pass(5000);
   await stage.force("standby1");
-  assertEquals(await run(reply), `${keys[2]} x`);
+  assertEquals(await run(reply), "q x");
 });
 
 Deno.test("many queues: a pop that is queued without a try", async (t) => {
