@@ -25,6 +25,8 @@ const SCAN_PERIOD_MS = 3000;
 const ASK_AGAIN_MS = 200;
 /** Each costs an fsync, and the time to remove its keys from memory. */
 const DELETED_PER_SCAN_MAX = 32;
+/** The ring does not always show that: an owner without followers records no unclean election. */
+const AHEAD = "it may have writes that the owner lacks";
 
 interface OrphansParts extends Pick<World, "clock" | "log" | "transport"> {
   readonly self: NodeRef;
@@ -85,14 +87,15 @@ export class Orphans {
     const { self, log, ownership: { owners } } = this.parts;
     checkMeant(to, self);
     if (from === undefined) throw new KvError("invalid", "the request does not say who asks");
-    const slots: number[] = [];
+    const slots: number[] = [], ahead: number[] = [];
     for (const copy of copies) {
       const slot = copy.position?.slot ?? -1;
       const reason = whyKept(owners.get(slot), from, copy);
+      if (reason === AHEAD) ahead.push(slot);
       if (reason === undefined) slots.push(slot);
       else log("debug", "an orphaned replica must be kept", { slot, node: from.id, reason });
     }
-    return { slots };
+    return { slots, ahead };
   }
 
   async #deleteAll(): Promise<void> {
@@ -143,7 +146,7 @@ export class Orphans {
 
   /** Asks the owner of these slots, and returns the replicas that may be deleted. */
   async #ask(ring: Ring, orphans: readonly Orphan[]): Promise<readonly Orphan[]> {
-    const { self, transport, replica, log } = this.parts;
+    const { self, transport, replica, ownership, log } = this.parts;
     const to = orphans[0]!.owner;
     const address = addressOf(ring, to);
     if (address === undefined) return [];
@@ -152,7 +155,10 @@ export class Orphans {
     ));
     const request = { from: self, to, copies };
     try {
-      const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
+      const { slots, ahead } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);
+      if (!this.#stopped && ownership.ring === ring) {
+        for (const slot of ahead) replica.quarantineOffered(slot);
+      }
       return orphans.filter(({ slot }) => slots.includes(slot));
     } catch (error) {
       const fields = { node: to.id, error: messageOf(error) };
@@ -227,11 +233,12 @@ export function whyKept(
   if (aside) return undefined;
   if (position.runEpochs[0]! < owner.lineage) return "it is of an earlier lineage";
   if (isAheadOf(owner.alone, position.runEpochs.at(-1)!, position.runLsns.at(-1)!)) {
-    return "it may have writes that the owner lacks";
+    return AHEAD;
   }
-  const neededLsn = position.runEpochs.at(-1)! < owner.epoch ? position.committedLsn : lastLsn;
-  if (neededLsn > owner.committedLsn) {
-    return "its last records are not known to be in the slot's history";
+  if (position.runEpochs.at(-1)! < owner.epoch) {
+    return position.committedLsn >= owner.startLsn ? AHEAD : undefined;
   }
-  return undefined;
+  return lastLsn > owner.committedLsn
+    ? "its last records are not known to be in the slot's history"
+    : undefined;
 }

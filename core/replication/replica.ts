@@ -273,11 +273,19 @@ export class Replica {
   quarantineIfAhead(slot: number, entry: Pick<SlotEntry, "lineage" | "alone">): boolean {
     const { engine } = this.parts;
     if (!needsQuarantine(engine.slot(slot), entry) || engine.rescue.isQuarantined(slot)) return false;
-    if (!this.#toQuarantine.has(slot)) {
-      this.#toQuarantine.add(slot);
-      this.#quarantining = this.#quarantining.then(() => this.#quarantine(slot));
-    }
+    this.#quarantineInTurn(slot);
     return true;
+  }
+
+  /** Quarantines the replica that was offered for deletion, unless an owner has asked for it since. */
+  quarantineOffered(slot: number): void {
+    if (this.#offered.has(slot)) this.#quarantineInTurn(slot);
+  }
+
+  #quarantineInTurn(slot: number): void {
+    if (this.#toQuarantine.has(slot)) return;
+    this.#toQuarantine.add(slot);
+    this.#quarantining = this.#quarantining.then(() => this.#quarantine(slot));
   }
 
   async #quarantine(slot: number): Promise<void> {

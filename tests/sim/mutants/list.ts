@@ -74,8 +74,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "an orphaned replica is deleted without asking the owner",
     file: "core/replication/orphans.ts",
-    find: "const { slots } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
-    replace: "const slots = request.copies.map(({ position }) => position!.slot);",
+    find:
+      "const { slots, ahead } = await transport.call(address, cluster.mayDelete, request, RPC_TIMEOUT_MS);",
+    replace: "const slots = request.copies.map(({ position }) => position!.slot), ahead: number[] = [];",
     why: "it may hold the only copy of a record, or be in sync in a newer ring",
     test: "tests/unit/replication/orphans_test.ts",
     filter: "nothing is deleted while",

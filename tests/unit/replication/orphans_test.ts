@@ -141,7 +141,7 @@ Deno.test("orphans: an owner refuses for a replica with records that it lacks, u
   assertEquals(ask(position(2, [2, 3], [2, 4])), undefined, "a record that our epoch has replaced");
   assertEquals(ask(position(1, [2, 3], [2, 3])), undefined, "not in memory any more");
   assertEquals(ask(position(2, [2, 4], [3, 5])), unknown, "more than we have");
-  assertEquals(ask(position(9, [2], [9])), unknown, "more committed than we have");
+  assertEquals(ask(position(9, [2], [9])), "it may have writes that the owner lacks");
   assertEquals(ask({ ...GOOD, damaged: true }), "it is corrupt, so its content is unknown");
   put(engine, SLOT, "a", "not committed yet");
   assertEquals(ask(position(2, [2, 4], [3, 5])), unknown);
@@ -230,6 +230,15 @@ Deno.test("orphans: replicas of an earlier lineage are deleted, and those with k
   for (const { copies } of [a, b]) copies.stop();
 });
 
+Deno.test("orphans: a replica that only its owner knows to be ahead is quarantined, and then deleted", async () => {
+  const { world, a, b, held } = await two();
+  put(a.engine, SLOT, "key", "lost at the owner");
+  for (const { rings } of [a, b]) rings.offer(ring(2));
+  await world.runMs(20_000);
+  assertEquals([held(), a.engine.rescue.aside()], [[], [SLOT]]);
+  for (const { copies } of [a, b]) copies.stop();
+});
+
 Deno.test("orphans: nothing is deleted while the node is unlisted or wanted, or the owner has another ring", async () => {
   const { world, a, b, held } = await two();
   const unlisted = ring(1, { nodes: [B] });
@@ -304,7 +313,7 @@ Deno.test("orphans: an owner names the replicas that may be deleted; a request f
     aside: false,
   });
   const request = { from: A.ref, to: B.ref, copies: [copy(1), copy(2, true), copy(3)] };
-  assertEquals(b.copies.orphans.answer(request), { slots: [1, 3] });
+  assertEquals(b.copies.orphans.answer(request), { slots: [1, 3], ahead: [] });
   const to = { ...B.ref, incarnation: 9 };
   assertThrows(() => b.copies.orphans.answer({ ...request, to }), KvError, "meant for");
   for (const { copies } of [a, b]) copies.stop();

@@ -130,6 +130,8 @@ export interface OldCopy {
 export interface MayDeleteReply {
   /** Slots whose history contains all of the replica, and whose owner neither relies on the replica nor is about to. */
   slots: number[];
+  /** Slots whose replica may have writes that the owner lacks. It may be deleted once it is quarantined. */
+  ahead: number[];
 }
 
 export interface ReplicateBatch {
@@ -1015,13 +1017,18 @@ export const OldCopy = {
 };
 
 function createBaseMayDeleteReply(): MayDeleteReply {
-  return { slots: [] };
+  return { slots: [], ahead: [] };
 }
 
 export const MayDeleteReply = {
   encode(message: MayDeleteReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
     writer.uint32(10).fork();
     for (const v of message.slots) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
+    writer.uint32(18).fork();
+    for (const v of message.ahead) {
       writer.uint32(v);
     }
     writer.ldelim();
@@ -1048,6 +1055,26 @@ export const MayDeleteReply = {
             while (reader.pos < end2) {
               reader.countElement();
               message.slots.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
+        case 2:
+          if (tag === 16) {
+            reader.countElement();
+            message.ahead.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 18) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.ahead.push(reader.uint32());
             }
             reader.expectEnd(end2);
 
