@@ -27,6 +27,8 @@ const WINDOW = 512;
 const EARLY_FLUSH_JOBS = 128;
 /** A job that was not done waits at most this long. Its pins at the owner last longer. */
 const NOT_DONE_BACKOFF_MS_MAX = 20;
+/** A gathered batch that takes this long has probably had to wait for keys. */
+const CONTENDED_MS = 500;
 const SWEEP_PERIOD_MS = 100;
 const NO_CLIENT_ID = new Uint8Array(0);
 
@@ -34,6 +36,7 @@ const NO_CLIENT_ID = new Uint8Array(0);
 class Batch {
   readonly entries: { readonly job: Job; readonly line: Line }[] = [];
   bytes = 0;
+  sentMs = 0;
 
   /** @param writer undefined for a read batch */
   constructor(
@@ -158,7 +161,7 @@ export class Dispatcher {
     lines.sort((a, b) => a.waitingSinceMs - b.waitingSinceMs);
     const round = new Round(this.ports.clock.monotonicMs());
     for (const line of lines) if (!this.#isClosed) this.#pass(line, round);
-    for (const batch of round.batches) if (!this.#isClosed) this.#send(batch);
+    for (const batch of round.batches) if (!this.#isClosed) this.#send(batch, round.nowMs);
   };
 
   /** Puts the line's jobs that may go now into batches. */
@@ -189,7 +192,7 @@ export class Dispatcher {
       ? this.upstreams.ready(slot, line.wake)
       : undefined;
     if (upstream === undefined) {
-      this.routes.avoid(slot);
+      if (this.upstreams.hasFailed(slot)) this.routes.avoid(slot);
       return false;
     }
     let batch = round.gathered.get(slot);
@@ -250,7 +253,8 @@ export class Dispatcher {
     line.timer = { atMs, cancel };
   }
 
-  #send(batch: Batch): void {
+  #send(batch: Batch, nowMs: number): void {
+    batch.sentMs = nowMs;
     const { upstream, slot, entries, bytes, writer } = batch;
     const units = entries.map(({ job, line }) => job.attempt(line.id));
     if (writer !== undefined) {
@@ -277,6 +281,7 @@ export class Dispatcher {
 
   #settled(batch: Batch, settled: Settled): void {
     const nowMs = this.ports.clock.monotonicMs();
+    if (batch.traffic === "gathered" && nowMs - batch.sentMs >= CONTENDED_MS) this.routes.meet(nowMs);
     if (settled instanceof KvError) this.#failed(batch, settled, nowMs);
     else {
       /** The owner holds back a connection's jobs behind one that is not done. */
@@ -334,12 +339,14 @@ export class Dispatcher {
     line.requeue(job, "a key is in use by older commands, or is at a slot that does not reply");
   }
 
-  #failed({ entries, writes, slot, traffic }: Batch, error: KvError, nowMs: number): void {
-    if (traffic === "gathered") this.routes.avoid(slot);
+  #failed({ entries, writes, slot }: Batch, error: KvError, nowMs: number): void {
     /** Drawn once, so that the jobs stay together. */
     let delayMs: number | undefined;
     for (const { job, line } of entries) {
-      job.avoidsGathering ||= job.gatheredAt !== undefined && line.jobs[0] === job;
+      if (job.gatheredAt !== undefined && line.jobs[0] === job) {
+        job.failedGatherings++;
+        if (!job.mayBeGathered) this.routes.avoid(slot);
+      }
       job.gatheredAt = undefined;
       // A read that ran again might see the writes behind it.
       if (writes && error.code === "outcome-unknown") {

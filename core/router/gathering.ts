@@ -43,9 +43,9 @@ export function gatheringOf(
     }
     if (job.writes) [count, countedBytes] = [i + 1, bytes];
   }
-  // A further attempt goes where the first one has asked for the keys.
+  // The rest of a gathered batch stays gathered, since its keys have been asked for.
   if (count === 0 || commits <= COMMITS_MAX && first.gatheredAt === undefined) return undefined;
   const gathered = jobs.slice(0, count),
-    slot = anchor ?? first.gatheredAt ?? routes.slotForAll(gathered, nowMs);
+    slot = anchor ?? routes.slotForAll(gathered, nowMs);
   return slot === undefined ? undefined : { slot, jobs: gathered, bytes: countedBytes };
 }

@@ -12,6 +12,8 @@ import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 /** What a field adds to a message beside its content, at most. */
 const FIELD_BYTES = 6;
 const UNIT_BYTES = 64;
+/** After so many a job goes to its own slot, which may still work. */
+const FAILED_GATHERINGS_MAX = 2;
 /** Shared by all messages, and never changed. */
 const NONE: never[] = [];
 
@@ -53,8 +55,8 @@ export class Job {
   slot: number | undefined;
   /** Where its last attempt was gathered, unless that is its anchor. The owner must not redirect it. */
   gatheredAt: number | undefined;
-  /** It led its connection in a gathered batch that failed. Its own slot may still work. */
-  avoidsGathering = false;
+  /** The gathered batches that failed as a whole while it was the first of its connection. */
+  failedGatherings = 0;
   redirects = 0;
   stay = false;
   age = 0;
@@ -125,7 +127,7 @@ export class Job {
 
   /** Blocking commands and watched keys go by positions in the logs of their keys' own slots. */
   get mayBeGathered(): boolean {
-    return !this.goesAlone && !this.avoidsGathering && this.patience === "limited" &&
+    return !this.goesAlone && this.failedGatherings < FAILED_GATHERINGS_MAX && this.patience === "limited" &&
       !this.unit.watched?.length;
   }
 

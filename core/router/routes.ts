@@ -9,8 +9,10 @@ const REMEMBERED_MAX = 10_000;
 const ROUTE_BYTES_MAX = 1024;
 /** After this many redirects a job runs where it is. */
 const REDIRECTS_MAX = 2;
-/** A holder keeps an unused key this long. After that any slot is as good for gathering. */
-const SHARED_SLOT_MS = 1000;
+/** The slot for gathering is chosen anew after a pause this long, or this long after the last trouble. */
+const SHARED_SLOT_MS = 30_000;
+/** Front ends that take keys from each other stop doing so when they all gather here. */
+const MEETING_SLOT = 0;
 
 /** Remembers where owners have redirected jobs. */
 export class Routes {
@@ -50,12 +52,18 @@ export class Routes {
       if (home !== undefined) return home;
     }
     const shared = this.#shared;
+    if (shared?.slot === MEETING_SLOT && nowMs < shared.untilMs) return MEETING_SLOT;
     const slot = shared !== undefined && nowMs < shared.untilMs ? shared.slot : this.slotFor(jobs[0]!);
     if (slot !== undefined) this.#shared = { slot, untilMs: nowMs + SHARED_SLOT_MS };
     return slot;
   }
 
-  /** The slot is in trouble, so jobs on the keys of others should not go there. */
+  /** A gathered batch was slow, perhaps because another front end wants the same keys. */
+  meet(nowMs: number): void {
+    this.#shared = { slot: MEETING_SLOT, untilMs: nowMs + SHARED_SLOT_MS };
+  }
+
+  /** The slot does not work, so jobs on the keys of others should not go there. */
   avoid(slot: number): void {
     if (this.#shared?.slot === slot) this.#shared = undefined;
     for (const [group, home] of this.#busyGroups) if (home === slot) this.#busyGroups.delete(group);

@@ -92,6 +92,11 @@ export class Upstreams implements RingListener, UpstreamListener {
     return undefined;
   }
 
+  /** Whether the connection to the slot's owner has failed, and is not merely being opened for its first use. */
+  hasFailed(slot: number): boolean {
+    return this.#owners[slot]?.lastError !== undefined;
+  }
+
   /** Calls back once, when an upstream or the ring has changed. */
   afterChange(retry: () => void): void {
     this.#waiting.add(retry);

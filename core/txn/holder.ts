@@ -58,6 +58,10 @@ export class Holder {
     return this.#holdings.size + this.#delivered.length + this.#hotGroups.size === 0;
   }
 
+  get grantors(): number {
+    return this.#holdings.size;
+  }
+
   get holdings(): Iterable<Holding> {
     return this.#holdings.values();
   }

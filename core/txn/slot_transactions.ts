@@ -22,6 +22,11 @@ const EXPIRY_RECALL_MS = 10_000;
 const AUDIT_MS = 250;
 /** A list waits this long for keys to come home. */
 const SETTLE_MS_MAX = 5000;
+/**
+ * With more grantors a slot polls once per turn. Each one's timers and replies wake it, and each poll looks at
+ * all missing keys, so a turn would grow with their product until the node loses its leases.
+ */
+const FEW_GRANTORS = 16;
 
 /** A native operation that waits for its key. Exactly one of the two is called, once. */
 export interface NativeWaiter {
@@ -230,12 +235,15 @@ export class SlotTransactions {
     this.#isResting = false;
     if (this.#isAwake) return;
     this.#isAwake = true;
-    queueMicrotask(() => {
+    const advance = () => {
       this.#isAwake = false;
       if (this.owner.state === "closed") return;
       this.#advance(this.#parts.clock.monotonicMs());
       if (!this.#isIdle) this.activate(this);
-    });
+    };
+    const { access: { holder }, clock, waiters } = this.#parts;
+    if (waiters.size > 0 && holder.grantors > FEW_GRANTORS) clock.afterTurn(advance);
+    else queueMicrotask(advance);
   }
 
   #advance(nowMs: number): void {

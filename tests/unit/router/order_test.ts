@@ -63,6 +63,25 @@ Deno.test("order: 50 connections of two front ends contend for the same keys, an
   for (const i of range(20)) assertEquals(await call(`get c${i}`), "100");
 });
 
+Deno.test("order: front ends whose gathered batches are slow meet at one slot", async () => {
+  const { batches, connect, newRouter, run, stage } = await world({ msn: 31 });
+  const { clients, names, network } = stage.cluster;
+  const connections = range(3).map(() => connect(newRouter()));
+  const slotsOfRound = async () => {
+    const before = batches.length;
+    await run(
+      Promise.all(connections.map((each, id) => pipeline(each, range(60).map((i) => `incr c${i + id}`)))),
+    );
+    return new Set(batches.slice(before).filter(({ units }) => units.length > 1).map(({ slot }) => slot))
+      .size;
+  };
+  assert(await slotsOfRound() > 1);
+  for (const name of names) network.slow(name, clients[0]!.name, 600);
+  await slotsOfRound();
+  network.healAll();
+  assertEquals(await slotsOfRound(), 1);
+});
+
 Deno.test("order: nothing is sent while an earlier write is inquired about", async () => {
   const { batches, call, connect, killAtCommit, run, stage } = await world();
   const other = range(40).map((i) => `k${i}`).find((key) => stage.ownerOf(key) !== stage.ownerOf("data"))!;
