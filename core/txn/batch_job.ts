@@ -120,8 +120,9 @@ export class BatchJob implements Waiting {
       return this.#activeMs + STUCK_MS + graceMs(this.#missed);
     }
     const extraMs = WAIT_MS_PER_KEY * Math.min(this.#missed.length, MANY_NAMES);
-    // A command that is alone gains little by giving up.
-    const sinceMs = this.#activeMs + (this.batch.commands.length === 1 ? extraMs / 4 : 0);
+    // Giving up costs two more runs, and helps only the batch's other connections.
+    const isShared = this.batch.commands.some(({ connection }, _, all) => connection !== all[0]!.connection);
+    const sinceMs = this.#activeMs + extraMs / (isShared ? 8 : 2);
     return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch, this.parts);
   }
 
