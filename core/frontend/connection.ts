@@ -4,7 +4,7 @@ import { isHttp, isQueued, refusalOf } from "./admission.ts";
 import { INTERRUPTED, type Topic, type Unit } from "../router/backend.ts";
 import { behindFailure } from "../router/errors.ts";
 import type { Prepared } from "./command.ts";
-import { encodeError, errorText } from "./errors.ts";
+import { encodeError, errorText, isOutage } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
 import { NO_BYTES, Output } from "./output.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
@@ -300,7 +300,11 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #run(row: Row, args: Args, finish: Finish, isAlone: boolean): void {
-    const fail = (error: unknown) => finish(encodeError(errorText(error, this.server.world.log)));
+    const fail = (error: unknown) => {
+      const text = errorText(error, this.server.world.log);
+      if (mayWrite(row.command) && isOutage(text)) this.session.lane.failed();
+      finish(encodeError(text));
+    };
     try {
       if (row.where === "owner") return this.#submit({ args }, finish);
       if (row.where === "here") return this.#runHere(row.command, args, finish, fail, isAlone);

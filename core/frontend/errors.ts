@@ -34,6 +34,11 @@ export function errorText(error: unknown, log: Log): string {
   return `ERR internal error: ${message}`;
 }
 
+/** Whether the text of an error reply reports an outage. */
+export function isOutage(text: string): boolean {
+  return text.startsWith("TRYAGAIN ") || text.startsWith("UNKNOWN ");
+}
+
 /** A client's word as Redis quotes it: up to its first zero byte. */
 export function quotable(word: string, max = QUOTED_MAX): string {
   return word.slice(0, max).split("\0", 1)[0]!;

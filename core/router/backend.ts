@@ -45,6 +45,8 @@ export interface Lane {
    * then. A refusal is `NOPERM`, `ERR`, `TRYAGAIN` (nothing was done) or `UNKNOWN` (it may have been).
    */
   run(unit: Unit, done: Done<Completion>): void;
+  /** A command that ran in the front end, such as FLUSHDB, has failed in an outage. See `LaneListener.failing`. */
+  failed(): void;
   /** The present positions of the keys, for `Unit.watched`. Nothing else of this lane is in flight. */
   watch(db: number, keys: readonly string[], done: Done<readonly KeyPosition[]>): void;
   /** Completes when all owners have the subscriptions. The front end passes only names that this lane lacks. */

@@ -13,7 +13,7 @@ import { Line } from "./line.ts";
 import type { Upstream } from "./upstream.ts";
 import type { Upstreams } from "./upstreams.ts";
 import { HELD, type Order, type Place, Precedence } from "./order.ts";
-import type { Routes } from "./routes.ts";
+import { KEYLESS_SLOT, type Routes } from "./routes.ts";
 import type { Settled, SlotWriter } from "./writer.ts";
 import { type Traffic, Writers } from "./writers.ts";
 import { BatchKind } from "../../proto/gen/kv/v1/redis.ts";
@@ -125,6 +125,7 @@ export class Dispatcher {
   add(line: Line, job: Job): void {
     if (this.#isClosed) return job.finish(tryAgain("the front end is stopping"));
     job.queuedMs = this.ports.clock.monotonicMs();
+    if (line.order === "strict" && job.writes && job.bareKeys.length === 0) job.home = KEYLESS_SLOT;
     line.jobs.push(job);
     this.#active.add(line);
     this.#cancelSweep ??= this.ports.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());

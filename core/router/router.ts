@@ -209,6 +209,10 @@ class RouterLane implements Lane {
     this.router.roster.set(this.#announced = client);
   }
 
+  failed(): void {
+    this.#line.failWithoutJob();
+  }
+
   unblock(error?: CommandError): boolean {
     if (!this.isBlocked) return false;
     this.router.blocking.end(this.#blocker!, error);

@@ -13,6 +13,8 @@ const REDIRECTS_MAX = 2;
 const SHARED_SLOT_MS = 30_000;
 /** Front ends that take keys from each other stop doing so when they all gather here. */
 const MEETING_SLOT = 0;
+/** In strict order all writes without keys run here, so that messages to any channels share a log and a commit. */
+export const KEYLESS_SLOT = 0;
 
 /** Remembers where owners have redirected jobs. */
 export class Routes {

@@ -103,6 +103,7 @@ export class TestLane implements Lane {
 
   unsubscribe: Lane["unsubscribe"] = (_, names) => names.forEach((name) => this.subscribed.delete(name));
   announce = () => {};
+  failed = () => {};
   unblock = () => false;
   close = () => void (this.isClosed = true);
 }

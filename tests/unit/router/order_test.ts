@@ -19,6 +19,7 @@ const SHAPES: Readonly<Record<string, (key: string) => string[]>> = {
   "reads and writes": (key) => [`get ${key}-other`, `incr ${key}`],
   "jobs for a queue": (key) => [`hset ${key} field 1`, `lpush queue ${key}`],
   "writes and messages": (key) => [`set ${key} 1`, `publish changed ${key}`],
+  "messages to many channels": (key) => [`publish ${key} 1`],
   "transactions": (key) => [`incr ${key}; incr ${key}-other`],
   "scripts": (key) => [`eval return(redis.call('incr',KEYS[1])) 1 rate:${key}:minute`],
 };
@@ -125,5 +126,12 @@ Deno.test("order: commands behind one that times out never run", async (t) => {
     const replies = await run(Promise.all(sent.map((reply) => reply.then(String, messageOf))));
     assertEquals(codesOf(replies), [...range(601).map(() => "TRYAGAIN"), "OK", "QUEUED", "TRYAGAIN"]);
     assertEquals(await run(redis.send(...add)), 1);
+  });
+
+  await t.step("nor do those behind a flush", async () => {
+    const redis = new RedisClient(new SimSockets(ports), "10.0.5.1:6379");
+    const sent = redis.pipeline([["FLUSHDB"], ["SET", version, "flushed"]]);
+    const replies = await run(Promise.all(sent.map((reply) => reply.then(String, messageOf))));
+    assertEquals(codesOf(replies), ["UNKNOWN", "TRYAGAIN"]);
   });
 });

@@ -1,6 +1,8 @@
 /** Pub/sub and keyspace notifications through routers, on a simulated cluster. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
+import { KEYLESS_SLOT } from "../../../core/router/routes.ts";
 import { KeyspaceEvents } from "../../../core/router/keyspace_events.ts";
 import { UserRights } from "../../../core/ring/users.ts";
 import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
@@ -78,6 +80,9 @@ Deno.test("subscribers get each message once and in order through failovers, and
   await run(Promise.all([near.subscribe("channel", "news"), far.subscribe("pattern", "n*")]));
   await run(notified.subscribe("pattern", "__keyspace*"));
   const sent: string[] = [];
+  const neighbour = Array.from({ length: 200 }, (_, i) => `k${i}`).find((key) =>
+    slotOf(fnv1a32(bytesOf(key)), stage.cluster.plan.config.msn) === KEYLESS_SLOT
+  )!;
   const assertDelivered = async () => {
     await stage.pass(3000);
     assertEquals([near.gaps, far.gaps, near.messages], [[], [], sent]);
@@ -86,8 +91,8 @@ Deno.test("subscribers get each message once and in order through failovers, and
 
   await t.step("also one that has committed, and that its owner could no longer send", async () => {
     await call("publish news 1");
-    const owner = stage.ownerOf("news");
-    killAtCommit("news");
+    const owner = stage.ownerOf(neighbour);
+    killAtCommit(neighbour);
     await call("publish news 2; publish news 3");
     await call("publish news 4");
     sent.push("news 1", "news 2", "news 3", "news 4");
@@ -96,8 +101,8 @@ Deno.test("subscribers get each message once and in order through failovers, and
   });
 
   await t.step("also while the slot goes back to its former owner", async () => {
-    const interim = stage.ownerOf("news");
-    for (let i = 0, after = 0; after < 20; i++, after += Number(stage.ownerOf("news") !== interim)) {
+    const interim = stage.ownerOf(neighbour);
+    for (let i = 0, after = 0; after < 20; i++, after += Number(stage.ownerOf(neighbour) !== interim)) {
       assert(i < 5000, "the slot moves");
       await call(`publish news a${i}`);
       sent.push(`news a${i}`);
@@ -112,14 +117,15 @@ Deno.test("subscribers get each message once and in order through failovers, and
 });
 
 Deno.test("a subscription that waits for a dead owner gets what others publish meanwhile", async () => {
-  const { call, connect, run, stage } = await world();
-  const [subscriber, dying] = [connect(), stage.ownerOf("other")];
+  const { connect, newRouter, run, stage } = await world();
+  const router = newRouter({ order: "keys" }), publisher = connect(router);
+  const [subscriber, dying] = [connect(router), stage.ownerOf("other")];
   const channel = ["a", "b", "c", "d", "e", "f"].find((name) => stage.ownerOf(name) !== dying)!;
-  await call(`publish ${channel} 0`);
+  await run(publisher.send(`publish ${channel} 0`));
   stage.cluster.network.cut(stage.cluster.clients[0]!.name, dying.name);
   let reply: string | undefined;
   void subscriber.subscribe("channel", channel).then((text) => reply = text);
-  assertEquals([await run(connect().send(`publish ${channel} 1`)), reply, subscriber.messages], [
+  assertEquals([await run(publisher.send(`publish ${channel} 1`)), reply, subscriber.messages], [
     "1",
     undefined,
     [],
