@@ -68,7 +68,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     ],
     [
       "a list shows the row of a collection",
-      "lists.ts",
+      "listing.ts",
       "if (!isString && !types) return undefined;",
       "",
       "a released client takes it for a string",
