@@ -23,6 +23,11 @@ export interface CommandContext {
   readonly protocol: Protocol;
   readonly account: Account;
   readonly world: Pick<World, "clock" | "random" | "log">;
+  /**
+   * What the preceding calls of the same command have looked up, so that a pipeline asks once. New input and
+   * any other command drop it, so each lookup has begun after the present call arrived.
+   */
+  lookups: Map<string, string> | undefined;
   /** State of the whole front end, such as a cache: the one instance of this class, which is made at first use. */
   shared<T>(kind: new () => T): T;
   /** Runs a unit at an owner. Rejects with a `CommandError` if it is refused. */

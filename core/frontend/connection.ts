@@ -90,6 +90,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     if (this.#state !== "open") return;
     this.server.stats.inputBytes += bytes.length;
     this.#receivedBytes += bytes.length;
+    this.session.lookups = undefined;
     this.#parser.feed(bytes);
     this.resume();
   }
@@ -276,6 +277,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     const mayBlock = command.flags.includes("blocking");
     const slot = this.#output.reserve(),
       startMs = session.activeMs = this.#advancedMs ??= clock.monotonicMs();
+    if (session.lastCommand !== command.name) session.lookups = undefined;
     session.lastCommand = command.name;
     this.#inFlight++;
     this.#inFlightBytes += bytes;

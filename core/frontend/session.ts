@@ -143,6 +143,7 @@ export class ClientSession implements CommandContext {
   };
   subscriptionBytes = 0;
   lastCommand = "NULL";
+  lookups: Map<string, string> | undefined = undefined;
   readonly openedMs: number;
   activeMs: number;
   /** Defined while it waits in WAIT. */

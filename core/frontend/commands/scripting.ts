@@ -65,17 +65,19 @@ function prepareEvalsha(context: CommandContext, args: Args): Prepared {
   throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
 }
 
-/** It reads the function's row every time, so it sees every FUNCTION LOAD that has completed, through any front end. */
+/** It sees every FUNCTION LOAD that had completed when it arrived, through any front end. */
 async function prepareFcall(context: CommandContext, args: Args): Promise<Prepared> {
   const { libraries } = context.shared(Texts);
   const key = functionKey(args[1]!);
-  let sha = await ask(context, "script", key, "locate");
+  const lookups = context.lookups ??= new Map<string, string>();
+  let sha = lookups.get(key) ?? await ask(context, "script", key, "locate");
   let text = libraries.get(sha);
   if (text === undefined) {
     text = await ask(context, "script", key, "source");
     sha = sha1Hex(text);
     libraries.set(sha, text);
   }
+  lookups.set(key, sha);
   return { args: args.with(1, `${sha}:${args[1]}`), scripts: [text] };
 }
 

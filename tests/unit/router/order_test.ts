@@ -51,6 +51,28 @@ Deno.test("order: ten times the commands take no more commits", async (t) => {
   }
 });
 
+Deno.test("order: pipelined FCALLs share commits, and see a library that was replaced before them", async () => {
+  const { count, ports, run, stage } = await world();
+  const machine = { ...stage.cluster.clients[0]!.program!.world, transport: ports.transport };
+  await resetScripting();
+  await run(new SimFrontEnd(machine, "10.0.5.1:6379", ports.masters).start());
+  const open = () => new RedisClient(new SimSockets(machine), "10.0.5.1:6379");
+  const [redis, admin] = [open(), open()];
+  const load = (by: number) => {
+    const body = `function(keys) return redis.call('incrby', keys[1], ${by}) end`;
+    return ["FUNCTION", "LOAD", "REPLACE", `#!lua name=lib\nredis.register_function('add', ${body})`];
+  };
+  const add = (key: string) => ["FCALL", "add", "1", key];
+  await run(admin.send(...load(1)));
+  const before = count(BatchKind.WRITE_BATCH);
+  const sums = await run(Promise.all(redis.pipeline(range(120).map((i) => add(`k${i}`)))));
+  assertEquals(sums, range(120).map(() => 1));
+  const batches = count(BatchKind.WRITE_BATCH) - before;
+  assert(batches > 0 && batches <= 12, `${batches} batches`);
+  await run(admin.send(...load(2)));
+  assertEquals(await run(Promise.all(redis.pipeline([add("a"), load(3), add("b")]))), [2, "lib", 3]);
+});
+
 Deno.test("order: 50 connections of two front ends contend for the same keys, and none fails", async () => {
   const { call, connect, count, newRouter, run } = await world();
   const routers = [newRouter(), newRouter()];
