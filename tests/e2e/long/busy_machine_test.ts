@@ -19,9 +19,9 @@ Deno.test(
     const { cluster, observer } = stage;
     const before = await observer.client.ring();
     const program = stack.use(startLibraries("bullmq_busy.mjs", stage.port));
-    const rounds = () => program.out.match(/^round /gm)?.length ?? 0;
+    const jobs = () => program.out.match(/^ran$/gm)?.length ?? 0;
     await program.lines(/^round /, 3);
-    const roundsBefore = rounds();
+    const jobsBefore = jobs();
     const hogs = Array.from(
       { length: HOGS },
       () =>
@@ -32,10 +32,10 @@ Deno.test(
       const { slots } = await observer.client.ring();
       for (const [slot, { isr }] of slots.entries()) if (isr.length < 2) shrunk.add(slot);
     }
-    const made = rounds() - roundsBefore;
+    const made = jobs() - jobsBefore;
     await inSync(observer, cluster.nodes, 3);
     const { slots, version } = await observer.client.ring();
-    console.log(`beside ${HOGS} busy loops: ${made} rounds of jobs, ${version - before.version} new rings`);
+    console.log(`beside ${HOGS} busy loops: ${made} jobs, ${version - before.version} new rings`);
     const moved = slots.filter(({ epoch }, slot) => epoch !== before.slots[slot]!.epoch).length;
     assertEquals({ moved, shrunk: shrunk.size }, { moved: 0, shrunk: 0 }, cluster.masters[0]!.process.err);
     program.signal("SIGTERM");

@@ -531,7 +531,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "",
     why: "a failover under load leaves one in-sync replica",
     test: "tests/unit/node/starvation_test.ts",
-    filter: "a busy machine loses power",
+    filter: "stalls during a failover",
   },
   {
     name: "a busy slot is taken for unavailable",

@@ -26,7 +26,6 @@ async function underWrites(config: Partial<Config> = {}) {
   });
   let leastInSync = 3;
   return {
-    stage,
     cluster,
     /** Lets the time pass. Returns the smallest in-sync set so far, and the most changes of one slot's owner. */
     async observe(ms: number) {
@@ -89,6 +88,14 @@ for (const [how, calmMs] of [["process", 2000], ["power", 60_000]] as const) {
     await allWrite(2000);
   });
 }
+
+Deno.test("starvation: a survivor that stalls during a failover stays in sync", async () => {
+  const { cluster, observe, allWrite } = await underWrites();
+  cluster.nodes[0]!.kill("process");
+  cluster.nodes[1]!.process!.heldUntilMs = cluster.scheduler.nowMs + 2000;
+  assertEquals((await observe(4000)).leastInSync, 2);
+  await allWrite(2000);
+});
 
 Deno.test("two of three machines that lose power leave one that serves, within a client's timeout", async () => {
   const { cluster, allWrite } = await underWrites();
