@@ -16,6 +16,8 @@ export const REPLY_BYTES_MAX = 32 << 20;
  * `space` is a database or `Space.System`. Every access checks the user's rights, and may throw an {@link Abort}.
  */
 export interface Rows {
+  /** How much the running command has missed so far. Above 0, its run is a trial. */
+  readonly missCount: number;
   /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
   read(space: number, key: string): Row | undefined;
   /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */

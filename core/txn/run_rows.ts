@@ -80,6 +80,10 @@ export class RunRows implements Rows {
     private readonly run: RunHooks,
   ) {}
 
+  get missCount(): number {
+    return this.misses.length;
+  }
+
   /** Starts the next command. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;

@@ -134,6 +134,7 @@ export class MemoryKeyspace {
       return this.#writtenAt.get(rowName(space, key)) ?? 0;
     };
     const rows: Rows = {
+      missCount: 0,
       read: (space, key) => {
         const row = this.keys.get(rowName(space, key));
         if (row === undefined || row.expiresAtMs === 0 || row.expiresAtMs > this.nowMs) return row;

@@ -98,6 +98,19 @@ Deno.test("ten times the keys take about as many runs and rounds, and ten times 
       ...named("x", n).map((key) => ["XGROUP", "CREATE", key, n, 0]),
     ]);
   }
+  await t.step("scripts over undeclared keys", async () => {
+    const field = (name: string) => `redis.call('HGET', 'h' .. i, '${name}')`;
+    const loops = {
+      [`for i = 0, ${many - 1} do s = s + #redis.call('GET', 'k' .. i) end`]: 5000 * many,
+      [`for i = 0, ${many - 1} do s = s + cjson.decode(${field("j")}).a + ${field("n")} end`]: 3 * many,
+      "while redis.call('EXISTS', 'k' .. s) == 1 do s = s + 1 end": many,
+    };
+    for (const [loop, sum] of Object.entries(loops)) {
+      const { reply, runs } = await costOf([["EVAL", `local s = 0 ${loop} return s`, 0]]);
+      assertEquals(reply, String(sum));
+      assert(runs <= 30, `${runs} runs of ${loop}`);
+    }
+  });
   for (const [name, commandOf] of Object.entries(COMMANDS)) {
     await t.step(name, async () => {
       for (const n of [few, many]) {

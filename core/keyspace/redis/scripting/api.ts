@@ -7,6 +7,7 @@ import { formatDouble } from "../numbers.ts";
 import type { Reply } from "../reply.ts";
 import { pushReply, pushSingleField, trimLineEnds } from "./convert.ts";
 import { INVALID_NAME, isValidName, SCRIPT_FLAGS } from "./shebang.ts";
+import type { TrialReplies } from "./trial_replies.ts";
 
 /** A function that a library has registered. */
 export interface FunctionInfo {
@@ -17,7 +18,7 @@ export interface FunctionInfo {
 
 /** What is running: a script or function, or the top level of a library. */
 export type Activity =
-  | { readonly session: Session; readonly isReadOnly: boolean }
+  | { readonly session: Session; readonly isReadOnly: boolean; readonly trial: TrialReplies }
   /** By name in lower case, since FCALL ignores case. */
   | { readonly registered: Map<string, FunctionInfo> };
 
@@ -71,14 +72,14 @@ export class RedisApi {
   }
 
   #call(lua: Lua, raisesErrors: boolean): number {
-    const { session, isReadOnly } = this.#invocation(lua, "call/pcall");
+    const { session, isReadOnly, trial } = this.#invocation(lua, "call/pcall");
     const args = argumentsOf(lua);
     const refusal = typeof args === "string" ? args : refusalOf(session, args, isReadOnly);
-    const unitsBefore = session.spent();
-    const reply: Reply = refusal === undefined
-      ? session.call(args as Args)
-      : { type: "error", text: refusal };
-    lua.machine.worked(session.spent() - unitsBefore);
+    const fuelBefore = session.spent(), missesBefore = session.rows.missCount;
+    let reply: Reply = refusal === undefined ? session.call(args as Args) : { type: "error", text: refusal };
+    const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount > missesBefore;
+    if (refusal === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
+    lua.machine.worked(fuel);
     lua.top = 0;
     pushReply(lua, reply, session.protocol);
     const isError = typeof reply === "object" && reply !== null && "type" in reply && reply.type === "error";

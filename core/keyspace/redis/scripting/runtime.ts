@@ -14,6 +14,7 @@ import { CommandError, type Reply } from "../reply.ts";
 import { type FunctionInfo, RedisApi, registryField } from "./api.ts";
 import { popReply, pushArray, trimLineEnds } from "./convert.ts";
 import { parseLibrary, parseScript } from "./shebang.ts";
+import { TrialReplies } from "./trial_replies.ts";
 
 /** Of compiled scripts, and again of compiled libraries. */
 export const CACHE_BYTES_MAX = 32 * 1024 * 1024;
@@ -122,6 +123,7 @@ export class Runtime {
 
   /** A script starts in RESP2, and neither its `setresp` nor its SELECT outlasts it. */
   *invoke(session: Session, invocation: Invocation): Steps<Reply> {
+    const trial = new TrialReplies();
     const { db, protocol } = session;
     session.protocol = 2;
     session.isInScript = true;
@@ -131,7 +133,7 @@ export class Runtime {
     });
     try {
       for (;; yield) {
-        this.api.activity = { session, isReadOnly: invocation.isReadOnly };
+        this.api.activity = { session, isReadOnly: invocation.isReadOnly, trial };
         const step = this.#guarded(() => steps.next());
         if (step.done) return step.value;
       }

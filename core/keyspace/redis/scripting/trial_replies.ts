@@ -1,0 +1,46 @@
+/**
+ * In a trial a missing key reads as absent. A script that loops over undeclared keys and counts on their values
+ * would then fail at the first, and take one run for each. So a call that misses gets the reply of a like call
+ * from an earlier pass of the loop. Nothing of a trial is kept but its misses, so any reply is safe.
+ */
+
+import type { Args } from "../command.ts";
+import type { Reply } from "../reply.ts";
+
+/** So many calls are remembered, if they took no more than this work: the replies of others may be large. */
+const RECENT_MAX = 32;
+const RECENT_FUEL_MAX = 200;
+/** A loop may end only at an absent key. So guessing stops after so many calls for each before the first miss. */
+const GUESSES_PER_CALL = 16;
+const GUESSES_MAX = 2048;
+
+/** Sees all calls of one run of a script. */
+export class TrialReplies {
+  /** The last calls before the first miss, oldest first. */
+  readonly #recent: { readonly args: Args; readonly reply: Reply }[] = [];
+  /** The first arguments of the calls that have missed. A further call on such a key adds no miss. */
+  #missedKeys: Set<string | undefined> | undefined;
+  #guessesLeft = 0;
+
+  /** What the script gets for a call that has returned `reply`. */
+  replyTo(args: Args, reply: Reply, hasMissed: boolean, fuel: number): Reply {
+    if (hasMissed) (this.#missedKeys ??= new Set()).add(args[1]);
+    if (this.#missedKeys === undefined) {
+      this.#guessesLeft = Math.min(this.#guessesLeft + GUESSES_PER_CALL, GUESSES_MAX);
+      if (fuel <= RECENT_FUEL_MAX && this.#recent.push({ args, reply }) > RECENT_MAX) this.#recent.shift();
+      return reply;
+    }
+    if (this.#guessesLeft-- <= 0 || !this.#missedKeys.has(args[1])) return reply;
+    const alike = this.#recent.filter((call) => call.args[0] === args[0]);
+    // One such call is no sign of a loop.
+    if (alike.length < 2) return reply;
+    return alike.reduce((a, b) => likeness(b.args, args) >= likeness(a.args, args) ? b : a).reply;
+  }
+}
+
+/** The same field counts most, then a common prefix of the keys. */
+function likeness([, key = "", field]: Args, [, otherKey = "", otherField]: Args): number {
+  let common = 0;
+  while (common < key.length && key[common] === otherKey[common]) common++;
+  return field === otherField ? otherKey.length + 1 + common : common;
+}
