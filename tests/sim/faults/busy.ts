@@ -29,7 +29,7 @@ export function keepBusy(
   { scheduler }: Cluster,
   some: readonly Machine<Program>[],
   random: SeededRandom,
-  heldMsMax = random.pick([100, 400, 1500]),
+  heldMsMax = random.pick([100, 300, 400]),
 ): End | undefined {
   const machines = some.filter((machine) => !busy.has(machine));
   if (machines.length === 0) return undefined;
