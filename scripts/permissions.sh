@@ -16,7 +16,7 @@ kv_permissions=(
 # Scavenging is single-threaded, because on a busy machine it would wait for its helper threads. A full collection stalls
 # writes, and by default V8 starts one whenever the heap has grown by a tenth.
 # Requests in flight survive a scavenge, from which V8 would conclude that all later ones belong in the old space.
-kv_young=--max-semi-space-size=16,--no-parallel-scavenge,--no-allocation-site-pretenuring
+kv_young=--max-semi-space-size=32,--no-parallel-scavenge,--no-allocation-site-pretenuring
 kv_old=--initial-old-space-size=64,--heap-growing-percent=100,--external-memory-max-growing-factor=1.4
 # Marking stays on its own thread. Otherwise V8 fills every idle moment of the event loop with it, 25 ms per cycle.
 kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1

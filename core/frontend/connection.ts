@@ -23,7 +23,7 @@ import type { Address, Cancel } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream } from "../platform/sockets.ts";
 
 /** A connection starts no command while it has this many in flight, or this many bytes of them. */
-const IN_FLIGHT_MAX = 256;
+const IN_FLIGHT_MAX = 1000;
 const IN_FLIGHT_BYTES_MAX = 1 << 20;
 /** Nor while the replies to those are expected to exceed this, judging by its latest replies. */
 const EXPECTED_REPLY_BYTES_MAX = 16 << 20;

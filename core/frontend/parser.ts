@@ -179,6 +179,7 @@ const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b
 
 /** The words of an inline command. Quotes may begin anywhere in a word, and must end it. */
 function splitInline(line: string): string[] {
+  if (!/["'\v\f\n]/.test(line)) return line.match(/[^ \t\r]+/g) ?? [];
   const words: string[] = [];
   for (let at = 0; at < line.length; at++) {
     if (BLANKS.includes(line[at]!)) continue;

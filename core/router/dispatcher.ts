@@ -21,6 +21,8 @@ import type { NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
 /** A batch grows up to this size. A larger job goes alone. */
 const BATCH_BYTES = 1 << 20;
+/** Only a gathered batch has more, since its cost for each slot is shared by the keys there. */
+const SHORT_BATCH_UNITS = 256;
 /** A pass over a connection looks at this many jobs, so that a long pipeline costs linear time. */
 const WINDOW = 512;
 /** So many new jobs are sent without waiting for the end of the turn, while they are still in the CPU's cache. */
@@ -68,7 +70,7 @@ class Batch {
   hasSpaceFor(job: Job): boolean {
     const first = this.entries[0]?.job;
     return first === undefined ||
-      this.entries.length < UNITS_MAX && this.bytes + job.bytes <= BATCH_BYTES && !job.goesAlone &&
+      this.entries.length < SHORT_BATCH_UNITS && this.bytes + job.bytes <= BATCH_BYTES && !job.goesAlone &&
         !first.goesAlone;
   }
 }

@@ -9,12 +9,12 @@ import {
   bytesOf,
   committedRow,
   compareMarks,
-  fromForeignRow,
   isFileFree,
   NO_MARK,
   type SlotParts,
   STUCK_MS,
   toForeignRow,
+  viewOfForeignRow,
 } from "./slot.ts";
 import { notBeforeMs, timesOf } from "./grantor_clock.ts";
 import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
@@ -309,8 +309,11 @@ export class Grantor {
     return this.#overlapping(name).filter((each) => each.holder !== holder && each.endLsn === Infinity);
   }
 
-  #overlapping(name: Name): Delegation[] {
-    return overlapping(this.#delegations, name).flatMap((other) => this.#delegations.get(other)!);
+  #overlapping(name: Name): readonly Delegation[] {
+    const names = overlapping(this.#delegations, name);
+    // This runs several times for each key of a batch, and `flatMap` is slow.
+    if (names.length <= 1) return names.length === 0 ? [] : this.#delegations.get(names[0]!)!;
+    return names.flatMap((other) => this.#delegations.get(other)!);
   }
 
   /** The holder's row in the appended state. */
@@ -322,7 +325,10 @@ export class Grantor {
 
 /** The net effects of the records that the grantor has not applied yet. */
 function freshEffects({ records }: Exchange, { through }: Grant): Effect[] {
-  const fresh = records.filter(({ position }) => compareMarks(position, through) > 0);
-  const effects = fresh.flatMap(({ rows }) => rows.map(fromForeignRow));
-  return [...new Map(effects.map((effect) => [rowName(effect.space, effect.key), effect])).values()];
+  const effects = new Map<RowName, Effect>();
+  for (const { position, rows } of records) {
+    if (compareMarks(position, through) <= 0) continue;
+    for (const row of rows) effects.set(readBinary(row.name), viewOfForeignRow(row));
+  }
+  return [...effects.values()];
 }

@@ -83,6 +83,8 @@ export class Holding {
   #isWanted = false;
   /** Some name in use may have a recall. */
   #hasRecalls = false;
+  /** False => no name in use is a group. */
+  #hasHadGroup = false;
   #backoffMs = 0;
   #askAtMs = 0;
   /** The last reply, and when it came. */
@@ -115,7 +117,7 @@ export class Holding {
 
   /** Whether the key may be read and written here. */
   has(key: RowName): boolean {
-    return this.#groupUse(key) !== undefined || this.#inUse.has(key);
+    return this.#inUse.has(key) || this.#groupUse(key) !== undefined;
   }
 
   /** A command has run with this key. */
@@ -125,7 +127,7 @@ export class Holding {
   }
 
   #groupUse(key: RowName): Use | undefined {
-    const group = groupOf(key);
+    const group = this.#hasHadGroup ? groupOf(key) : undefined;
     return group === undefined ? undefined : this.#inUse.get(group);
   }
 
@@ -339,7 +341,8 @@ export class Holding {
       this.#asks.delete(name);
       const isAwaited = this.#awaitedAsks.delete(name);
       if (granted.has(name) && !kept.has(name)) {
-        const isUnwritten = !isGroup(name) && !kept.has(groupOf(name) ?? name);
+        this.#hasHadGroup ||= isGroup(name);
+        const isUnwritten = !isGroup(name) && !(this.#hasHadGroup && kept.has(groupOf(name) ?? name));
         this.#inUse.set(name, { count: 0, atMs: nowMs, isAwaited, isUnwritten });
       }
       assert(!this.#inUse.has(name) || !this.#leaving.has(name), "a name in use is not on its way home");

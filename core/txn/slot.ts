@@ -105,8 +105,13 @@ export function toForeignRow({ space, key, row, expired }: Effect, slot: number,
 }
 
 /** The value is copied, so that the message can be freed. */
-export function fromForeignRow({ name, value, type, expiresAtMs, expired }: ForeignRow): Effect {
-  const row = value && { type: type as RowType, value: new Uint8Array(value), expiresAtMs };
+export function fromForeignRow(row: ForeignRow): Effect {
+  return viewOfForeignRow({ ...row, value: row.value && new Uint8Array(row.value) });
+}
+
+/** For an effect that is not kept: its value shares the message's memory. */
+export function viewOfForeignRow({ name, value, type, expiresAtMs, expired }: ForeignRow): Effect {
+  const row = value && { type: type as RowType, value, expiresAtMs };
   return { space: name[0]!, key: readBinary(name, 1), row, expired };
 }
 

@@ -9,8 +9,8 @@ import { Completion, type KeyPosition } from "../../../proto/gen/kv/v1/redis.ts"
 
 /** The largest unit, with its scripts: 3 MiB of arguments and their framing. It fits into one message. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
-/** The most units in a batch. */
-export const UNITS_MAX = 256;
+/** The most units in a batch. A node of 0.3 refuses more than 256, and then gets them one by one. */
+export const UNITS_MAX = 1000;
 
 const NO_BYTES = new Uint8Array(0);
 
