@@ -12,7 +12,7 @@ kv_permissions=(
   --ignore-env
 )
 
-# Semi-spaces of 16 MB instead of 32 save much memory on nodes with many keys; smaller ones slow pipelines down.
+# Semi-spaces grow to 32 MB. With less, ordered pipelines spend a fifth of their time on copying what is in flight.
 # Scavenging is single-threaded, because on a busy machine it would wait for its helper threads. A full collection stalls
 # writes, and by default V8 starts one whenever the heap has grown by a tenth.
 # Requests in flight survive a scavenge, from which V8 would conclude that all later ones belong in the old space.

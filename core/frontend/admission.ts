@@ -3,7 +3,7 @@
 import { unknownCommand } from "./errors.ts";
 import { sizeText } from "./limits.ts";
 import type { Request } from "./parser.ts";
-import type { ClientSession, Row } from "./session.ts";
+import type { ClientSession, CommandRow } from "./session.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
 import { wrongArity } from "../keyspace/redis/errors.ts";
 
@@ -17,7 +17,7 @@ export function isHttp(args: Args): boolean {
 }
 
 /** Whether the command is queued for EXEC, and not run. */
-export function isQueued(session: ClientSession, { command }: Row): boolean {
+export function isQueued(session: ClientSession, { command }: CommandRow): boolean {
   return session.transaction !== undefined && !command.isNeverQueued;
 }
 
@@ -25,7 +25,7 @@ export function isQueued(session: ClientSession, { command }: Row): boolean {
 export function refusalOf(
   session: ClientSession,
   request: Request,
-  row: Row | undefined,
+  row: CommandRow | undefined,
 ): string | undefined {
   const { args, bytes } = request, { requestBytes } = session.server.limits;
   if (args === undefined) {

@@ -11,7 +11,7 @@ import { SERVER_COMMANDS } from "./commands/server.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
 import { TRANSACTION_COMMANDS } from "./commands/transactions.ts";
-import type { Row } from "./session.ts";
+import type { CommandRow } from "./session.ts";
 import { REDIS_COMMANDS } from "../keyspace/redis/table.ts";
 
 /** The commands that the front end runs or prepares itself. Each family's file ends in its rows. */
@@ -31,12 +31,14 @@ const LOCAL_COMMANDS = [
   ...DATABASE_COMMANDS,
 ];
 
-const ROWS: readonly Row[] = [
-  ...REDIS_COMMANDS.values().map((command): Row => ({ where: "owner", command })),
-  ...LOCAL_COMMANDS.map((command): Row =>
+const ROWS: readonly CommandRow[] = [
+  ...REDIS_COMMANDS.values().map((command): CommandRow => ({ where: "owner", command })),
+  ...LOCAL_COMMANDS.map((command): CommandRow =>
     "prepare" in command ? { where: "prepared", command } : { where: "here", command }
   ),
 ];
 
 /** By name, in lower case. A command of the front end hides an owner's command of the same name. */
-export const ALL_COMMANDS: ReadonlyMap<string, Row> = new Map(ROWS.map((row) => [row.command.name, row]));
+export const ALL_COMMANDS: ReadonlyMap<string, CommandRow> = new Map(
+  ROWS.map((row) => [row.command.name, row]),
+);

@@ -11,8 +11,8 @@ import { ProtocolError, type Request, RequestParser } from "./parser.ts";
 import {
   type ClientConnection,
   ClientSession,
+  type CommandRow,
   Encoded,
-  type Row,
   type Server,
   type SessionCommand,
 } from "./session.ts";
@@ -233,12 +233,12 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   /** Whether the request that was parsed last uses keys, and began to arrive before an earlier one failed. */
-  #isBehindFailure({ where, command }: Row, bytes: number): boolean {
+  #isBehindFailure({ where, command }: CommandRow, bytes: number): boolean {
     return this.#receivedBytes - this.#parser.heldBytes - bytes < this.#failedBytes &&
       (where !== "here" || mayWrite(command) || command.runsTransaction === true);
   }
 
-  #isPausedFor({ command }: Row, args: Args): boolean {
+  #isPausedFor({ command }: CommandRow, args: Args): boolean {
     const { paused } = this.server;
     if (paused === "none" || command.ignoresPause?.(args)) return false;
     if (paused === "all" || mayWrite(command)) return true;
@@ -246,7 +246,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       this.session.transaction?.queued.some(({ row }) => mayWrite(row.command)) === true;
   }
 
-  #refuse(row: Row | undefined, text: string): void {
+  #refuse(row: CommandRow | undefined, text: string): void {
     const { session, server: { stats } } = this;
     if (row !== undefined) stats.of(row.command.name).rejected++;
     if (row?.command.runsTransaction) {
@@ -271,7 +271,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   /** Counts the command as in flight, until the returned function is called. */
-  #begin({ command }: Row, bytes: number): Finish {
+  #begin({ command }: CommandRow, bytes: number): Finish {
     const { session, server } = this, { clock } = server.world;
     const wasOff = session.replies === "off", isSilent = this.#isSilent();
     const mayBlock = command.flags.includes("blocking");
@@ -301,7 +301,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     };
   }
 
-  #run(row: Row, args: Args, finish: Finish, isAlone: boolean): void {
+  #run(row: CommandRow, args: Args, finish: Finish, isAlone: boolean): void {
     const fail = (error: unknown) => {
       const text = errorText(error, this.server.world.log);
       if (mayWrite(row.command) && isOutage(text)) this.session.lane.failed();
@@ -424,7 +424,11 @@ export class Connection implements ByteReceiver, ClientConnection {
  * Whether the command may start while earlier subscriptions wait for a node. Celery subscribes to the result of each task
  * without awaiting the reply, and would miss a result that came before its turn.
  */
-function joinsSubscribing({ subscriptions }: ClientSession, row: Row | undefined, args: Args): boolean {
+function joinsSubscribing(
+  { subscriptions }: ClientSession,
+  row: CommandRow | undefined,
+  args: Args,
+): boolean {
   const change = row?.command.subscriptions;
   const isKnown = (word: string) => Object.values(subscriptions).some((names) => names.has(word));
   if (change === "removes") return args.length > 1;

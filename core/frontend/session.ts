@@ -43,7 +43,7 @@ export interface SessionCommand extends CommandSpec, ConnectionRules {
 }
 
 /** A row of either command table. */
-export type Row =
+export type CommandRow =
   | { readonly where: "owner"; readonly command: RedisCommand & ConnectionRules }
   | { readonly where: "prepared"; readonly command: RunsAtOwner & ConnectionRules }
   | { readonly where: "here"; readonly command: SessionCommand };
@@ -54,7 +54,7 @@ export interface Server {
   readonly limits: Limits;
   readonly accounts: Accounts;
   /** By name, in lower case. */
-  readonly commands: ReadonlyMap<string, Row>;
+  readonly commands: ReadonlyMap<string, CommandRow>;
   /** By id. */
   readonly sessions: Map<number, ClientSession>;
   /** The memory that all connections hold. */
@@ -108,7 +108,7 @@ export interface ClientConnection extends LaneListener {
 
 /** The commands between MULTI and EXEC. */
 export class Transaction {
-  readonly queued: { readonly row: Row; readonly args: Args }[] = [];
+  readonly queued: { readonly row: CommandRow; readonly args: Args }[] = [];
   bytes = 0;
   /** A command was refused, so EXEC runs none. */
   isDoomed = false;

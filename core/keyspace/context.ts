@@ -17,7 +17,7 @@ export const REPLY_BYTES_MAX = 32 << 20;
  */
 export interface Rows {
   /** How much the running command has missed so far. Above 0, its run is a trial. */
-  readonly missCount: number;
+  missCount(): number;
   /** Undefined if the key does not exist or has expired. A key that is empty or too long does not exist. */
   read(space: number, key: string): Row | undefined;
   /** Like {@link read}, for a command that needs no value. That of a string may then stay on the disk. */
@@ -71,11 +71,11 @@ export interface Context {
   /** Uniform in [0, 1). A run repeats the numbers of the trial before it, so that it needs the same pages. */
   random(): number;
   /**
-   * Accounts for work, in units of about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages
+   * Accounts for work, in fuel: 1 is about a microsecond of CPU time. Call it before anything that is not O(1); rows and pages
    * are accounted for already. Throws an {@link Abort} when the command has used up its budget.
    */
-  spend(units: number): void;
-  /** The units that the run has spent so far. */
+  spend(fuel: number): void;
+  /** The fuel that the run has spent so far. */
   spent(): number;
   /** Sends the message when the command commits. Returns the number of subscribers. Shard channels are a namespace of their own. */
   publish(channel: string, message: string, isSharded?: boolean): number;

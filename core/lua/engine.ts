@@ -13,8 +13,8 @@ import { type Ending, ScriptThread } from "./thread.ts";
 
 /** What a run needs from outside. */
 export interface Host {
-  /** Accounts for work, in units of about a microsecond. It throws to end the run. */
-  spend(units: number): void;
+  /** Accounts for work, in fuel: 1 is about a microsecond. It throws to end the run. */
+  spend(fuel: number): void;
   /** Uniform in [0, 1). Without it, `math.random` is an error. */
   readonly random?: () => number;
 }

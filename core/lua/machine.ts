@@ -16,14 +16,14 @@ export const HEAP_BYTES_MAX = 64 * 1024 * 1024;
 export const SCRATCH_BYTES = 64 * 1024;
 
 /** Function calls and loop iterations in a unit of work. */
-const FUEL_PER_UNIT = 224;
-const UNITS_PER_REFILL = 32;
-const BYTES_COPIED_PER_UNIT = 2048;
+const FUEL_PER_FUEL = 224;
+const FUEL_PER_REFILL = 32;
+const BYTES_COPIED_PER_FUEL = 2048;
 /** A `longjmp` is an exception of JavaScript. */
-const LONGJMP_UNITS = 10;
+const LONGJMP_FUEL = 10;
 /** A script pauses after this much work. A pause copies the heap, so a larger heap gets longer slices. */
-const SLICE_UNITS = 5000;
-const HEAP_BYTES_PER_SLICE_UNIT = 1024;
+const SLICE_FUEL = 5000;
+const HEAP_BYTES_PER_SLICE_FUEL = 1024;
 const PAGE_BYTES = 64 * 1024;
 /** Only `os.clock` calls this import, and scripts have no `os`. Reusing it spares renumbering all functions. */
 const REFUEL_IMPORT = "_emscripten_get_now_is_monotonic";
@@ -99,11 +99,11 @@ export class Machine {
   readonly #functions = new Map<number, (...args: number[]) => number>();
   #fuel!: WebAssembly.Global;
   /** Defined during a run. */
-  #spend: ((units: number) => void) | undefined;
+  #spend: ((fuel: number) => void) | undefined;
   /** Work that has not been passed to `#spend` yet. */
-  #unitsOwed = 0;
+  #fuelOwed = 0;
   /** What remains of the slice. */
-  #sliceUnits = 0;
+  #sliceFuel = 0;
 
   constructor(module: WebAssembly.Module) {
     this.#module = module;
@@ -125,21 +125,21 @@ export class Machine {
   /**
    * Calls `body` on a copy of the image. Any exception passes through Lua, whatever `pcall` is active.
    *
-   * @param spend accounts for work, in units of about a microsecond, and throws to end the run
+   * @param spend accounts for work, in fuel: 1 is about a microsecond, and throws to end the run
    */
-  run<T>(image: Image, spend: (units: number) => void, body: () => T): T {
+  run<T>(image: Image, spend: (fuel: number) => void, body: () => T): T {
     assert(this.#spend === undefined, "runs of Lua do not nest");
-    spend(Math.ceil((image.data.length + 2 * image.heap.length) / (8 * BYTES_COPIED_PER_UNIT)));
+    spend(Math.ceil((image.data.length + 2 * image.heap.length) / (8 * BYTES_COPIED_PER_FUEL)));
     this.bytes.set(image.data);
     this.bytes.set(image.heap, this.#heapStart);
-    this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
+    this.#fuel.value = FUEL_PER_FUEL * FUEL_PER_REFILL;
     this.c.stackRestore(this.scratch);
     this.#spend = spend;
-    this.#unitsOwed = 0;
-    this.#sliceUnits = SLICE_UNITS + image.heap.length / HEAP_BYTES_PER_SLICE_UNIT;
+    this.#fuelOwed = 0;
+    this.#sliceFuel = SLICE_FUEL + image.heap.length / HEAP_BYTES_PER_SLICE_FUEL;
     try {
       const result = body();
-      spend(Math.ceil(this.#unitsOwed + UNITS_PER_REFILL - this.#fuel.value / FUEL_PER_UNIT));
+      spend(Math.ceil(this.#fuelOwed + FUEL_PER_REFILL - this.#fuel.value / FUEL_PER_FUEL));
       return result;
     } catch (error) {
       const isStackOverflow = error instanceof RangeError && error.message.includes("call stack");
@@ -164,18 +164,18 @@ export class Machine {
   }
 
   /** Accounts for work outside WebAssembly. Fractions add up. */
-  charge(units: number): void {
-    this.#unitsOwed += units;
-    if (this.#unitsOwed < UNITS_PER_REFILL) return;
-    const whole = Math.floor(this.#unitsOwed);
-    this.#unitsOwed -= whole;
+  charge(fuel: number): void {
+    this.#fuelOwed += fuel;
+    if (this.#fuelOwed < FUEL_PER_REFILL) return;
+    const whole = Math.floor(this.#fuelOwed);
+    this.#fuelOwed -= whole;
     known(this.#spend, "the budget of the run")(whole);
     this.worked(whole);
   }
 
   /** Counts work towards the slice only: the host has accounted for it. */
-  worked(units: number): void {
-    if ((this.#sliceUnits -= units) <= 0) this.onDue?.();
+  worked(fuel: number): void {
+    if ((this.#sliceFuel -= fuel) <= 0) this.onDue?.();
   }
 
   /** Returns a C function pointer. It is never freed. */
@@ -222,7 +222,7 @@ export class Machine {
     const { exports } = new WebAssembly.Instance(this.#module, imports);
     this.c = exports as unknown as CApi;
     this.#fuel = exports[FUEL_EXPORT] as WebAssembly.Global;
-    this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
+    this.#fuel.value = FUEL_PER_FUEL * FUEL_PER_REFILL;
     this.c.emscripten_stack_init();
     // The memory gets its final size at once: pages cost nothing until they are touched.
     const { memory } = this.c;
@@ -239,12 +239,12 @@ export class Machine {
     return {
       [REFUEL_IMPORT]: () => {
         // `onDue` calls C code, which needs fuel.
-        this.#fuel.value = FUEL_PER_UNIT * UNITS_PER_REFILL;
-        this.charge(UNITS_PER_REFILL);
-        return FUEL_PER_UNIT * UNITS_PER_REFILL;
+        this.#fuel.value = FUEL_PER_FUEL * FUEL_PER_REFILL;
+        this.charge(FUEL_PER_REFILL);
+        return FUEL_PER_FUEL * FUEL_PER_REFILL;
       },
       emscripten_memcpy_js: (to: number, from: number, count: number) => {
-        this.charge((count >>> 0) / BYTES_COPIED_PER_UNIT);
+        this.charge((count >>> 0) / BYTES_COPIED_PER_FUEL);
         this.bytes.copyWithin(to, from, from + count);
       },
       emscripten_resize_heap: outOfMemory,
@@ -260,7 +260,7 @@ export class Machine {
         }
       },
       _emscripten_throw_longjmp: () => {
-        this.charge(LONGJMP_UNITS);
+        this.charge(LONGJMP_FUEL);
         throw LONGJMP;
       },
       // The environment is empty: the results stay 0.

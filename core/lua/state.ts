@@ -41,10 +41,10 @@ export type HostFunction = (lua: Lua) => number;
 /** The limit for nested tables in functions that recurse on JavaScript's stack. */
 export const DEPTH_MAX = 1000;
 
-const CALL_UNITS = 0.1;
-const STRING_UNITS = 0.1;
+const CALL_FUEL = 0.1;
+const STRING_FUEL = 0.1;
 /** It also bounds the strings that a script makes JavaScript hold. */
-const STRING_BYTES_PER_UNIT = 256;
+const STRING_BYTES_PER_FUEL = 256;
 /** The words of a `lua_State` that point above the top value, and at the running function's first one. */
 const State = { TopWord: 2, BaseWord: 3 } as const;
 /** A `TValue` is a double, a boolean or a pointer, and then its type. */
@@ -63,9 +63,9 @@ export class Lua {
 
   constructor(readonly machine: Machine) {}
 
-  /** Accounts for work in JavaScript, in units of about a microsecond. */
-  charge(units: number): void {
-    this.machine.charge(units);
+  /** Accounts for work in JavaScript, in fuel: 1 is about a microsecond. */
+  charge(fuel: number): void {
+    this.machine.charge(fuel);
   }
 
   get top(): number {
@@ -210,7 +210,7 @@ export class Lua {
 
   /** Pushes a part of what {@link checkBytes} has returned. */
   pushPart(view: Uint8Array, from: number, length: number): void {
-    this.charge(STRING_UNITS + length / STRING_BYTES_PER_UNIT);
+    this.charge(STRING_FUEL + length / STRING_BYTES_PER_FUEL);
     this.machine.c.lua_pushlstring(this.L, view.byteOffset + from, length);
   }
 
@@ -223,14 +223,14 @@ export class Lua {
   }
 
   /** Pops the upvalues. Each distinct `fn` is kept for good, so it must not be created during a script. */
-  pushFunction(fn: HostFunction, upvalues = 0, units = CALL_UNITS): void {
+  pushFunction(fn: HostFunction, upvalues = 0, fuel = CALL_FUEL): void {
     let pointer = this.#pointers.get(fn);
     if (pointer === undefined) {
       pointer = this.machine.addFunction((L) => {
         const caller = this.L;
         this.L = L;
         try {
-          this.charge(units);
+          this.charge(fuel);
           const results = fn(this);
           // A pause that had to wait for `pcall` can come now.
           this.machine.worked(0);
@@ -297,13 +297,13 @@ export class Lua {
   }
 
   /** Replaces a C function in the table on the top. `original` runs it on the wrapper's stack, with the same upvalue. */
-  wrap(name: string, wrapper: (lua: Lua, original: () => number) => number, units = CALL_UNITS): void {
+  wrap(name: string, wrapper: (lua: Lua, original: () => number) => number, fuel = CALL_FUEL): void {
     const { c } = this.machine;
     this.getField(-1, name);
     const pointer = c.lua_tocfunction(this.L, -1);
     const original = () => this.machine.functionAt(pointer)(this.L);
     const upvalues = c.lua_getupvalue(this.L, -1, 1) === 0 ? 0 : 1;
-    this.pushFunction((lua) => wrapper(lua, original), upvalues, units);
+    this.pushFunction((lua) => wrapper(lua, original), upvalues, fuel);
     this.setField(-3, name);
     this.pop();
   }
@@ -366,13 +366,13 @@ export class Lua {
   #textAt(pointer: number): string {
     const { bytes, words } = this.machine, header = pointer - TString.Bytes >> 2;
     const length = words[header + TString.LengthWord]!;
-    this.charge(STRING_UNITS + length / STRING_BYTES_PER_UNIT);
+    this.charge(STRING_FUEL + length / STRING_BYTES_PER_FUEL);
     return this.#texts.read(bytes, pointer, length, words[header + TString.HashWord]!);
   }
 
   #copyIn(value: string | Uint8Array): number {
     const { c, bytes, scratch } = this.machine;
-    this.charge(STRING_UNITS + value.length / STRING_BYTES_PER_UNIT);
+    this.charge(STRING_FUEL + value.length / STRING_BYTES_PER_FUEL);
     const fits = value.length <= SCRATCH_BYTES - Scratch.String;
     const pointer = fits ? scratch + Scratch.String : c.malloc(value.length) || outOfMemory();
     if (typeof value === "string") writeBinary(value, bytes, pointer);

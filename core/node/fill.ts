@@ -35,7 +35,7 @@ export function bindFill(services: Services, transactions: Transactions, clock: 
       kind: "transaction",
       slot: slotOf(fnv1a32(rows[0].key), msn),
       caller,
-      commands: [{ keys, connection: 0, age: 0, stay: true, run }],
+      units: [{ keys, connection: 0, age: 0, stay: true, run }],
       identity: NO_ID,
       requestHash: 1,
       untilMs: clock.monotonicMs() + Math.min(call.timeLeftMs(), WAIT_MS_MAX),

@@ -4,8 +4,8 @@ import type { BlockingSpec } from "../keyspace/redis/command.ts";
 import type { CommandError } from "../keyspace/redis/reply.ts";
 import type { Cancel } from "../platform/ports.ts";
 import type { Done, Unit } from "./backend.ts";
-import type { Line } from "./line.ts";
-import type { Job } from "./job.ts";
+import type { LaneQueue } from "./lane_queue.ts";
+import type { PendingUnit } from "./pending_unit.ts";
 import type { Waitlist } from "./waitlists.ts";
 import type { Completion } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -14,7 +14,7 @@ export class Blocker {
   /** Those of its awaited keys, each once. Empty until it is queued, and after its reply. */
   lists: readonly Waitlist<Blocker>[] = [];
   /** A client has at most one try at a time. */
-  attempt: Job | undefined;
+  attempt: PendingUnit | undefined;
   /** Clients of one kind find the same keys empty. */
   kind = "";
   /** Defined once it is queued. */
@@ -29,8 +29,8 @@ export class Blocker {
    * @param done undefined once it has been called, or the client has gone
    */
   constructor(
-    readonly line: Line,
-    public unit: Unit,
+    readonly lane: LaneQueue,
+    public content: Unit,
     readonly spec: BlockingSpec,
     readonly pops: boolean,
     public done: Done<Completion> | undefined,

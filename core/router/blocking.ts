@@ -16,8 +16,8 @@ import type { Done, Unit } from "./backend.ts";
 import { Blocker } from "./blocker.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import { isUnknown, refusal, tryAgain } from "./errors.ts";
-import { Job } from "./job.ts";
-import type { Line } from "./line.ts";
+import { PendingUnit } from "./pending_unit.ts";
+import type { LaneQueue } from "./lane_queue.ts";
 import type { Upstreams } from "./upstreams.ts";
 import { poppedOf, PushBacks } from "./push_back.ts";
 import type { Routes } from "./routes.ts";
@@ -50,7 +50,7 @@ interface Before {
 export class Blocking {
   readonly #lists: Waitlists<Blocker>;
   readonly #untried: Untried;
-  /** Tries that other jobs let go first. */
+  /** Tries that other units let go first. */
   readonly #precedence: TriesFirst;
   readonly #pushBacks: PushBacks;
   #isClosed = false;
@@ -70,33 +70,33 @@ export class Blocking {
     this.#pushBacks = new PushBacks(dispatcher, ports);
   }
 
-  start(line: Line, unit: Unit, done: Done<Completion>): Blocker {
-    const command = commandNamed(unit.calls[0]![0])!;
-    const blocker = new Blocker(line, unit, command.blocking!, mayWrite(command), done);
+  start(lane: LaneQueue, content: Unit, done: Done<Completion>): Blocker {
+    const command = commandNamed(content.calls[0]![0])!;
+    const blocker = new Blocker(lane, content, command.blocking!, mayWrite(command), done);
     const blocked = blockedOnManyKeys(blocker);
     if (blocked !== undefined) {
       blocker.kind = ABSENT;
       if (this.#queueUntried(blocker, blocked)) return blocker;
     }
-    const job = this.#newTry(blocker);
+    const unit = this.#newTry(blocker);
     // To order pops of many keys among each other would cost their keys times their number.
     if (blocked === undefined) {
-      this.#precedence.holdBack(line, job, true);
-      if (blocker.pops) this.#precedence.began(job, "first");
+      this.#precedence.holdBack(lane, unit, true);
+      if (blocker.pops) this.#precedence.began(unit, "first");
     }
-    this.dispatcher.add(line, job);
+    this.dispatcher.add(lane, unit);
     return blocker;
   }
 
-  /** Queues a job that does not block. */
-  add(line: Line, job: Job): void {
-    this.#precedence.holdBack(line, job, !job.writes);
-    this.dispatcher.add(line, job);
+  /** Queues a unit that does not block. */
+  add(lane: LaneQueue, unit: PendingUnit): void {
+    this.#precedence.holdBack(lane, unit, !unit.writes);
+    this.dispatcher.add(lane, unit);
   }
 
-  /** The job has written its keys. If another slot holds one, its wait fires only with the write-back. */
-  wrote(job: Job): void {
-    if (this.#lists.size > 0) this.#serveAll(this.#markWritten(job.keys));
+  /** The unit has written its keys. If another slot holds one, its wait fires only with the write-back. */
+  wrote(unit: PendingUnit): void {
+    if (this.#lists.size > 0) this.#serveAll(this.#markWritten(unit.keys));
   }
 
   /** Ends the command with this error, or as timed out. A pop in flight decides first. */
@@ -107,7 +107,7 @@ export class Blocking {
     else if (isUntried && blocker.done !== undefined) return this.#awaitConfirmation(blocker);
     if (attempt?.withdraw() === false) return;
     blocker.attempt = undefined;
-    blocker.line.wake();
+    blocker.lane.wake();
     if (attempt !== undefined) this.#precedence.ended(attempt);
     this.#finish(blocker, blocker.ending);
   }
@@ -127,9 +127,9 @@ export class Blocking {
 
   /** False if the pop needs a try of its own. */
   #queueUntried(blocker: Blocker, { keys, timeoutMs, timeoutReply }: Blocked): boolean {
-    const { line, unit: { db, protocol } } = blocker;
+    const { lane, content: { db, protocol } } = blocker;
     // It must see the earlier commands of its connection.
-    if (this.#isClosed || line.jobs.some(({ state }) => state !== "over")) return false;
+    if (this.#isClosed || lane.units.some(({ state }) => state !== "over")) return false;
     const lists = keys.map((key) => this.#lists.open(db, key));
     const busy = lists.find(({ backlog }) => backlog >= BACKLOG_MIN);
     if (busy !== undefined) {
@@ -145,8 +145,13 @@ export class Blocking {
 
   /** The first try has found nothing. Views of its message are copied, because the client may stay for long. */
   #queueTried(blocker: Blocker, { replies }: Completion, { keys, retry, timeoutMs }: BlockedOn): void {
-    if (retry.length > 0) blocker.unit = { ...blocker.unit, calls: [retry.map((arg) => readBinary(arg))] };
-    blocker.kind ||= blocker.spec.kind(blocker.unit.calls[0]!);
+    if (retry.length > 0) {
+      blocker.content = {
+        ...blocker.content,
+        calls: [retry.map((arg) => readBinary(arg))],
+      };
+    }
+    blocker.kind ||= blocker.spec.kind(blocker.content.calls[0]!);
     const lists = keys.map(({ db, key }) => this.#lists.open(db, readBinary(key)));
     this.#queue(blocker, lists, timeoutMs, copyOf(replies[0]!));
   }
@@ -167,7 +172,7 @@ export class Blocking {
   #awaitConfirmation(blocker: Blocker): void {
     const giveUp = () => {
       if (!this.#untried.has(blocker)) return;
-      blocker.line.failWithoutJob();
+      blocker.lane.failWithoutUnit();
       this.end(
         blocker,
         tryAgain("one of its keys is in use by older commands, or is at a slot that does not reply"),
@@ -178,16 +183,19 @@ export class Blocking {
     this.#untried.hurry(blocker);
   }
 
-  #newTry(blocker: Blocker): Job {
+  #newTry(blocker: Blocker): PendingUnit {
     assert(blocker.attempt === undefined, "a client has one try at a time");
     const before = {
       changedAt: blocker.lists.map((list) => list.changedAt),
       arrivals: this.#untried.arrivals,
       losses: this.#lists.losses,
     };
-    const job = blocker.attempt = new Job(blocker.unit, (result) => this.#tried(blocker, result, before));
-    job.patience = this.#hasFoundNothing(blocker) ? "unlimited" : "unless-in-flight";
-    return job;
+    const unit = blocker.attempt = new PendingUnit(
+      blocker.content,
+      (result) => this.#tried(blocker, result, before),
+    );
+    unit.patience = this.#hasFoundNothing(blocker) ? "unlimited" : "unless-in-flight";
+    return unit;
   }
 
   #hasFoundNothing(blocker: Blocker): boolean {
@@ -195,13 +203,13 @@ export class Blocking {
   }
 
   #retry(blocker: Blocker): void {
-    const job = this.#newTry(blocker);
+    const unit = this.#newTry(blocker);
     if (blocker.kind !== ABSENT) {
       const keys = blocker.lists.map(({ db, key }) => ({ db, key: bytesFromBinary(key), position: 0 }));
-      job.awaited = { keys, timeoutMs: 0, retry: [] };
+      unit.awaited = { keys, timeoutMs: 0, retry: [] };
     }
-    this.#precedence.began(job, "serving");
-    this.dispatcher.add(blocker.line, job);
+    this.#precedence.began(unit, "serving");
+    this.dispatcher.add(blocker.lane, unit);
   }
 
   #tried(blocker: Blocker, result: Uint8Array | CommandError, before: Before): void {
@@ -223,21 +231,21 @@ export class Blocking {
     else this.#serveAll(blocker.lists);
   }
 
-  #failed(blocker: Blocker, attempt: Job, error: CommandError): void {
+  #failed(blocker: Blocker, attempt: PendingUnit, error: CommandError): void {
     const { done, ending } = blocker;
     if (done === undefined && isUnknown(error)) this.#pushBacks.unknown(attempt, error);
     const mayEnd = !isUnknown(error) && (ending instanceof CommandError || this.#hasFoundNothing(blocker));
     this.#finish(blocker, mayEnd ? ending ?? error : error);
   }
 
-  #succeeded(blocker: Blocker, attempt: Job, completion: Completion): void {
-    if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);
+  #succeeded(blocker: Blocker, attempt: PendingUnit, completion: Completion): void {
+    if (blocker.done === undefined) this.#pushBacks.add(blocker.content, completion.replies[0]!);
     // More may be left for the next client, and BLMOVE has pushed to its destination.
     if (blocker.kind !== ABSENT) {
       return this.#finish(blocker, completion, blocker.pops ? this.#markWritten(attempt.keys) : []);
     }
     const [key] = poppedOf(readBinary(completion.replies[0]!));
-    const written = this.#markWritten(key === undefined ? [] : [rowName(blocker.unit.db, key)]);
+    const written = this.#markWritten(key === undefined ? [] : [rowName(blocker.content.db, key)]);
     for (const list of written) list.backlog++;
     this.#finish(blocker, completion, written);
   }
@@ -256,7 +264,7 @@ export class Blocking {
 
   /** A key of a blocked client has got another type. The client keeps its place, as one of the ordinary kind. */
   #ignoreOtherTypes(blocker: Blocker): void {
-    blocker.kind = blocker.spec.kind(blocker.unit.calls[0]!);
+    blocker.kind = blocker.spec.kind(blocker.content.calls[0]!);
     for (const list of blocker.lists) list.count(ABSENT, -1), list.count(blocker.kind, 1);
   }
 
@@ -312,7 +320,7 @@ export class Blocking {
 }
 
 /** What the command returns while its keys are absent. Undefined unless it is a valid pop of many keys. */
-function blockedOnManyKeys({ spec, unit: { calls: [args = []] } }: Blocker): Blocked | undefined {
+function blockedOnManyKeys({ spec, content: { calls: [args = []] } }: Blocker): Blocked | undefined {
   try {
     const blocked = args.length > MANY_KEYS ? spec.ifAbsent?.(args) : undefined;
     return blocked !== undefined && blocked.keys.length >= MANY_KEYS ? blocked : undefined;

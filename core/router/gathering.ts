@@ -4,7 +4,7 @@
  */
 
 import { UNITS_MAX } from "../keyspace/redis/unit.ts";
-import type { Job } from "./job.ts";
+import type { PendingUnit } from "./pending_unit.ts";
 import type { Routes } from "./routes.ts";
 
 /** Up to so many commits in a row cost less than granting the keys and writing them back. */
@@ -12,40 +12,40 @@ const COMMITS_MAX = 3;
 /** An owner asks for about so many keys of a batch at once. */
 const KEYS_MAX = 1000;
 
-/** The first jobs of a connection, from a write to a write. */
+/** The first units of a connection, from a write to a write. */
 export interface Gathering {
   readonly slot: number;
-  readonly jobs: readonly Job[];
+  readonly units: readonly PendingUnit[];
   readonly bytes: number;
 }
 
-/** What to gather of a connection's unfinished jobs. Undefined: the first goes to its own slot, or waits. */
+/** What to gather of a connection's unfinished units. Undefined: the first goes to its own slot, or waits. */
 export function gatheringOf(
-  jobs: readonly Job[],
+  units: readonly PendingUnit[],
   routes: Routes,
   bytesMax: number,
   nowMs: number,
 ): Gathering | undefined {
-  const first = jobs[0];
+  const first = units[0];
   if (first === undefined) return undefined;
-  if (first.gatheredAt === undefined && (!first.writes || jobs.length <= COMMITS_MAX)) return undefined;
+  if (first.gatheredAt === undefined && (!first.writes || units.length <= COMMITS_MAX)) return undefined;
   let anchor: number | undefined, writtenSlot: number | undefined;
   let count = 0, countedBytes = 0, commits = 0;
-  for (let i = 0, keys = 0, bytes = 0; i < Math.min(jobs.length, UNITS_MAX); i++) {
-    const job = jobs[i]!;
-    if (job.state !== "queued" || job.notBeforeMs > nowMs || !job.mayBeGathered) break;
-    if ((keys += job.bareKeys.length) > KEYS_MAX || (bytes += job.bytes) > bytesMax) break;
-    const own = routes.anchorOf(job), slot = own ?? routes.homeOf(job);
+  for (let i = 0, keys = 0, bytes = 0; i < Math.min(units.length, UNITS_MAX); i++) {
+    const unit = units[i]!;
+    if (unit.state !== "queued" || unit.notBeforeMs > nowMs || !unit.mayBeGathered) break;
+    if ((keys += unit.bareKeys.length) > KEYS_MAX || (bytes += unit.bytes) > bytesMax) break;
+    const own = routes.anchorOf(unit), slot = own ?? routes.homeOf(unit);
     if (own !== undefined && own !== (anchor ??= own)) break;
     if (slot !== writtenSlot) {
-      writtenSlot = job.writes ? slot : undefined;
-      if (job.writes) commits++;
+      writtenSlot = unit.writes ? slot : undefined;
+      if (unit.writes) commits++;
     }
-    if (job.writes) [count, countedBytes] = [i + 1, bytes];
+    if (unit.writes) [count, countedBytes] = [i + 1, bytes];
   }
   // The rest of a gathered batch stays gathered, since its keys have been asked for.
   if (count === 0 || commits <= COMMITS_MAX && first.gatheredAt === undefined) return undefined;
-  const gathered = jobs.slice(0, count),
+  const gathered = units.slice(0, count),
     slot = anchor ?? routes.slotForAll(gathered, nowMs);
-  return slot === undefined ? undefined : { slot, jobs: gathered, bytes: countedBytes };
+  return slot === undefined ? undefined : { slot, units: gathered, bytes: countedBytes };
 }

@@ -9,7 +9,7 @@ import type { World } from "../platform/ports.ts";
 import type { Unit } from "./backend.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import { Refused } from "./errors.ts";
-import { Job } from "./job.ts";
+import { PendingUnit } from "./pending_unit.ts";
 
 /** A full disk takes a pop, but no push. So often the push is tried again. */
 const FULL_DISK_RETRY_MS = 1000;
@@ -42,26 +42,26 @@ export class PushBacks {
   }
 
   /** Nothing can be pushed back, because the pop's reply is lost. */
-  unknown({ unit, bareKeys }: Job, { message }: CommandError): void {
-    const fields = { db: unit.db, key: bareKeys[0], error: message };
+  unknown({ content, bareKeys }: PendingUnit, { message }: CommandError): void {
+    const fields = { db: content.db, key: bareKeys[0], error: message };
     this.ports.log("warn", "an element may have been popped for a client that had gone", fields);
   }
 
-  #send(unit: Unit, isRetry: boolean): void {
+  #send(content: Unit, isRetry: boolean): void {
     const { clock, log } = this.ports;
-    const job: Job = new Job(unit, (result) => {
+    const unit: PendingUnit = new PendingUnit(content, (result) => {
       const error = errorOf(result);
       if (error === undefined) return;
       const what = "an element was popped for a client that had gone";
-      const fields = { db: unit.db, key: job.bareKeys[0], error };
+      const fields = { db: content.db, key: unit.bareKeys[0], error };
       if (result instanceof Refused && result.code === "disk-full") {
         if (!isRetry) log("warn", `${what}; it is pushed back when the disk has space`, fields);
-        this.#send(unit, true);
+        this.#send(content, true);
       } else log("warn", `${what}, and could not be pushed back`, fields);
     });
-    job.patience = "unlimited";
-    if (isRetry) job.notBeforeMs = clock.monotonicMs() + FULL_DISK_RETRY_MS;
-    this.dispatcher.add(this.dispatcher.newLine("strict"), job);
+    unit.patience = "unlimited";
+    if (isRetry) unit.notBeforeMs = clock.monotonicMs() + FULL_DISK_RETRY_MS;
+    this.dispatcher.add(this.dispatcher.newLaneQueue("strict"), unit);
   }
 }
 

@@ -21,9 +21,9 @@ import type { Blocker } from "./blocker.ts";
 import { Blocking } from "./blocking.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { refusal, tryAgain } from "./errors.ts";
-import { Job } from "./job.ts";
+import { PendingUnit } from "./pending_unit.ts";
 import { KeyspaceEvents } from "./keyspace_events.ts";
-import type { Line } from "./line.ts";
+import type { LaneQueue } from "./lane_queue.ts";
 import type { Request, Response } from "./upstream.ts";
 import { Upstreams } from "./upstreams.ts";
 import type { Order } from "./order.ts";
@@ -125,8 +125,10 @@ class Router implements Backend {
   }
 
   close(): void {
-    const lost = this.dispatcher.unfinished.filter((job) => job.isWriteInFlight)
-      .map(({ unit, bareKeys }) => `${unit.multi ? "multi" : unit.calls[0]![0]} ${bareKeys[0] ?? ""}`)
+    const lost = this.dispatcher.unfinished.filter((unit) => unit.isWriteInFlight)
+      .map(({ content, bareKeys }) =>
+        `${content.multi ? "multi" : content.calls[0]![0]} ${bareKeys[0] ?? ""}`
+      )
       .toArray();
     if (lost.length > 0) {
       this.#log("warn", "closing with writes in flight: they may take effect, and what they pop is lost", {
@@ -142,7 +144,7 @@ class Router implements Backend {
 }
 
 class RouterLane implements Lane {
-  readonly #line: Line;
+  readonly #queue: LaneQueue;
   readonly #subscriber: Subscriber;
   /** Its last blocking command. */
   #blocker: Blocker | undefined;
@@ -150,7 +152,7 @@ class RouterLane implements Lane {
   #isClosed = false;
 
   constructor(private readonly router: Router, listener: LaneListener) {
-    this.#line = router.dispatcher.newLine(router.order, () => listener.failing?.());
+    this.#queue = router.dispatcher.newLaneQueue(router.order, () => listener.failing?.());
     this.#subscriber = new Subscriber(listener);
   }
 
@@ -159,23 +161,23 @@ class RouterLane implements Lane {
   }
 
   get isWriting(): boolean {
-    return this.#line.jobs.some(({ writes, state }) => writes && state !== "over");
+    return this.#queue.units.some(({ writes, state }) => writes && state !== "over");
   }
 
-  run(unit: Unit, done: Done<Completion>): void {
+  run(content: Unit, done: Done<Completion>): void {
     const { blocking } = this.router;
-    if (!unit.multi && commandNamed(unit.calls[0]![0])?.blocking !== undefined) {
-      this.#blocker = blocking.start(this.#line, unit, done);
+    if (!content.multi && commandNamed(content.calls[0]![0])?.blocking !== undefined) {
+      this.#blocker = blocking.start(this.#queue, content, done);
       return;
     }
-    const job: Job = new Job(unit, (result) => {
+    const unit: PendingUnit = new PendingUnit(content, (result) => {
       if (result instanceof CommandError) return void (this.#isClosed || done(result));
-      const completion = decodeCompletion(result, unit.multi);
+      const completion = decodeCompletion(result, content.multi);
       // A script declares many keys that it does not write.
-      if (job.writes && !job.isScripted) blocking.wrote(job);
+      if (unit.writes && !unit.isScripted) blocking.wrote(unit);
       if (!this.#isClosed) done(completion);
     });
-    blocking.add(this.#line, job);
+    blocking.add(this.#queue, unit);
   }
 
   /** Each key is read at its own slot, because positions are those of that slot's log. */
@@ -184,16 +186,16 @@ class RouterLane implements Lane {
     let [left, error]: [number, CommandError | undefined] = [keys.length, undefined];
     if (left === 0) return done(positions);
     // The keys are one command, and need no order among themselves.
-    const line = this.router.dispatcher.newLine("keys");
+    const lane = this.router.dispatcher.newLaneQueue("keys");
     for (const key of keys) {
       const watched = [{ db, key: bytesFromBinary(key), position: 0 }];
-      const job = new Job({ calls: [], multi: false, db, protocol: 2, watched }, (result) => {
+      const unit = new PendingUnit({ calls: [], multi: false, db, protocol: 2, watched }, (result) => {
         if (result instanceof CommandError) error ??= result;
         else positions.push(...KeyPositions.decode(copyOf(result)).keys);
         if (--left === 0 && !this.#isClosed) done(error ?? positions);
       });
-      job.stay = true;
-      this.router.dispatcher.add(line, job);
+      unit.stay = true;
+      this.router.dispatcher.add(lane, unit);
     }
   }
 
@@ -210,7 +212,7 @@ class RouterLane implements Lane {
   }
 
   failed(): void {
-    this.#line.failWithoutJob();
+    this.#queue.failWithoutUnit();
   }
 
   unblock(error?: CommandError): boolean {
@@ -230,10 +232,12 @@ class RouterLane implements Lane {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const job of this.#line.jobs) if (!job.writes && job !== this.#blocker?.attempt) job.withdraw();
+    for (const unit of this.#queue.units) {
+      if (!unit.writes && unit !== this.#blocker?.attempt) unit.withdraw();
+    }
     if (this.#blocker !== undefined) this.router.blocking.abandon(this.#blocker);
     if (this.#announced !== undefined) this.announce({ ...this.#announced, name: "" });
     this.router.subscriptions.leave(this.#subscriber);
-    this.#line.wake();
+    this.#queue.wake();
   }
 }

@@ -9,7 +9,7 @@ import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
 import type { Blocker } from "./blocker.ts";
 import type { Dispatcher } from "./dispatcher.ts";
-import { Job } from "./job.ts";
+import { PendingUnit } from "./pending_unit.ts";
 import { ABSENT, type Waitlist } from "./waitlists.ts";
 
 /** Checks are this far apart, or a quarter of a pop's timeout. */
@@ -148,10 +148,10 @@ export class Untried {
     const { db, key } = list, position = list.emptyAt(ABSENT);
     if (position === undefined) return done(false);
     const watched = [{ db, key: bytesFromBinary(key), position }];
-    const job = new Job({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {
+    const unit = new PendingUnit({ calls: [], multi: true, db, protocol: 2, watched }, (result) => {
       done(!(result instanceof CommandError) && !decodeCompletion(result, true).aborted);
     });
-    this.dispatcher.add(this.dispatcher.newLine("strict"), job);
+    this.dispatcher.add(this.dispatcher.newLaneQueue("strict"), unit);
   }
 
   /** The oldest pop that is left gets a try, which also renews the positions for the next check. */

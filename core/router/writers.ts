@@ -4,7 +4,7 @@ import type { World } from "../platform/ports.ts";
 import type { Upstreams } from "./upstreams.ts";
 import { SlotWriter } from "./writer.ts";
 
-/** Other writes must wait neither for a long job, nor for the grants of gathered ones. */
+/** Other writes must wait neither for a long unit, nor for the grants of gathered ones. */
 export type Traffic = "short" | "gathered" | "long";
 
 /** By slot. With two batches, the owner runs one while the other commits. More are no faster. */

@@ -6,7 +6,7 @@ import type { Holder } from "./holder.ts";
 import type { Name } from "./names.ts";
 import type { SlotParts } from "./slot.ts";
 
-/** A command's claim on a key. */
+/** A unit's claim on a key. */
 export interface Claim {
   readonly key: RowName;
   /** The key's own slot. */
@@ -16,7 +16,7 @@ export interface Claim {
   readonly writes: boolean;
 }
 
-/** Shared by the commands and the native operations of one slot. */
+/** Shared by the units and the native operations of one slot. */
 export class KeyAccess {
   constructor(private readonly parts: SlotParts, readonly grantor: Grantor, readonly holder: Holder) {}
 

@@ -9,17 +9,17 @@ import type { WriteIdentity } from "../replication/write.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
-/** The unit of atomicity: a Redis command, a MULTI, a script, or the commit of a native transaction. */
-export interface Atomic {
+/** A unit at its owner: a Redis command, a MULTI, a script, or the commit of a native transaction. */
+export interface RunnableUnit {
   /** The keys that it declares. It may touch others. */
   readonly keys: readonly RowName[];
-  /** Commands of one connection keep their order: if one is not done, neither are the later ones. */
+  /** Units of one connection keep their order: if one is not done, neither are the later ones. */
   readonly connection: number;
   /** From an earlier attempt; 0: none. */
   readonly age: number;
   /** It runs at this slot, and is never redirected. */
   readonly stay: boolean;
-  /** If it is alone in its batch, it may pause between its steps. Otherwise a long command is not done. */
+  /** If it is alone in its batch, it may pause between its steps. Otherwise a long unit is not done. */
   readonly isLong?: boolean | undefined;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
   run(context: Context): Uint8Array | Steps<Uint8Array>;
@@ -29,19 +29,19 @@ export interface Atomic {
  * - `read`: it has no ID, and no effects but expiries.
  * - `write`: its results are logged with its effects; if all are empty, only the outcome `Done` is. A front end has one in flight
  *   per slot and client ID, and sends it once.
- * - `inquiry`: it has the ID and hash of an earlier `write`, and no commands. If that has not run, it never will.
- * - `transaction`: one command that waits until its deadline, and may be retried like any native write. Only its outcome is
+ * - `inquiry`: it has the ID and hash of an earlier `write`, and no units. If that has not run, it never will.
+ * - `transaction`: one unit that waits until its deadline, and may be retried like any native write. Only its outcome is
  *   logged: `Done` if it returns no bytes, else `ConditionFailed`, and then it must have written nothing.
  * - `reserve`: as `read`, and the keys stay pinned briefly, for the next attempt of a transaction of the same age.
  */
 export type BatchKind = "read" | "write" | "inquiry" | "transaction" | "reserve";
 
-/** Commands that run at one slot, and make at most one record. */
+/** Units that run at one slot, and make at most one record. */
 export interface Batch {
   readonly kind: BatchKind;
   readonly slot: number;
   readonly caller: Caller;
-  readonly commands: readonly Atomic[];
+  readonly units: readonly RunnableUnit[];
   /** Validated by the front end. */
   readonly identity: WriteIdentity;
   /** Tells this batch from another one under the same ID. Not 0. */
@@ -53,9 +53,9 @@ export interface Batch {
 }
 
 export interface BatchReply {
-  /** `Outcome.Replied`: see `results`. `Outcome.NotDone`: no command had an effect. Otherwise see {@link BatchKind}. */
+  /** `Outcome.Replied`: see `results`. `Outcome.NotDone`: no unit had an effect. Otherwise see {@link BatchKind}. */
   readonly outcome: number;
-  /** One for each command. Empty if only the outcome was logged. */
+  /** One for each unit. Empty if only the outcome was logged. */
   readonly results: readonly CommandResult[];
   /** The age to send with the next attempt of a transaction whose condition failed. */
   readonly age: number;

@@ -1,11 +1,11 @@
-/** The keys that the running command has touched. */
+/** The keys that the running unit has touched. */
 
 import type { Claim } from "./access.ts";
 
 /** Up to so many claims are searched one by one, which is faster than building a Map. */
 const UNINDEXED_MAX = 4;
 
-/** A claim of the running command. */
+/** A claim of the running unit. */
 export interface KeyClaim extends Claim {
   readonly space: number;
   /** The key without its space, and its hash. */

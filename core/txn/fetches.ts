@@ -1,4 +1,4 @@
-/** What one run of a command fetches from other nodes. A row's size is unknown until it comes, so bytes are counted as they do. */
+/** What one run of a unit fetches from other nodes. A row's size is unknown until it comes, so bytes are counted as they do. */
 
 import { Refusal } from "../keyspace/context.ts";
 import { RowType, Space } from "../keyspace/rows.ts";
@@ -8,7 +8,7 @@ import { pageName } from "../keyspace/tree/pages.ts";
 import type { KeyClaim } from "./claims.ts";
 import { type ForeignRows, type HeldRow, type Need, UPCOMING_MAX } from "./foreign_rows.ts";
 
-/** What one command may read of fetched rows. */
+/** What one unit may read of fetched rows. */
 const FETCHED_BYTES_MAX = 64 << 20;
 /** What it may fetch on a guess. */
 const GUESSED_BYTES_MAX = 32 << 20;
@@ -40,7 +40,7 @@ export class Fetches {
   /** The large rows that count in `#guessedBytes`. */
   readonly #guessed = new Set<HeldRow>();
 
-  /** The command has read this fetched row. */
+  /** The unit has read this fetched row. */
   count(row: HeldRow): void {
     if (this.#read.has(row)) return;
     this.#read.add(row);
@@ -65,7 +65,7 @@ export class Fetches {
     return false;
   }
 
-  /** Fetches rows that the command may need; large ones while they fit the budget. Returns whether those are here. */
+  /** Fetches rows that the unit may need; large ones while they fit the budget. Returns whether those are here. */
   pollGuess(rows: ForeignRows, claim: KeyClaim, space: number, keys: readonly string[]): boolean {
     const lacking = keys.filter((key) => !rows.has(space, key, "value"));
     const unknown = lacking.filter((key) => !rows.has(space, key, "head"));

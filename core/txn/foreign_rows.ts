@@ -21,7 +21,7 @@ const GUESSING_BYTES_MAX = 16 << 20;
 /** A sweep drops the rows that have been unused for so many sweeps. */
 const IDLE_SWEEPS = 20;
 
-/** How much of a row a command uses. */
+/** How much of a row a unit uses. */
 export type Need = "head" | "value";
 
 /** A row of a key that is held. One that has not been written back has no version yet: its `changedLsn` is Infinity. */
@@ -143,7 +143,7 @@ export class ForeignRows {
     }
   }
 
-  /** Drops the cached rows that no command has used for a while. */
+  /** Drops the cached rows that no unit has used for a while. */
   sweep(): void {
     for (const [name, row] of this.#cache) if (++row.idleSweeps > IDLE_SWEEPS) this.#drop(name);
   }
@@ -160,7 +160,7 @@ export class ForeignRows {
   }
 
   /**
-   * Pages with numbers near this one's, twice as many with each lookup that misses. Every miss costs a command one more run,
+   * Pages with numbers near this one's, twice as many with each lookup that misses. Every miss costs a unit one more run,
    * so one that looks up thousands of members must not fetch their pages one by one. A trial that goes on after a miss
    * names its further pages itself.
    */

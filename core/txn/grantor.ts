@@ -19,7 +19,7 @@ import {
 import { notBeforeMs, timesOf } from "./grantor_clock.ts";
 import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
 
-/** A recall is repeated this often while a command waits for it. */
+/** A recall is repeated this often while a unit waits for it. */
 const RECALL_MS = 10;
 /** A refused ask keeps younger ones away from its name for this long. Its holder repeats it sooner. */
 const WISH_MS = 100;
@@ -95,7 +95,7 @@ export class Grantor {
     return endLsn <= this.parts.owner.committedLsn;
   }
 
-  /** Asks the holder to return the name, unless that was done within `everyMs` for a command as old. */
+  /** Asks the holder to return the name, unless that was done within `everyMs` for a unit as old. */
   recall(delegation: Delegation, priority: number, everyMs = this.parts.pace.scale(RECALL_MS)): void {
     const { clock, send, owner } = this.parts;
     const nowMs = clock.monotonicMs();

@@ -15,11 +15,11 @@ import type { Exchange, ExchangeReply, FetchReply, Mark, Outbox } from "../../pr
 const [RESEND_MS_MIN, RESEND_MS_MAX] = [40, 320];
 /** Likewise a refused ask. */
 const [BACKOFF_MS_MIN, BACKOFF_MS_MAX] = [1, 16];
-/** A name that no command has used for this long goes home. A key that has been used only once goes with its rows. */
+/** A name that no unit has used for this long goes home. A key that has been used only once goes with its rows. */
 const IDLE_MS = { unused: 250, key: 1000, groupOrAwaited: 10_000 };
 /** An exchange takes further records while it is smaller. With one record and the names it stays below the message limit. */
 const EXCHANGE_BYTES = 2 << 20;
-/** With more than this to write back, commands wait. */
+/** With more than this to write back, units wait. */
 const BACKLOG_BYTES_MAX = 1 << 20;
 /** The names held of one grantor, and asked of it. */
 export const NAME_BYTES_MAX = 256 << 10;
@@ -41,7 +41,7 @@ interface Use {
   atMs: number;
   /** It is one key, which has not been written here. So its pages are still its own. */
   isUnwritten: boolean;
-  /** When a pin last kept it from going home, since its last use. That command may be between two attempts. */
+  /** When a pin last kept it from going home, since its last use. That unit may be between two attempts. */
   pinnedMs?: number | undefined;
   /** A blocking command has named it, and is likely to come again. */
   isAwaited: boolean;
@@ -65,7 +65,7 @@ export class Holding {
   readonly #inUse = new Map<Name, Use>();
   /** No longer used. A name is returned once the holder's log has committed through its LSN. */
   readonly #leaving = new Map<Name, number>();
-  /** With their priorities. Commands that still wait renew them after each exchange. */
+  /** With their priorities. Units that still wait renew them after each exchange. */
   readonly #asks = new Map<Name, number>();
   /** In the order of their positions. */
   #unsent: Unsent[] = [];
@@ -120,7 +120,7 @@ export class Holding {
     return this.#inUse.has(key) || this.#groupUse(key) !== undefined;
   }
 
-  /** A command has run with this key. */
+  /** A unit has run with this key. */
   used(key: RowName, nowMs: number): void {
     countUse(this.#groupUse(key), nowMs);
     countUse(this.#inUse.get(key), nowMs);
@@ -253,7 +253,7 @@ export class Holding {
       this.#waitingSinceMs = Math.min(this.#waitingSinceMs, nowMs);
       if (this.#unsentBytes > DEFERRED_BYTES_MAX || !this.#hasGroup) this.hurry();
     }
-    // A holder that keeps a recalled name for an older command shows that it is alive. A full disk may have room again.
+    // A holder that keeps a recalled name for an older unit shows that it is alive. A full disk may have room again.
     const keepsInTouch = this.#hasRecalls || this.shortage !== undefined;
     if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;

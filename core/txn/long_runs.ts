@@ -1,4 +1,4 @@
-/** Long commands run in slices, one per turn of the event loop. Between two slices the node goes on with all other keys. */
+/** Long units run in slices, one per turn of the event loop. Between two slices the node goes on with all other keys. */
 
 import { groupOf } from "../keyspace/groups.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
@@ -71,7 +71,7 @@ export class Turns {
   }
 }
 
-/** The long runs of one slot. Their pins keep younger commands away; this class makes them safe from all others. */
+/** The long runs of one slot. Their pins keep younger units away; this class makes them safe from all others. */
 export class LongRuns {
   readonly #runs = new Set<LongRun>();
 

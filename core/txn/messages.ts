@@ -1,4 +1,4 @@
-/** Published messages are logged with their command, so that the slot's next owner can send what its predecessor could not. */
+/** Published messages are logged with their unit, so that the slot's next owner can send what its predecessor could not. */
 
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";

@@ -12,8 +12,8 @@ const SCALED_MS_MAX = 4000;
 const GAIN = 1 / 16;
 
 /**
- * With fixed times, the oldest command would lose its keys between two attempts wherever commits are slow: on a saturated
- * machine, or across regions. Keys would then move back and forth without any command finishing.
+ * With fixed times, the oldest unit would lose its keys between two attempts wherever commits are slow: on a saturated
+ * machine, or across regions. Keys would then move back and forth without any unit finishing.
  */
 export class Pace {
   #commitMs = 0;

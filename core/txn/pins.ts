@@ -1,4 +1,4 @@
-/** Ages, which decide every conflict, and the pins by which a waiting command defends the keys that it has touched. */
+/** Ages, which decide every conflict, and the pins by which a waiting unit defends the keys that it has touched. */
 
 import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
@@ -8,7 +8,7 @@ import { isGroup, type Name, partOf } from "./names.ts";
 /** Above this an age would lose its last digits in a priority. */
 const AGE_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX) - 1;
 
-/** A node's Lamport clock. A command that has to wait gets an age from it, and keeps that through all its attempts. */
+/** A node's Lamport clock. A unit that has to wait gets an age from it, and keeps that through all its attempts. */
 export class Ages {
   now = 0;
 
@@ -27,7 +27,7 @@ export class Ages {
   }
 }
 
-/** The lower priority wins. One command may wait at two slots, so the slot breaks ties. */
+/** The lower priority wins. One unit may wait at two slots, so the slot breaks ties. */
 export function priorityOf(age: number, slot: number): number {
   return age * MSN_MAX + slot;
 }

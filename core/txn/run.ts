@@ -1,4 +1,4 @@
-/** One run of a batch: executes its commands on an overlay, and says what became of each. */
+/** One run of a batch: executes its units on an overlay, and says what became of each. */
 
 import { Abort, type Context, Refusal, REPLY_BYTES_MAX } from "../keyspace/context.ts";
 import { groupOf } from "../keyspace/groups.ts";
@@ -11,7 +11,7 @@ import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { rangeOf } from "../ring/keys.ts";
 import { errorToDetail } from "../rpc/errors.ts";
 import type { Claim, KeyAccess } from "./access.ts";
-import type { Atomic, Batch, Subscribers } from "./batch.ts";
+import type { Batch, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { bytesOfMessage, type Message } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
@@ -20,35 +20,35 @@ import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
 
-/** The work of one command, in units of about a microsecond. */
-const COMMAND_UNITS_MAX = 2_000_000;
-/** The work between two points at which a command can pause. It must end well within a lease. */
-const STEP_UNITS_MAX = 300_000;
-/** A command that needs more is long: it is not done, and comes again alone. */
-const SHORT_UNITS_MAX = 20_000;
-/** So is a front end's command that needs this many names and misses any: their grants take longer than a batch waits. */
+/** The work of one unit. A microsecond of it costs about 1 fuel. */
+const UNIT_FUEL_MAX = 2_000_000;
+/** The work between two points at which a unit can pause. It must end well within a lease. */
+const STEP_FUEL_MAX = 300_000;
+/** A unit that needs more is long: it is not done, and comes again alone. */
+const SHORT_FUEL_MAX = 20_000;
+/** So is a front end's unit that needs this many names and misses any: their grants take longer than a batch waits. */
 export const MANY_NAMES = 1000;
 /** And one whose trial takes this much work: each further attempt would repeat that. */
-const TRIAL_UNITS_MAX = 5000;
-/** A long command lets the event loop turn after this much work. */
-const SLICE_UNITS = 5000;
-const UNITS_PER_STEP = 0.125;
+const TRIAL_FUEL_MAX = 5000;
+/** A long unit lets the event loop turn after this much work. */
+const SLICE_FUEL = 5000;
+const FUEL_PER_STEP = 0.125;
 /** After this much work the rest of a batch is not done, so that other clients get their turn. */
-const BATCH_UNITS = 10_000;
+const BATCH_FUEL = 10_000;
 /** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
-/** What a run's rows may take before its end. It is more than a record holds, since a command may delete what it has written. */
+/** What a run's rows may take before its end. It is more than a record holds, since a unit may delete what it has written. */
 const OVERLAY_BYTES_MAX = 32 << 20;
 
-/** Ends a command that belongs at another slot. */
+/** Ends a unit that belongs at another slot. */
 class Redirect extends Abort {
   constructor(readonly slot: number) {
     super("redirected");
   }
 }
 
-/** A command's result, or why it is not done. */
+/** A unit's result, or why it is not done. */
 type Attempted = Required<CommandResult> | Partial<NotDone>;
 
 /** One instance of each: they are thrown often, and never shown. */
@@ -56,9 +56,9 @@ const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
 const TOO_LONG = new Abort("the command is long");
 
-/** Whether the batch is one long command, whose runs pause. */
-export function isLong({ commands }: Batch): boolean {
-  return commands.length === 1 && commands[0]!.isLong === true;
+/** Whether the batch is one long unit, whose runs pause. */
+export function isLong({ units }: Batch): boolean {
+  return units.length === 1 && units[0]!.isLong === true;
 }
 
 /** Runs are deterministic: budgets count work, not time. */
@@ -69,40 +69,40 @@ export class Run implements RunHooks {
   readonly messages: ((subscribers: Subscribers, record: Omit<MessagePlace, "index">) => void)[] = [];
   /** Those of them that are logged. */
   readonly published: Message[] = [];
-  /** Of the commands that are not done because of them. */
+  /** Of the units that are not done because of them. */
   readonly misses: Miss[] = [];
   readonly missedClaims: Claim[] = [];
-  /** Of the commands that are done. */
+  /** Of the units that are done. */
   readonly claims: Claim[] = [];
   readonly isReadOnly: boolean;
   readonly reserves: boolean;
   readonly beganMs: number | undefined;
   isFinished = false;
-  /** A command is not done, and shares a key with a long one. */
+  /** A unit is not done, and shares a key with a long one. */
   isBehindLong = false;
   readonly #steps = this.#executeAll();
   #replyBytes = 0;
   #publishedBytes = 0;
-  #units = 0;
-  /** The units at which the current command, and its current step, began. */
-  #commandStart = 0;
+  #fuel = 0;
+  /** The fuel that was spent when the current unit, and its current step, began. */
+  #unitStart = 0;
   #stepStart = 0;
-  #command: Atomic | undefined;
-  /** Of the current command: its keys as a set, its place in the batch, and how many random numbers this run has used. */
+  #unit: RunnableUnit | undefined;
+  /** Of the current unit: its keys as a set, its place in the batch, and how many random numbers this run has used. */
   #declared: ReadonlySet<RowName> | undefined;
   #index = 0;
   #draws = 0;
   /** A group whose home is here, and which this run has found the caller entitled to. */
   #heated: Name | undefined;
-  /** The connections whose first command that is not done waits for a miss, with that command's place. */
+  /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
   #waiting: Map<number, number> | undefined;
-  /** What the run had before the current command. */
+  /** What the run had before the current unit. */
   readonly #before = { messages: 0, published: 0, publishedBytes: 0, isEmpty: true };
   readonly #context: Context;
 
   /**
-   * @param ages those of the commands
-   * @param drawn by command: the random numbers of its earlier runs in this batch, which this one repeats and extends
+   * @param ages those of the units
+   * @param drawn by unit: the random numbers of its earlier runs in this batch, which this one repeats and extends
    */
   constructor(
     private readonly parts: SlotParts,
@@ -127,58 +127,58 @@ export class Run implements RunHooks {
     return this.rows.overlay.size > 0 || this.messages.length > 0;
   }
 
-  /** Runs to the end; a long command, for one slice. Throws KvError if the slot's storage cannot be read. */
+  /** Runs to the end; a long unit, for one slice. Throws KvError if the slot's storage cannot be read. */
   execute(): this {
     this.isFinished = this.#steps.next().done === true;
     return this;
   }
 
   *#executeAll(): Steps<void> {
-    /** A command that is not done holds back the later ones of its connection. */
+    /** A unit that is not done holds back the later ones of its connection. */
     let heldBack: Set<number> | undefined;
-    for (let i = 0; i < this.batch.commands.length; i++) {
-      const command = this.batch.commands[i]!;
-      const mustWait = heldBack?.has(command.connection) || this.#units > BATCH_UNITS;
-      const attempt = mustWait ? {} : this.#attempt(command, i);
+    for (let i = 0; i < this.batch.units.length; i++) {
+      const unit = this.batch.units[i]!;
+      const mustWait = heldBack?.has(unit.connection) || this.#fuel > BATCH_FUEL;
+      const attempt = mustWait ? {} : this.#attempt(unit, i);
       const result = isSteps(attempt) ? yield* attempt : attempt;
       if ("result" in result) this.results.push(result);
       else {
-        (heldBack ??= new Set()).add(command.connection);
+        (heldBack ??= new Set()).add(unit.connection);
         const notDone = { age: this.ages[i]!, needsScript: false, ...result };
         this.results.push({ result: { $case: "notDone", notDone } });
       }
     }
-    if (this.#waiting !== undefined && this.batch.commands.length > 1) this.#tryHeldBack(this.#waiting);
+    if (this.#waiting !== undefined && this.batch.units.length > 1) this.#tryHeldBack(this.#waiting);
   }
 
   /**
-   * Finds the misses of the commands that a miss holds back, which would otherwise take a run each. A trial sees the writes
+   * Finds the misses of the units that a miss holds back, which would otherwise take a run each. A trial sees the writes
    * of those before it, since it may name its keys after them, as a queue names jobs after a counter.
    */
   #tryHeldBack(waiting: Map<number, number>): void {
-    const { rows, batch: { commands } } = this;
-    const lastPlaces = new Map(commands.map(({ connection }, i) => [connection, i]));
-    const unitsMax = this.#units + BATCH_UNITS, { pendingLsn } = rows;
+    const { rows, batch: { units } } = this;
+    const lastPlaces = new Map(units.map(({ connection }, i) => [connection, i]));
+    const fuelMax = this.#fuel + BATCH_FUEL, { pendingLsn } = rows;
     this.#savepoint();
     rows.next(false);
-    for (const [i, command] of commands.entries()) {
-      const first = waiting.get(command.connection) ?? Infinity;
-      if (i < first || first === lastPlaces.get(command.connection)) continue;
-      if (this.#units > unitsMax || this.missedClaims.length >= MANY_NAMES) break;
-      const claims = this.#try(command, i);
-      if (claims === undefined) waiting.delete(command.connection);
+    for (const [i, unit] of units.entries()) {
+      const first = waiting.get(unit.connection) ?? Infinity;
+      if (i < first || first === lastPlaces.get(unit.connection)) continue;
+      if (this.#fuel > fuelMax || this.missedClaims.length >= MANY_NAMES) break;
+      const claims = this.#try(unit, i);
+      if (claims === undefined) waiting.delete(unit.connection);
       else this.#waitFor(i > first ? claims : []);
     }
     this.#rollBack();
     rows.pendingLsn = pendingLsn;
   }
 
-  /** Runs a command as a trial. Returns its claims; undefined if it will not be done in this batch. */
-  #try(command: Atomic, index: number): readonly Claim[] | undefined {
-    if (command.keys.length >= MANY_NAMES || this.#betterSlot(command) !== undefined) return undefined;
+  /** Runs a unit as a trial. Returns its claims; undefined if it will not be done in this batch. */
+  #try(unit: RunnableUnit, index: number): readonly Claim[] | undefined {
+    if (unit.keys.length >= MANY_NAMES || this.#betterSlot(unit) !== undefined) return undefined;
     this.rows.next(true);
     try {
-      const result = this.#begin(command, index);
+      const result = this.#begin(unit, index);
       if (isSteps(result)) finished(this.#inSlices(result));
     } catch (error) {
       // It may have left a collection half written, which no further trial must see.
@@ -194,7 +194,7 @@ export class Run implements RunHooks {
   }
 
   #prefetch(): Claim[] {
-    return this.rows.prefetch(this.#command!.keys.slice(0, RECORD_ROWS_MAX));
+    return this.rows.prefetch(this.#unit!.keys.slice(0, RECORD_ROWS_MAX));
   }
 
   #waitFor(claims: Iterable<Claim>): void {
@@ -202,11 +202,11 @@ export class Run implements RunHooks {
     for (const claim of claims) this.missedClaims.push(claim);
   }
 
-  spend(units: number): void {
-    this.#units += units;
-    const isOverall = this.#units - this.#commandStart > COMMAND_UNITS_MAX;
-    if (!isOverall && this.#units - this.#stepStart <= STEP_UNITS_MAX) return;
-    const max = isOverall ? COMMAND_UNITS_MAX : STEP_UNITS_MAX;
+  spend(fuel: number): void {
+    this.#fuel += fuel;
+    const isOverall = this.#fuel - this.#unitStart > UNIT_FUEL_MAX;
+    if (!isOverall && this.#fuel - this.#stepStart <= STEP_FUEL_MAX) return;
+    const max = isOverall ? UNIT_FUEL_MAX : STEP_FUEL_MAX;
     const limit = `the limit of ${max} units of work (about ${max / 1000} ms)`;
     const where = isOverall ? "" : " in one step, such as one pcall or one command within a script";
     throw new Refusal("too-large", `the command exceeds ${limit}${where}; split it into smaller ones`);
@@ -224,7 +224,7 @@ export class Run implements RunHooks {
     const { owner, config: { msn }, clock } = this.parts;
     const group = groupOf(key);
     if (group === undefined) return key;
-    const { keys, stay } = this.#command!;
+    const { keys, stay } = this.#unit!;
     if (group === this.#heated && keys[0] !== undefined && groupOf(keys[0]) === group) return group;
     const isDeclared = (this.#declared ??= new Set(keys)).has(key);
     if (isDeclared && this.access.holder.isHot(group)) return group;
@@ -232,35 +232,35 @@ export class Run implements RunHooks {
     const { from, until } = rangeOf(bytesFromBinary(group.slice(1)));
     if (this.caller.refusalOfAll(from, until) !== undefined) return key;
     const home = slotOfName(group, msn);
-    // A long command may touch more keys than can be asked for one by one.
+    // A long unit may touch more keys than can be asked for one by one.
     if (home !== owner.slot && (!stay || this.beganMs !== undefined)) throw new Redirect(home);
     if (home !== owner.slot) return key;
     this.access.holder.heat(group, clock.monotonicMs());
     return this.#heated = group;
   }
 
-  /** Runs one command. Unless it is done, it leaves no effect. */
-  #attempt(command: Atomic, index: number): Attempted | Steps<Attempted> {
-    const slot = this.#betterSlot(command);
+  /** Runs one unit. Unless it is done, it leaves no effect. */
+  #attempt(unit: RunnableUnit, index: number): Attempted | Steps<Attempted> {
+    const slot = this.#betterSlot(unit);
     if (slot !== undefined) return { slot };
     this.#savepoint();
     this.rows.next(false);
     let result: Uint8Array | Abort | Steps<Uint8Array>;
     try {
-      result = this.#begin(command, index);
+      result = this.#begin(unit, index);
     } catch (error) {
       result = this.#abortOf(error);
     }
     return isSteps(result) ? this.#concludeAfter(result) : this.#conclude(result);
   }
 
-  #begin(command: Atomic, index: number): Uint8Array | Steps<Uint8Array> {
-    this.#command = command;
+  #begin(unit: RunnableUnit, index: number): Uint8Array | Steps<Uint8Array> {
+    this.#unit = unit;
     this.#declared = undefined;
     this.#index = index;
     this.#draws = 0;
-    this.#commandStart = this.#stepStart = this.#units;
-    return command.run(this.#context);
+    this.#unitStart = this.#stepStart = this.#fuel;
+    return unit.run(this.#context);
   }
 
   #savepoint(): void {
@@ -285,7 +285,7 @@ export class Run implements RunHooks {
     return error instanceof Abort ? error : this.rows.misses.length > 0 ? MISSED : this.#bug(error);
   }
 
-  /** Keeps what the current command has done, or rolls it back. */
+  /** Keeps what the current unit has done, or rolls it back. */
   #conclude(outcome: Uint8Array | Abort): Attempted {
     const { rows } = this, before = this.#before;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
@@ -316,25 +316,25 @@ export class Run implements RunHooks {
 
   /** Yields after each slice. */
   *#inSlices(steps: Steps<Uint8Array>): Steps<Uint8Array> {
-    for (let sliceStart = this.#commandStart;;) {
+    for (let sliceStart = this.#unitStart;;) {
       const step = steps.next();
       if (step.done) return step.value;
       if (!this.#endsSlice(sliceStart)) continue;
-      sliceStart = this.#units;
+      sliceStart = this.#fuel;
       yield;
     }
   }
 
-  /** The command has come to the end of a step. Throws if it is long, and must not pause. */
+  /** The unit has come to the end of a step. Throws if it is long, and must not pause. */
   #endsSlice(sliceStart: number): boolean {
-    this.spend(UNITS_PER_STEP);
-    this.#stepStart = this.#units;
-    if (this.beganMs !== undefined) return this.#units - sliceStart >= SLICE_UNITS;
-    if (this.#units - sliceStart > SHORT_UNITS_MAX) throw TOO_LONG;
+    this.spend(FUEL_PER_STEP);
+    this.#stepStart = this.#fuel;
+    if (this.beganMs !== undefined) return this.#fuel - sliceStart >= SLICE_FUEL;
+    if (this.#fuel - sliceStart > SHORT_FUEL_MAX) throw TOO_LONG;
     return false;
   }
 
-  /** A bug in a command costs that command, not its batch or its node. */
+  /** A bug in a unit costs that unit, not its batch or its node. */
   #bug(error: unknown): Refusal {
     this.parts.log("error", "a command has failed, which is a bug in kv", {
       error: (error as Error).stack ?? error,
@@ -355,9 +355,9 @@ export class Run implements RunHooks {
     }
     // A trial that has reached a limit would not get to its further keys.
     const ahead = outcome instanceof Refusal || outcome === TOO_LARGE ? [] : this.#prefetch();
-    const { connection, isLong } = this.#command!;
+    const { connection, isLong } = this.#unit!;
     for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
-    const isCostly = names.size >= MANY_NAMES || this.#units - this.#commandStart > TRIAL_UNITS_MAX;
+    const isCostly = names.size >= MANY_NAMES || this.#fuel - this.#unitStart > TRIAL_FUEL_MAX;
     if (isCostly && isLong === false) return { isLong: true };
     // A long run has pinned its keys already.
     this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
@@ -384,8 +384,8 @@ export class Run implements RunHooks {
     return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
   }
 
-  /** Any slot can run any command. It is cheaper where its keys are. */
-  #betterSlot({ keys, stay }: Atomic): number | undefined {
+  /** Any slot can run any unit. It is cheaper where its keys are. */
+  #betterSlot({ keys, stay }: RunnableUnit): number | undefined {
     const { owner: { slot: here }, config: { msn } } = this.parts;
     const { grantor, holder } = this.access;
     if (stay || keys.length === 0) return undefined;
@@ -409,8 +409,8 @@ export class Run implements RunHooks {
       limits: config,
       nowMs: Math.floor(clock.wallMs()),
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
-      spend: (units) => this.spend(units),
-      spent: () => this.#units,
+      spend: (fuel) => this.spend(fuel),
+      spent: () => this.#fuel,
       publish: (channel, message, isSharded) => {
         if (this.isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
         if (channel.length > KEY_BYTES_MAX) {

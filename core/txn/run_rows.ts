@@ -27,10 +27,10 @@ import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 
-/** Pages are guessed for a command that declares so many keys for each collection in which its trial has missed one. */
+/** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
 const KEYS_PER_PAGE_MISS = 16;
 
-/** A key that lives this much longer outlasts a run, so the run's commands agree on whether it exists. */
+/** A key that lives this much longer outlasts a run, so the run's units agree on whether it exists. */
 const FAR_OFF_MS = 5000;
 
 /** Something that a run needed and could not have in its turn. Returns whether it can be had now, and repeats the request if not. */
@@ -48,17 +48,17 @@ export interface RunHooks {
   readonly isReadOnly: boolean;
   /** It reads keys in order to write them later, so it waits for older pins as a write does. */
   readonly reserves: boolean;
-  /** The name to ask for. It may throw, to send the command to another slot. */
+  /** The name to ask for. It may throw, to send the unit to another slot. */
   nameFor(key: RowName): Name;
-  spend(units: number): void;
+  spend(fuel: number): void;
   /** The overlay has grown. Throws if it is too large. */
   checkSize(): void;
 }
 
-/** Rows are stored with expiry times by their slot's clock, and shown to commands in Unix time. */
+/** Rows are stored with expiry times by their slot's clock, and shown to units in Unix time. */
 export class RunRows implements Rows {
   readonly overlay = new Overlay();
-  /** Of the current command. While there are any, it is a trial. */
+  /** Of the current unit. While there are any, it is a trial. */
   misses: Miss[] = [];
   readonly claims = new Claims();
   /** The newest uncommitted record that the run has read. */
@@ -67,7 +67,7 @@ export class RunRows implements Rows {
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
   #fetches: Fetches | undefined;
-  /** Of the current command: the keys of which it has read a fetched page, and those of which it has missed a page. */
+  /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
   #pagesRead: Set<RowName> | undefined;
   #pagesMissed: Set<RowName> | undefined;
   #clocks: Map<number, ClockReading> | undefined;
@@ -80,11 +80,11 @@ export class RunRows implements Rows {
     private readonly run: RunHooks,
   ) {}
 
-  get missCount(): number {
+  missCount(): number {
     return this.misses.length;
   }
 
-  /** Starts the next command. With `sharesFetches` it counts towards the limits of the one before. */
+  /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;
     this.#pagesRead = this.#pagesMissed = undefined;
@@ -112,7 +112,7 @@ export class RunRows implements Rows {
     try {
       this.#guess(claim, Space.Pages, (this.#fetches ??= new Fetches()).pagesToGuess(holding.rows, claim));
     } catch (error) {
-      // The command reports that if it reads the collection.
+      // The unit reports that if it reads the collection.
       if (!(error instanceof DamagedCollection)) throw error;
     }
   }
@@ -125,7 +125,7 @@ export class RunRows implements Rows {
     if (!isResolved()) this.misses.push(isResolved);
   }
 
-  /** Leaves out a key that is forbidden or unavailable: the command may not touch it at all. */
+  /** Leaves out a key that is forbidden or unavailable: the unit may not touch it at all. */
   #prefetchKey(name: RowName): KeyClaim | undefined {
     const space = name.charCodeAt(0), key = name.slice(1);
     if (!isValid(key) || this.claims.find(space, key) !== undefined) return undefined;

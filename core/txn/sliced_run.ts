@@ -1,4 +1,4 @@
-/** One run of a long command, slice by slice. It pins each key before the event loop turns. */
+/** One run of a long unit, slice by slice. It pins each key before the event loop turns. */
 
 import type { LongRun } from "./long_runs.ts";
 import type { Pinner } from "./pins.ts";

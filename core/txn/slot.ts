@@ -39,7 +39,7 @@ export interface SlotParts extends NodeParts {
   readonly owner: SlotOwner;
   readonly pins: Pins;
   readonly longRuns: LongRuns;
-  /** Something has changed that a waiting command or an exchange may depend on. Takes effect in a microtask. */
+  /** Something has changed that a waiting unit or an exchange may depend on. Takes effect in a microtask. */
   readonly wake: () => void;
 }
 

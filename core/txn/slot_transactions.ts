@@ -6,7 +6,7 @@ import { KvError } from "../platform/errors.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
-import { BatchJob, type JobParts } from "./batch_job.ts";
+import { type BatchParts, PendingBatch } from "./pending_batch.ts";
 import { type Delegation, Grantor, isOverdue } from "./grantor.ts";
 import { Holder } from "./holder.ts";
 import { LongRuns } from "./long_runs.ts";
@@ -38,7 +38,7 @@ export interface NativeWaiter {
 
 /** Reads the slot's grants and outbox when it is made, which may throw KvError. */
 export class SlotTransactions {
-  readonly #parts: JobParts;
+  readonly #parts: BatchParts;
   #isAwake = false;
   #auditedMs = -Infinity;
   /** It has only delegations, so nothing but their audit is due until it is woken. A busy group leaves all slots so. */
@@ -78,13 +78,13 @@ export class SlotTransactions {
   run(batch: Batch, waiter: BatchWaiter): void {
     const { waiters, clock } = this.#parts;
     if (batch.kind !== "reserve") {
-      for (const { age } of batch.commands) if (age > 0 && waiters.size > 0) waiters.endReservations(age);
+      for (const { age } of batch.units) if (age > 0 && waiters.size > 0) waiters.endReservations(age);
     }
-    const nowMs = clock.monotonicMs(), job = new BatchJob(this.#parts, batch, waiter, nowMs);
+    const nowMs = clock.monotonicMs(), pending = new PendingBatch(this.#parts, batch, waiter, nowMs);
     try {
-      if (!job.poll(nowMs)) waiters.add(job);
+      if (!pending.poll(nowMs)) waiters.add(pending);
     } catch (error) {
-      job.fail(error as Error);
+      pending.fail(error as Error);
     }
     if (!this.#isIdle) this.#wake();
   }
@@ -198,7 +198,7 @@ export class SlotTransactions {
     this.#wake();
   }
 
-  /** Drops fetched rows, except those that a waiting command may need. */
+  /** Drops fetched rows, except those that a waiting unit may need. */
   shedCache(): void {
     for (const { rows } of this.#parts.access.holder.holdings) {
       if (this.#parts.waiters.size === 0) rows.clearCache();

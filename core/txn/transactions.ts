@@ -124,7 +124,7 @@ export class Transactions {
     );
   }
 
-  /** An owner has begun to serve. It must deliver its outbox, and check its grants, even if no command comes. */
+  /** An owner has begun to serve. It must deliver its outbox, and check its grants, even if no unit comes. */
   began(owner: SlotOwner): void {
     const { engine, clock } = this.parts;
     try {

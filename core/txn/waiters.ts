@@ -4,7 +4,7 @@ import type { RowName } from "../keyspace/rows.ts";
 import { ageOf, type Pinner, type Pins } from "./pins.ts";
 
 export interface Waiting extends Pinner {
-  /** Set if it only keeps keys for the next attempt of a command. It ends when that arrives. */
+  /** Set if it only keeps keys for the next attempt of a unit. It ends when that arrives. */
   readonly isReservation?: true;
   /** Checks what it waits for, repeats its requests, and goes on if it can. Returns whether it has ended. */
   poll(nowMs: number): boolean;
@@ -40,7 +40,7 @@ export class Waiters {
     this.add(reservation);
   }
 
-  /** The command of this age has come back, here or at a holder, and defends its keys itself now. */
+  /** The unit of this age has come back, here or at a holder, and defends its keys itself now. */
   endReservations(age: number): void {
     this.#remove((waiting) => waiting.isReservation === true && ageOf(waiting.priority) === age);
   }

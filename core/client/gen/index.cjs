@@ -8055,8 +8055,13 @@ function uuidV7(clock, random, leastMs = 0) {
   return bytes;
 }
 function environment(name) {
-  const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
-  return value?.trim() || void 0;
+  try {
+    const value = "Deno" in globalThis ? Deno.env.get(name) : globalThis.process.env[name];
+    return value?.trim() || void 0;
+  } catch (error) {
+    if (!(error instanceof Error && error.name === "InvalidData")) throw error;
+    throw new KvError("invalid", `the environment variable ${name} is not UTF-8: set it in that encoding`);
+  }
 }
 var ORDER = [
   "debug",
@@ -8109,6 +8114,10 @@ function membersOf({ nodes, standbys }) {
     }))
   ];
 }
+function ownerAddress(ring, slot) {
+  const owner = ring.slots[slot]?.owner;
+  return owner && addressOf(ring, owner);
+}
 function addressOf(ring, ref) {
   const isIt = (member) => sameRef(member.ref, ref);
   return (ring.nodes.find(isIt) ?? ring.standbys.find(isIt))?.address;
@@ -8150,126 +8159,15 @@ function upgradeFirst() {
   return new KvError("refused", message);
 }
 
-// core/client/listing.ts
+// core/client/owners.ts
 var OWNER_CHECK_MS = 500;
-var UINT32_MAX2 = 2 ** 32 - 1;
-async function* list(context, range, settings, signal) {
-  const scope = new Scope(context.signal, signal);
-  try {
-    for await (const entries of mergedPages({
-      ...context,
-      signal: scope.signal
-    }, range, settings)) {
-      for (const entry of entries) {
-        if (signal?.aborted) scope.signal.throwIfAborted();
-        yield entry;
-      }
-    }
-  } finally {
-    scope.close();
-  }
-}
-async function* mergedPages(context, range, settings) {
-  let deadlineMs = deadlineOf(context);
-  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  let cursors = [
-    {
-      slots: settings.slots ?? [
-        ...ring.slots.keys()
-      ],
-      entries: [],
-      next: range.from
-    }
-  ];
-  let failure;
-  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
-    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
-    const drained = cursors.filter((each) => !filled.includes(each));
-    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
-    const query = {
-      until: range.until,
-      limit: share > UINT32_MAX2 ? 0 : share,
-      keysOnly: settings.keysOnly,
-      ...settings.collections ? {
-        types: true
-      } : {}
-    };
-    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
-    failure ??= pages.find((page) => page.failure !== void 0)?.failure;
-    if (failure !== void 0 && !settings.partial) throw failure;
-    cursors = [
-      ...filled,
-      ...pages.flatMap((page) => page.cursors)
-    ];
-    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
-    const isReady = ({ key }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
-    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ key }) => !settings.hides?.(key));
-    cursors = cursors.map((each) => ({
-      ...each,
-      entries: each.entries.filter((entry) => !isReady(entry))
-    }));
-    yield ready.sort((a, b) => Buffer.compare(a.key, b.key)).slice(0, left);
-    left -= ready.length;
-    if (end2 === void 0) break;
-  }
-  if (failure !== void 0) throw failure;
-}
-async function nextPages(context, { slots, next }, query, deadlineMs) {
-  const from = known(next, "where the next page begins");
-  const request = (slots2) => ({
-    ...query,
-    from,
-    slots: slots2
-  });
-  const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
-  const cursors = parts.map(({ slots: slots2, reply: { entries, next: next2 } }) => {
-    const listed = entries.map(({ key, value, version, ttlMs, type }) => {
-      const entry = ttlMs === 0 ? {
-        key,
-        value,
-        version
-      } : {
-        key,
-        value,
-        version,
-        ttlMs
-      };
-      return type === void 0 ? entry : {
-        ...entry,
-        collection: type
-      };
-    });
-    return {
-      slots: slots2,
-      entries: listed,
-      next: next2.length === 0 ? void 0 : next2
-    };
-  });
-  return {
-    cursors,
-    failure
-  };
-}
-async function count(context, range) {
-  const deadlineMs = deadlineOf(context);
-  const ring = await abortable(context.source.wait(context.timeoutMs), context.signal);
-  const request = (slots) => ({
-    ...range,
-    slots,
-    limit: 0,
-    keysOnly: true,
-    withoutWaiters: true
-  });
-  const { parts, failure } = await askOwners(context, kv.count, request, [
-    ...ring.slots.keys()
-  ], deadlineMs);
-  if (failure !== void 0) throw failure;
-  return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
-}
 function deadlineOf({ clock, timeoutMs }) {
   return clock.monotonicMs() + timeoutMs;
 }
-async function askOwners(context, method, requestFor, slots, deadlineMs) {
+function waitForRing({ source, timeoutMs, signal }) {
+  return abortable(source.wait(timeoutMs), signal);
+}
+async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal2 = isPermanent) {
   const { clock, random, source, signal } = context;
   const remainingMs = () => deadlineMs - clock.monotonicMs();
   const parts = [];
@@ -8279,16 +8177,16 @@ async function askOwners(context, method, requestFor, slots, deadlineMs) {
     try {
       const timeoutMs = Math.max(1, Math.ceil(remainingMs()));
       const reply = await callOwner(context, address, slots2, method, requestFor(slots2), timeoutMs);
-      const refused = new Set(reply.refused.map(({ slot }) => slot));
+      const refused = new Set(reply.refused?.map(({ slot }) => slot));
       const covered = slots2.filter((slot) => !refused.has(slot));
-      for (const detail of reply.refused) reasons.set(detail.slot, errorFromDetail(detail));
+      for (const detail of reply.refused ?? []) reasons.set(detail.slot, errorFromDetail(detail));
       for (const slot of covered) missing.delete(slot);
       if (covered.length > 0) parts.push({
         slots: covered,
         reply
       });
     } catch (cause) {
-      if (isPermanent(cause)) throw cause;
+      if (isFinal2(cause)) throw cause;
       const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
         cause
       });
@@ -8316,11 +8214,46 @@ async function askOwners(context, method, requestFor, slots, deadlineMs) {
   }
   throw abortedError(signal);
 }
+async function askFirstOwner(context, method, requestFor, slots) {
+  const first = known(slots[0], "the first slot");
+  const request = () => {
+    const ring = ringOf(context), address = ownerAddress(ring, first);
+    const end2 = slots.findIndex((slot) => ownerAddress(ring, slot) !== address);
+    return requestFor(slots.slice(0, end2 < 0 ? void 0 : end2));
+  };
+  const { parts, failure } = await askOwners(context, method, request, [
+    first
+  ], deadlineOf(context));
+  if (failure !== void 0) throw new KvError("unavailable", failure.message);
+  return parts[0].reply;
+}
+async function atEveryOwner(ring, step) {
+  const failures = [];
+  const all = [
+    ...ring.slots.keys()
+  ];
+  const unowned = all.filter((slot) => ownerAddress(ring, slot) === void 0);
+  await Promise.all([
+    ...byOwner(ring, all).values(),
+    unowned
+  ].map(async (slots) => {
+    const cursor = {
+      slots,
+      position: 0
+    };
+    while (cursor.slots.length > 0 && failures.length === 0) {
+      await step(cursor).catch((error) => failures.push(error));
+    }
+  }));
+  if (failures.length > 0) throw failures[0];
+}
 function timeoutError(missing, reasons) {
   const reason = missing.map((slot) => reasons.get(slot)).find((each) => each !== void 0);
   const why = reason?.message ?? "they have no owner yet, see kv status";
   const code = reason === void 0 || reason.code === "wrong-owner" ? "unavailable" : reason.code;
-  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`);
+  return new KvError(code, `slots ${slotRuns(missing)} could not be read: ${why}`, {}, {
+    cause: reason
+  });
 }
 async function callOwner(context, address, slots, method, request, timeoutMs) {
   const { clock, signal, source, transport } = context;
@@ -8348,14 +8281,9 @@ function ringOf({ source }) {
   return known(source.current, "the ring that the call has waited for");
 }
 function byOwner(ring, slots) {
-  const addresses = new Map(membersOf(ring).map(({ ref, address }) => [
-    keyOf(ref),
-    address
-  ]));
   const found = /* @__PURE__ */ new Map();
   for (const slot of slots) {
-    const owner = ring.slots[slot]?.owner;
-    const address = owner && addresses.get(keyOf(owner));
+    const address = ownerAddress(ring, slot);
     if (address === void 0) continue;
     if (!found.has(address)) found.set(address, []);
     found.get(address).push(slot);
@@ -8375,11 +8303,38 @@ async function pause({ clock, signal }, delayMs) {
 // core/client/databases.ts
 var EMPTY = new Uint8Array(0);
 var LIMIT = 1e3;
-async function ringWithDatabases({ source, timeoutMs, signal }) {
-  const ring = await abortable(source.wait(timeoutMs), signal);
+async function ringWithDatabases(context) {
+  const ring = await waitForRing(context);
   if (ring.level >= TRANSACTIONS_LEVEL) return ring;
   const way = "finish the upgrade (see kv status)";
   throw new KvError("refused", `types and databases need every server to run this version: ${way}`);
+}
+async function scan(context, request) {
+  await ringWithDatabases(context);
+  return await askFirstOwner(context, databases.scan, (slots) => ({
+    ...request,
+    slots
+  }), request.slots);
+}
+async function sizes(context, query) {
+  const totals = [];
+  const request = (slots) => ({
+    ...query,
+    slots
+  });
+  await atEveryOwner(await ringWithDatabases(context), async (cursor) => {
+    const reply = await askFirstOwner(context, databases.sizes, request, cursor.slots);
+    cursor.slots = cursor.slots.slice(reply.slotsDone);
+    for (const [db, keys] of reply.keys.entries()) {
+      const total = totals[db] ??= {
+        keys: 0,
+        expiring: 0
+      };
+      total.keys += keys;
+      total.expiring += reply.expiring[db];
+    }
+  });
+  return totals;
 }
 async function browse(context, db, prefix, options) {
   const { limit = LIMIT, values = false, partial = false } = options;
@@ -8454,74 +8409,206 @@ function infoOf({ key, type, version, ttlMs, bytes, value }) {
   };
 }
 
+// core/client/node_stream.ts
+var SILENCE_MS = 500;
+var PING_TIMEOUT_MS = 1e3;
+var OTHER_NODE = "another node has its address now";
+var NodeStream = class {
+  node;
+  method;
+  ports;
+  listener;
+  #phase;
+  /** Increases whenever a stream is left, so that its late callbacks are recognized. */
+  #generation;
+  /** Defined => the phase is opening or open. */
+  #outgoing;
+  #isBlocked;
+  #hasHeard;
+  #isSilent;
+  #failures;
+  #lastError;
+  /** The probe while open, and the backoff after a failure. */
+  #cancelTimer;
+  constructor(node, method, ports, listener) {
+    this.node = node;
+    this.method = method;
+    this.ports = ports;
+    this.listener = listener;
+    this.#phase = "idle";
+    this.#generation = 0;
+    this.#outgoing = void 0;
+    this.#isBlocked = false;
+    this.#hasHeard = false;
+    this.#isSilent = false;
+    this.#failures = 0;
+    this.#lastError = void 0;
+    this.#cancelTimer = void 0;
+  }
+  get isOpen() {
+    return this.#phase === "open";
+  }
+  /** The transport has asked to wait for `drained`. */
+  get isBlocked() {
+    return this.#isBlocked;
+  }
+  /** The node has owed replies for a while. */
+  get isSilent() {
+    return this.#isSilent;
+  }
+  /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
+  get lastError() {
+    return this.#lastError;
+  }
+  /** Does nothing during a backoff. */
+  open() {
+    if (this.#phase === "idle") this.#open();
+  }
+  send(message) {
+    assert(this.isOpen, "nothing is sent before the node's ID has come");
+    this.probe();
+    if (!this.#outgoing.send(message)) this.#isBlocked = this.isOpen;
+  }
+  /** While replies are awaited, checks periodically whether any came, and pings the node if none did. */
+  probe() {
+    if (this.#cancelTimer !== void 0 || !this.isOpen || !this.listener.awaitsReply()) return;
+    this.#hasHeard = false;
+    this.#cancelTimer = this.ports.clock.after(SILENCE_MS, () => void this.#checkSilence());
+  }
+  close() {
+    this.#leave("closed");
+  }
+  #open() {
+    this.#phase = "opening";
+    const generation = this.#generation, isCurrent = () => generation === this.#generation;
+    const outgoing = this.ports.transport.stream(this.node.address, this.method, {
+      message: (message) => void (isCurrent() && this.#receive(message)),
+      drained: () => void (isCurrent() && this.#drained()),
+      // Nodes of older releases do not begin with their ID, so a ping checks it.
+      fellBack: async () => {
+        const fault = await this.#ping();
+        if (!isCurrent() || this.isOpen) return;
+        if (fault === void 0) this.#opened();
+        else this.#failed(fault);
+      },
+      closed: (error) => void (isCurrent() && this.#failed(error ?? new Error("it closed the connection")))
+    });
+    if (isCurrent()) this.#outgoing = outgoing;
+    else outgoing.cancel();
+  }
+  #receive(message) {
+    if (this.#phase === "opening") {
+      return message.nodeId === this.node.ref.id ? this.#opened() : this.#failed(new Error(OTHER_NODE));
+    }
+    this.#hasHeard = true;
+    this.#isSilent = false;
+    this.#failures = 0;
+    this.listener.received(message);
+  }
+  #opened() {
+    this.#phase = "open";
+    this.#lastError = void 0;
+    this.listener.opened();
+  }
+  #drained() {
+    this.#isBlocked = false;
+    this.listener.drained();
+  }
+  #failed(cause) {
+    const wasOpen = this.isOpen;
+    const error = this.#lastError = cause instanceof KvError ? cause : new UnreachableError(`${this.node.address} does not answer (${messageOf(cause)})`, {
+      cause
+    });
+    this.#leave("backoff");
+    this.#cancelTimer = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
+      this.#cancelTimer = void 0;
+      this.#phase = "idle";
+      this.listener.mayOpen();
+    });
+    this.listener.failed(error, wasOpen);
+  }
+  #leave(phase) {
+    const outgoing = this.#outgoing;
+    this.#generation++;
+    this.#phase = phase;
+    this.#cancelTimer?.();
+    this.#cancelTimer = this.#outgoing = void 0;
+    this.#isBlocked = this.#isSilent = false;
+    outgoing?.cancel();
+  }
+  async #checkSilence() {
+    const generation = this.#generation;
+    this.#isSilent = !this.#hasHeard && this.listener.awaitsReply();
+    if (this.#isSilent) {
+      const fault = await this.#ping();
+      if (generation !== this.#generation) return;
+      if (fault !== void 0 && !this.#hasHeard) return this.#failed(fault);
+    }
+    this.#cancelTimer = void 0;
+    this.#isSilent &&= this.listener.awaitsReply();
+    this.probe();
+  }
+  /** Resolves with undefined if the node that is meant answers, and otherwise with the error. */
+  #ping() {
+    const { address, ref } = this.node;
+    return this.ports.transport.call(address, routing.ping, {}, PING_TIMEOUT_MS).then(({ node }) => node === void 0 || node.id === ref.id ? void 0 : new Error(OTHER_NODE), (error) => error);
+  }
+};
+
 // core/client/connection.ts
 var BATCH_BYTES_MAX = 1024 * 1024;
 var BATCH_OPERATIONS_MAX = 128;
 var IN_FLIGHT_MAX = 1024;
 var LINGER_MS = 1;
-var SILENCE_MS = 500;
-var PING_TIMEOUT_MS = 1e3;
 var ATTEMPT_ID_MAX = 2 ** 30 - 1;
 var NO_CLIENT_ID = new Uint8Array(0);
 var Connection = class {
   node;
   ports;
   listener;
-  #phase;
-  /** Increases whenever a stream is opened or left, so that late callbacks of an earlier one are recognized. */
-  #generation;
+  #stream;
   #queue;
   #flushScheduled;
-  /** Defined => phase is opening or open. */
-  #stream;
-  /** The transport has asked to wait for `drained`. */
-  #blocked;
   /** The attempts on this stream that have no reply yet, by ID. */
   #inFlight;
   #lastAttemptId;
   #linger;
-  #heard;
-  #probe;
-  #backoff;
-  #failures;
-  #lastError;
   constructor(node, ports, listener) {
     this.node = node;
     this.ports = ports;
     this.listener = listener;
-    this.#phase = "idle";
-    this.#generation = 0;
     this.#queue = [];
     this.#flushScheduled = false;
-    this.#stream = void 0;
-    this.#blocked = false;
     this.#inFlight = new NumberMap();
     this.#lastAttemptId = 0;
     this.#linger = void 0;
-    this.#heard = false;
-    this.#probe = void 0;
-    this.#backoff = void 0;
-    this.#failures = 0;
-    this.#lastError = void 0;
     this.#flush = () => {
       this.#flushScheduled = false;
       if (this.#queue.length === 0) return;
-      if (this.#phase === "idle") this.#open();
-      if (this.#phase !== "open") return;
+      this.#stream.open();
+      if (!this.#stream.isOpen) return;
       if (2 * this.#queue.length >= this.#inFlight.size) return this.#send();
       this.#linger ??= this.ports.clock.after(LINGER_MS, () => {
         this.#linger = void 0;
         this.#send();
       });
     };
+    this.#stream = new NodeStream(node, kv.operate, ports, {
+      opened: this.#flush,
+      received: (batch) => this.#receive(batch),
+      drained: this.#flush,
+      failed: (error) => this.#failed(error),
+      mayOpen: this.#flush,
+      awaitsReply: () => this.#inFlight.size > 0
+    });
   }
   /** Why the node cannot be reached at present; undefined while nothing is known to be wrong. */
   get lastError() {
-    return this.#lastError;
+    return this.#stream.lastError;
   }
   /** Opens the stream though nothing is to be sent yet. */
   open() {
-    if (this.#phase === "idle") this.#open();
+    this.#stream.open();
   }
   /** Sends the operation together with all others that are added in this turn of the event loop. */
   add(operation) {
@@ -8533,8 +8620,8 @@ var Connection = class {
   }
   /** Leaves the operations alone: the caller has rerouted them, or ends them. */
   close() {
-    this.#leaveStream();
-    this.#enter("closed");
+    this.#stream.close();
+    this.#takeInFlight();
     this.#queue = [];
   }
   #flush;
@@ -8542,16 +8629,16 @@ var Connection = class {
     const queue = this.#queue;
     this.#queue = [];
     let next = 0;
-    while (next < queue.length && this.#stream !== void 0 && this.#maySend) {
-      next = this.#sendBatch(this.#stream, queue, next);
+    while (next < queue.length && this.#stream.isOpen && this.#maySend) {
+      next = this.#sendBatch(queue, next);
     }
     if (next < queue.length) this.#queue = queue.slice(next).concat(this.#queue);
   }
   get #maySend() {
-    return !this.#blocked && this.#inFlight.size < IN_FLIGHT_MAX;
+    return !this.#stream.isBlocked && this.#inFlight.size < IN_FLIGHT_MAX;
   }
   /** Sends one message with operations from `queue[from]` on; returns where the next one begins. */
-  #sendBatch(stream, queue, from) {
+  #sendBatch(queue, from) {
     const operations = [];
     let ids;
     let bytes = 0;
@@ -8570,14 +8657,13 @@ var Connection = class {
       operations.push(operation.attempt(id, nowMs));
     }
     if (operations.length === 0) return next;
-    this.#startProbe();
     const clientId = ids?.clientId ?? NO_CLIENT_ID;
     const lowestUnfinished = ids?.lowestUnfinished ?? 0;
-    if (!stream.send({
+    this.#stream.send({
       operations,
       clientId,
       lowestUnfinished
-    })) this.#blocked = this.#stream === stream;
+    });
     return next;
   }
   #takeAttemptId() {
@@ -8586,46 +8672,7 @@ var Connection = class {
     } while (this.#inFlight.get(this.#lastAttemptId) !== void 0);
     return this.#lastAttemptId;
   }
-  #open() {
-    const generation = this.#enter("opening");
-    const whileOpen = (act) => {
-      if (generation === this.#generation) act();
-    };
-    const stream = this.ports.transport.stream(this.node.address, kv.operate, {
-      message: (batch) => whileOpen(() => this.#receive(batch)),
-      drained: () => whileOpen(() => this.#drained()),
-      // Nodes of older releases do not begin with their ID, so a ping checks it.
-      fellBack: () => this.#ping().then(() => whileOpen(() => this.#phase === "opening" && this.#opened(this.node.ref.id)), (error) => whileOpen(() => this.#phase === "opening" && this.#failed(error))),
-      closed: (error) => whileOpen(() => this.#failed(error ?? new Error("it closed the connection")))
-    });
-    if (generation !== this.#generation) return stream.cancel();
-    this.#stream = stream;
-  }
-  /** The node has sent its ID, so operations may be sent. */
-  #opened(nodeId) {
-    const fault = this.#checkId(nodeId);
-    if (fault !== void 0) return this.#failed(fault);
-    this.#phase = "open";
-    this.#lastError = void 0;
-    this.#flush();
-  }
-  /** Another node may have taken over the port. */
-  #checkId(nodeId) {
-    const { address, ref } = this.node;
-    if (nodeId === ref.id) return void 0;
-    return new UnreachableError(`${address} does not answer (another node has its address now)`);
-  }
-  /** Rejects unless the node that is meant answers. */
-  async #ping() {
-    const { node } = await this.ports.transport.call(this.node.address, routing.ping, {}, PING_TIMEOUT_MS);
-    const fault = node && this.#checkId(node.id);
-    if (fault !== void 0) throw fault;
-  }
-  #receive({ replies, nodeId }) {
-    if (this.#phase === "opening") return this.#opened(nodeId);
-    this.#heard = true;
-    this.#failures = 0;
-    this.#lastError = void 0;
+  #receive({ replies }) {
     for (const reply of replies) {
       const operation = this.#inFlight.take(reply.id);
       if (operation === void 0) continue;
@@ -8633,78 +8680,25 @@ var Connection = class {
     }
     this.#flush();
   }
-  #drained() {
-    this.#blocked = false;
-    this.#flush();
-  }
   #isLatest(operation, attemptId) {
     return operation.state === "sent" && operation.carrier === this && operation.attemptId === attemptId;
   }
-  /** The stream broke, or could not be opened. Backs off, then tries again if there is work. */
-  #failed(cause) {
-    const { address } = this.node;
-    const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
-      cause
-    });
-    this.#lastError = error;
-    const inFlight = this.#leaveStream();
-    this.#enter("backoff");
+  #failed(error) {
+    const inFlight = this.#takeInFlight();
     this.#queue = this.#queue.filter((each) => each.state === "queued" && each.carrier === this);
-    this.#backoff = this.ports.clock.after(backoffMs(++this.#failures, this.ports.random), () => {
-      this.#enter("idle");
-      this.#flush();
-    });
     const refused = error.code === "forbidden" ? this.#queue.splice(0) : [];
     for (const operation of refused) this.listener.lost(operation, error);
     for (const [id, operation] of inFlight.entries()) {
       if (this.#isLatest(operation, id)) this.listener.lost(operation, error);
     }
   }
-  /** Cancels the stream and timers of the current phase. Returns the attempts that will get no reply. */
-  #leaveStream() {
+  /** The stream has ended. Returns the attempts that will get no reply. */
+  #takeInFlight() {
     const inFlight = this.#inFlight;
-    const stream = this.#stream;
     this.#inFlight = new NumberMap();
-    this.#stream = void 0;
-    this.#blocked = false;
-    this.#generation++;
     this.#linger?.();
     this.#linger = void 0;
-    this.#probe?.();
-    this.#probe = void 0;
-    this.#backoff?.();
-    this.#backoff = void 0;
-    stream?.cancel();
     return inFlight;
-  }
-  #enter(phase) {
-    assert(this.#stream === void 0, "a phase begins without a stream");
-    this.#phase = phase;
-    return ++this.#generation;
-  }
-  /** While replies are owed, checks periodically whether any came, and pings the node if none did. */
-  #startProbe() {
-    if (this.#probe !== void 0) return;
-    this.#heard = false;
-    this.#probe = this.ports.clock.after(SILENCE_MS, () => {
-      if (this.#heard || this.#inFlight.size === 0) {
-        this.#probe = void 0;
-        if (this.#inFlight.size > 0) this.#startProbe();
-        return;
-      }
-      void this.#probeNode();
-    });
-  }
-  async #probeNode() {
-    const generation = this.#generation;
-    try {
-      await this.#ping();
-    } catch (error) {
-      if (generation === this.#generation && !this.#heard) return this.#failed(error);
-    }
-    if (generation !== this.#generation) return;
-    this.#probe = void 0;
-    this.#startProbe();
   }
 };
 
@@ -8917,9 +8911,8 @@ var Dispatcher = class {
 };
 
 // core/client/fill.ts
-var ATTEMPT_SHARE = 0.5;
+var isFinal = (error) => isPermanent(error) || error instanceof KvError && error.code === "disk-full";
 async function fill(context, saved) {
-  const { clock, random, signal, source, timeoutMs, transport } = context;
   const rows = saved.map(({ space = 0, key, value, ttlMs = 0 }) => ({
     space,
     key,
@@ -8927,30 +8920,145 @@ async function fill(context, saved) {
     ttlMs
   }));
   if (rows[0] === void 0) return 0;
-  const untilMs = clock.monotonicMs() + timeoutMs;
-  for (let failures = 1; ; failures++) {
-    const ring = await abortable(source.wait(timeoutMs), signal);
-    const { owner } = ring.slots[slotOf(fnv1a32(rows[0].key), ring.slots.length)];
-    const address = owner && addressOf(ring, owner);
-    try {
-      if (address === void 0) throw new Error("its slot has no owner");
-      return (await transport.call(address, databases.fill, {
-        rows
-      }, Math.ceil(ATTEMPT_SHARE * timeoutMs))).written;
-    } catch (cause) {
-      if (isPermanent(cause) || cause instanceof KvError && cause.code === "disk-full") throw cause;
-      if (clock.monotonicMs() >= untilMs) {
-        throw new KvError("outcome-unknown", messageOf(cause), {}, {
-          cause
-        });
+  const deadlineMs = deadlineOf(context);
+  const slots = [
+    slotOf(fnv1a32(rows[0].key), (await waitForRing(context)).slots.length)
+  ];
+  const request = () => ({
+    rows
+  });
+  const { parts, failure } = await askOwners(context, databases.fill, request, slots, deadlineMs, isFinal);
+  if (failure === void 0) return parts[0].reply.written;
+  const { cause = "its slot has no owner" } = failure;
+  throw new KvError("outcome-unknown", messageOf(cause), {}, {
+    cause
+  });
+}
+
+// core/client/listing.ts
+var UINT32_MAX2 = 2 ** 32 - 1;
+async function* list(context, range, settings, signal) {
+  const scope = new Scope(context.signal, signal);
+  try {
+    for await (const entries of mergedPages({
+      ...context,
+      signal: scope.signal
+    }, range, settings)) {
+      for (const { entry, atMs } of entries) {
+        if (signal?.aborted) scope.signal.throwIfAborted();
+        if (entry.ttlMs === void 0) yield entry;
+        else {
+          yield {
+            ...entry,
+            ttlMs: Math.max(1, Math.ceil(entry.ttlMs - (context.clock.monotonicMs() - atMs)))
+          };
+        }
       }
     }
-    signal.throwIfAborted();
-    await Promise.all([
-      source.ask(),
-      pause(context, backoffMs(failures, random))
-    ]);
+  } finally {
+    scope.close();
   }
+}
+async function* mergedPages(context, range, settings) {
+  let deadlineMs = deadlineOf(context);
+  const ring = await waitForRing(context);
+  let cursors = [
+    {
+      slots: settings.slots ?? [
+        ...ring.slots.keys()
+      ],
+      entries: [],
+      next: range.from
+    }
+  ];
+  let failure;
+  for (let left = settings.limit; left > 0; deadlineMs = deadlineOf(context)) {
+    const filled = cursors.filter(({ entries, next }) => entries.length > 0 || next === void 0);
+    const drained = cursors.filter((each) => !filled.includes(each));
+    const share = Math.ceil(1.5 * left / Math.max(ring.nodes.length, 1)) + 2;
+    const query = {
+      until: range.until,
+      limit: share > UINT32_MAX2 ? 0 : share,
+      keysOnly: settings.keysOnly,
+      ...settings.collections ? {
+        types: true
+      } : {}
+    };
+    const pages = await Promise.all(drained.map((cursor) => nextPages(context, cursor, query, deadlineMs)));
+    failure ??= pages.find((page) => page.failure !== void 0)?.failure;
+    if (failure !== void 0 && !settings.partial) throw failure;
+    cursors = [
+      ...filled,
+      ...pages.flatMap((page) => page.cursors)
+    ];
+    const [end2] = cursors.flatMap(({ next }) => next ?? []).sort(Buffer.compare);
+    const isReady = ({ entry: { key } }) => end2 === void 0 || Buffer.compare(key, end2) < 0;
+    const ready = cursors.flatMap(({ entries }) => entries.filter(isReady)).filter(({ entry: { key } }) => !settings.hides?.(key));
+    cursors = cursors.map((each) => ({
+      ...each,
+      entries: each.entries.filter((entry) => !isReady(entry))
+    }));
+    yield ready.sort((a, b) => Buffer.compare(a.entry.key, b.entry.key)).slice(0, left);
+    left -= ready.length;
+    if (end2 === void 0) break;
+  }
+  if (failure !== void 0) throw failure;
+}
+async function nextPages(context, { slots, next }, query, deadlineMs) {
+  const from = known(next, "where the next page begins");
+  const request = (slots2) => ({
+    ...query,
+    from,
+    slots: slots2
+  });
+  const { parts, failure } = await askOwners(context, kv.list, request, slots, deadlineMs);
+  const atMs = context.clock.monotonicMs();
+  const cursors = parts.map(({ slots: slots2, reply: { entries, next: next2 } }) => {
+    const listed = entries.map(({ key, value, version, ttlMs, type }) => {
+      const entry = ttlMs === 0 ? {
+        key,
+        value,
+        version
+      } : {
+        key,
+        value,
+        version,
+        ttlMs
+      };
+      return {
+        atMs,
+        entry: type === void 0 ? entry : {
+          ...entry,
+          collection: type
+        }
+      };
+    });
+    return {
+      slots: slots2,
+      entries: listed,
+      next: next2.length === 0 ? void 0 : next2
+    };
+  });
+  return {
+    cursors,
+    failure
+  };
+}
+async function count(context, range) {
+  const deadlineMs = deadlineOf(context);
+  const ring = await waitForRing(context);
+  const request = (slots) => ({
+    ...range,
+    slots,
+    limit: 0,
+    keysOnly: true,
+    withoutWaiters: true
+  });
+  const { parts, failure } = await askOwners(context, kv.count, request, [
+    ...ring.slots.keys()
+  ], deadlineMs);
+  if (failure !== void 0) throw failure;
+  return parts.reduce((sum, { reply }) => sum + reply.keys, 0);
 }
 
 // core/client/lock/held.ts
@@ -10030,10 +10138,6 @@ function syncSummary({ slots }, self) {
 
 // core/client/snapshot/cut.ts
 var SLACK_MS = 1e3;
-function ownerAddress(ring, slot) {
-  const owner = ring.slots[slot]?.owner;
-  return owner && addressOf(ring, owner);
-}
 async function findCut({ random, transport }, ring, holdMs) {
   const nodes = /* @__PURE__ */ new Map();
   for (const slot of ring.slots.keys()) {
@@ -10853,8 +10957,7 @@ var Watch = class {
     this.#needsFeed = false;
     const asked = /* @__PURE__ */ new Map();
     for (const [slot, watched] of this.#slots) {
-      const owner = ring.slots[slot]?.owner;
-      const address = owner && addressOf(ring, owner);
+      const address = ownerAddress(ring, slot);
       if (address === void 0) this.#interrupted(NO_OWNER);
       if (address === void 0 || watched.feed?.address === address) continue;
       watched.place = {
@@ -11035,6 +11138,8 @@ var KvClient = class {
     this.#watchWarningMs = -Infinity;
     this.databases = {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
+      scan: (request, options2) => this.#scoped(options2, (context) => scan(context, request)),
+      sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
     };
@@ -11292,8 +11397,7 @@ var KvClient = class {
   /** Reads as a client would that has not seen a newer ring. */
   async #getByOldRing(name, ring) {
     const key = bytesOf(name);
-    const { owner } = ring.slots[slotOf(fnv1a32(key), ring.settings.msn)];
-    const address = owner && addressOf(ring, owner);
+    const address = ownerAddress(ring, slotOf(fnv1a32(key), ring.settings.msn));
     if (address === void 0) throw new KvError("unavailable", "the ring names no owner of the key");
     const request = {
       key,
@@ -11968,14 +12072,14 @@ ${der.toString("base64").replace(/.{1,64}/g, "$&\n")}-----END ${label}-----
 `;
 }
 function blocksOf(path, tool, what, wanted) {
-  const { blocks, isBinary: isBinary2 } = scan(path);
+  const { blocks, isBinary: isBinary2 } = scan2(path);
   const found = blocks.filter(({ label }) => wanted.test(label));
   if (found.length > 0) return found;
   const problem = blocks.length > 0 ? `has no ${what}, only a block of type ${blocks[0].label}` : isBinary2 ? `is binary (DER or PKCS#12), not PEM. Convert DER with: openssl ${tool} -inform der -in ${path} -out NEW` : `has no ${what} in PEM: there is no "-----BEGIN" line`;
   throw new KvError("invalid", `${path} ${problem}`);
 }
 var BOUNDARY = /(-----(?:BEGIN|END) [A-Z0-9 ]{1,40}-----)/;
-function scan(path) {
+function scan2(path) {
   const blocks = [];
   let open;
   let [length, isBinary2] = [

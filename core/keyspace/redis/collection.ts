@@ -45,7 +45,7 @@ export function pageSourceOf(session: Session, key: string): PageSource {
   const { rows, db } = session;
   return {
     read: (name, upcoming) => rows.readPage(db, key, name, upcoming),
-    spend: (units) => session.spend(units),
+    spend: (fuel) => session.spend(fuel),
     random: () => session.random(),
   };
 }

@@ -17,7 +17,7 @@ import { scoredOf } from "./zsets/encoding.ts";
 import { OptionCursor } from "./options.ts";
 
 const SORTED_AT_ONCE = 2048;
-const COMPARISON_UNITS = 1 / 16;
+const COMPARISON_FUEL = 1 / 16;
 
 interface Options {
   isDescending: boolean;
@@ -116,7 +116,7 @@ function* sorted(
   );
   const sign = isDescending ? -1 : 1;
   const ordered = yield* mergeSorted(keyed, (a, b) => {
-    session.spend(COMPARISON_UNITS);
+    session.spend(COMPARISON_FUEL);
     return sign * (compare(a.key, b.key) || (isAlpha ? 0 : compare(a.element, b.element)));
   });
   return ordered.map(({ element }) => element);

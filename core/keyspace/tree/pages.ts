@@ -13,7 +13,7 @@ export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Ui
 /** What a collection needs of its surroundings. `spend` and `random` are those of a `Context`. */
 export interface PageSource {
   readonly read: PageReader;
-  spend(units: number): void;
+  spend(fuel: number): void;
   random(): number;
 }
 

@@ -6,7 +6,7 @@ import { checkLong } from "./numbers.ts";
 
 /** A table at this depth is packed as nil, which also ends cycles. */
 const NESTING_MAX = 16;
-const VALUE_UNITS = 0.1;
+const VALUE_FUEL = 0.1;
 /** The first byte of a value. The tags of a family follow each other, and each doubles the size of the number behind it. */
 const Tag = {
   FixMap: 0x80,
@@ -47,7 +47,7 @@ function pack(lua: Lua): number {
 
 /** `index` is absolute. */
 function packValue(lua: Lua, output: Output, index: number, depth: number): void {
-  lua.charge(VALUE_UNITS);
+  lua.charge(VALUE_FUEL);
   const type = lua.type(index);
   if (type === Type.Boolean) output.byte(lua.toBoolean(index) ? Tag.True : Tag.False);
   else if (type === Type.Number) packNumber(output, lua.toNumber(index));
@@ -80,7 +80,7 @@ function packTable(lua: Lua, output: Output, table: number, depth: number): void
   let count = 0;
   let highest = 0;
   for (lua.pushNil(); lua.next(table); lua.pop()) {
-    lua.charge(VALUE_UNITS / 2);
+    lua.charge(VALUE_FUEL / 2);
     const key = lua.type(-2) === Type.Number ? lua.toNumber(-2) : 0;
     highest = Number.isInteger(key) && key > 0 ? Math.max(highest, key) : Infinity;
     count++;
@@ -128,7 +128,7 @@ class Unpacker {
 
   pushValue(depth: number): void {
     const { lua } = this;
-    lua.charge(VALUE_UNITS);
+    lua.charge(VALUE_FUEL);
     lua.reserve(4);
     const tag = this.#unsigned(1);
     if (tag < Tag.FixMap) lua.pushNumber(tag);

@@ -4,8 +4,8 @@ import { bytesFromText } from "../../platform/bytes.ts";
 import type { Lua } from "../state.ts";
 import { Output } from "./output.ts";
 
-const TOKEN_UNITS = 0.15;
-const BYTES_PER_UNIT = 128;
+const TOKEN_FUEL = 0.15;
+const BYTES_PER_FUEL = 128;
 /** The names appear in errors. */
 const PUNCTUATION: Readonly<Record<string, string>> = {
   "{": "T_OBJ_BEGIN",
@@ -48,7 +48,7 @@ export class JsonDecoder {
   /** Pushes the value. */
   decode(): number {
     const { lua, text } = this;
-    lua.charge(text.length / BYTES_PER_UNIT);
+    lua.charge(text.length / BYTES_PER_FUEL);
     if (text.length >= 2 && (text[0] === "\0" || text[1] === "\0")) {
       lua.fail("JSON parser does not support UTF-16 or UTF-32");
     }
@@ -89,7 +89,7 @@ export class JsonDecoder {
 
   #next(): string {
     const { text } = this;
-    this.lua.charge(TOKEN_UNITS);
+    this.lua.charge(TOKEN_FUEL);
     let first = text[this.#at] ?? "\0";
     while (first === " " || first === "\n" || first === "\t" || first === "\r") {
       first = text[++this.#at] ?? "\0";
@@ -150,7 +150,7 @@ export class JsonDecoder {
 
   /** Returns what is wrong with the escape sequence, if anything. */
   #escape(output: Output): string | undefined {
-    this.lua.charge(TOKEN_UNITS);
+    this.lua.charge(TOKEN_FUEL);
     const letter = this.text[this.#at + 1] ?? "";
     if (letter !== "u") {
       if (ESCAPED[letter] === undefined) return "invalid escape code";

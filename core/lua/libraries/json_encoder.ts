@@ -16,8 +16,8 @@ export interface EncoderSettings {
   readonly invalidNumbers: string;
 }
 
-const VALUE_UNITS = 0.2;
-const BYTES_PER_UNIT = 128;
+const VALUE_FUEL = 0.2;
+const BYTES_PER_FUEL = 128;
 const SHORT_ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
   "\\": "\\\\",
@@ -50,7 +50,7 @@ export class JsonEncoder {
 
   #value(depth: number): void {
     const { lua } = this;
-    lua.charge(VALUE_UNITS);
+    lua.charge(VALUE_FUEL);
     const type = lua.type(-1);
     if (type === Type.String) this.#string(-1);
     else if (type === Type.Number) this.#number(-1);
@@ -69,7 +69,7 @@ export class JsonEncoder {
   #string(index: number): void {
     const bytes = this.lua.checkBytes(index);
     const output = this.#output;
-    this.lua.charge(bytes.length / BYTES_PER_UNIT);
+    this.lua.charge(bytes.length / BYTES_PER_FUEL);
     output.text('"');
     for (let i = 0; i < bytes.length; i++) {
       const escape = ESCAPES[bytes[i]!];

@@ -4,7 +4,7 @@ import { newBytes, writeBinary } from "../../platform/bytes.ts";
 import { HEAP_BYTES_MAX, outOfMemory } from "../machine.ts";
 import type { Lua } from "../state.ts";
 
-const BYTES_PER_UNIT = 256;
+const BYTES_PER_FUEL = 256;
 const number = new DataView(new ArrayBuffer(8));
 
 export class Output {
@@ -57,7 +57,7 @@ export class Output {
     // Pushing the result needs its size twice.
     if (this.length > HEAP_BYTES_MAX / 2) outOfMemory();
     const capacity = Math.min(2 * this.length, HEAP_BYTES_MAX / 2);
-    this.lua.charge(capacity / BYTES_PER_UNIT);
+    this.lua.charge(capacity / BYTES_PER_FUEL);
     const larger = newBytes(capacity);
     larger.set(this.#bytes);
     this.#bytes = larger;

@@ -1,6 +1,6 @@
 /**
- * Runs commands on this node's slots, for any front end: validates them, takes the lock of the key's file, and hands them
- * to the slot's owner. Front ends check the caller's rights.
+ * Runs native commands on this node's slots: validates them, takes the lock of the key's file, and hands them
+ * to the slot's owner. Its callers check the user's rights.
  */
 
 import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
@@ -26,7 +26,7 @@ import { type IncomingTransaction, NativeTransactions } from "./transactions.ts"
 import { WriteIdValidator } from "../write_ids.ts";
 import type { TxnReply } from "../../../proto/gen/kv/v1/kv.ts";
 
-/** A write as a front end hands it in, not yet validated. */
+/** A write as it has arrived, not yet validated. */
 export type IncomingWrite = Omit<WriteRequest, "key" | "hash"> & { readonly key: Uint8Array };
 
 interface Deadline {
@@ -53,7 +53,7 @@ const TOO_LATE = new KvError(
   "the node was too busy to start before the deadline; nothing was done",
 );
 
-/** Every operation of a client passes through here, so this is where the limits are enforced. */
+/** Every native operation on one key passes through here, so this is where the limits are enforced. */
 export class Executor {
   readonly #writeIds: WriteIdValidator;
   readonly #native: NativeTransactions;

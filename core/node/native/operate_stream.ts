@@ -1,4 +1,4 @@
-/** The front end for `KV.Operate`, the stream that kv's own client uses: batching, flow control and fairness. */
+/** Serves `KV.Operate`, the stream that kv's own client uses: batching, flow control and fairness. */
 
 import type { Command, TransactionCommand, WriteCommand } from "../../keyspace/native/command.ts";
 import { commandOf, conditionFrom } from "../../keyspace/native/table.ts";

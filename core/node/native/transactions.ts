@@ -12,7 +12,7 @@ import { NO_IDENTITY, type WriteIdentity, type WriteRequest } from "../../replic
 import { fnv1a32, slotOf } from "../../ring/keys.ts";
 import { errorFromDetail } from "../../rpc/errors.ts";
 import { mix } from "../../storage/entries/sessions.ts";
-import type { Atomic, Batch, BatchReply } from "../../txn/batch.ts";
+import type { Batch, BatchReply, RunnableUnit } from "../../txn/batch.ts";
 import { CONTENDED_MS_MAX } from "../../txn/slot.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import { Outcome, TxnReply, TxnRequest } from "../../../proto/gen/kv/v1/kv.ts";
@@ -28,7 +28,7 @@ const REPLY_MS = 100;
 
 const COMMITTED = new Uint8Array(0);
 
-/** A request with what its front end knows about it. No field of `request` or `identity` is trusted. */
+/** A request with what its call or stream knows about it. No field of `request` or `identity` is trusted. */
 export interface IncomingTransaction extends Pick<Batch, "untilMs" | "isAbandoned"> {
   /** The transaction runs at the slot of this key. */
   readonly key: Uint8Array;
@@ -92,12 +92,12 @@ export class NativeTransactions {
   }
 
   /** Sends batches until one has a result. Only one of the kind `read` may come back without. */
-  async #complete(incoming: IncomingTransaction, first: Atomic): Promise<TxnReply> {
+  async #complete(incoming: IncomingTransaction, first: RunnableUnit): Promise<TxnReply> {
     const { key, request, caller, isAbandoned } = incoming;
     const nowMs = this.clock.monotonicMs();
     const untilMs = incoming.untilMs - Math.min(REPLY_MS, (incoming.untilMs - nowMs) / 2);
     const isWrite = request.writes.length > 0;
-    const batch: Omit<Batch, "commands"> = {
+    const batch: Omit<Batch, "units"> = {
       kind: isWrite ? "transaction" : request.reserve ? "reserve" : "read",
       slot: slotOf(fnv1a32(key), this.msn),
       caller,
@@ -107,9 +107,9 @@ export class NativeTransactions {
       isAbandoned,
     };
     const giveUpMs = Math.min(untilMs, nowMs + CONTENDED_MS_MAX) - 2 * READ_PAUSE_MS;
-    for (let atomic = first;; await this.clock.sleep(READ_PAUSE_MS)) {
+    for (let unit = first;; await this.clock.sleep(READ_PAUSE_MS)) {
       const { outcome, results, age } = await new Promise<BatchReply>((done, failed) =>
-        this.transactions.run({ ...batch, commands: [atomic] }, { done, failed })
+        this.transactions.run({ ...batch, units: [unit] }, { done, failed })
       );
       const result = results[0]?.result;
       if (result?.$case === "refused") throw errorFromDetail(result.refused);
@@ -123,7 +123,7 @@ export class NativeTransactions {
           "a key is in use by older commands, or is at a slot that does not reply; nothing was done";
         throw new KvError("unavailable", message, { slot: batch.slot });
       }
-      atomic = { ...atomic, age: result.notDone.age };
+      unit = { ...unit, age: result.notDone.age };
     }
   }
 

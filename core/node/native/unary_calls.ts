@@ -1,4 +1,4 @@
-/** The front end for unary gRPC calls on single keys. */
+/** Serves unary gRPC calls on single keys. */
 
 import { keyOfTransaction, type OwnKeys } from "../../cluster/key_calls.ts";
 import type { Command, WriteCommand } from "../../keyspace/native/command.ts";

@@ -13,7 +13,7 @@ import type { Batch, BatchReply } from "../../txn/batch.ts";
 import type { Transactions } from "../../txn/transactions.ts";
 import type { OperationMetrics } from "../operation_metrics.ts";
 import type { WriteIdValidator } from "../write_ids.ts";
-import { checkDatabase, UnitCommand } from "./atomic.ts";
+import { checkDatabase, RunnableRedisUnit } from "./runnable_unit.ts";
 import { Audience, type Channels } from "./channels.ts";
 import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
@@ -220,9 +220,9 @@ export class RouterConnection implements Incoming<RedisRequests> {
       const fault = this.parts.validator.fault(identity);
       if (fault !== undefined) throw fault;
     }
-    const { caller } = this, commands = units.map((unit) => new UnitCommand(unit));
+    const { caller } = this, runnable = units.map((unit) => new RunnableRedisUnit(unit));
     const isAbandoned = this.#isAbandoned;
-    return { kind, slot, caller, commands, identity, requestHash, untilMs: Infinity, isAbandoned };
+    return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
   }
 
   readonly #isAbandoned = (): boolean => this.#isClosed;
@@ -240,12 +240,12 @@ export class RouterConnection implements Incoming<RedisRequests> {
   }
 
   /** A unit that is not done is counted when it runs. */
-  #count({ kind, commands }: Batch, reply: BatchReply | KvError, cameAtMs: number): void {
+  #count({ kind, units }: Batch, reply: BatchReply | KvError, cameAtMs: number): void {
     const { metrics, clock } = this.parts;
     const access = kind === "read" ? "read" : "write", nowMs = clock.monotonicMs();
     if (reply instanceof KvError) {
       const error = errorToDetail(reply);
-      return commands.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));
+      return units.forEach(() => metrics.addRedis(access, error, cameAtMs, nowMs));
     }
     for (const { result } of kind === "inquiry" ? [] : reply.results) {
       if (result?.$case === "notDone") continue;

@@ -15,7 +15,7 @@ const STORY_MUTANTS = mutantsOf("core", {
   [
     "an element is popped for a client that has gone",
     "router/blocking.ts",
-    "if (blocker.done === undefined) this.#pushBacks.add(blocker.unit, completion.replies[0]!);",
+    "if (blocker.done === undefined) this.#pushBacks.add(blocker.content, completion.replies[0]!);",
     "",
     "the element is lost",
   ],
@@ -42,7 +42,7 @@ const STORY_MUTANTS = mutantsOf("core", {
   ],
   [
     "a push overtakes an HSET",
-    "router/job.ts",
+    "router/pending_unit.ts",
     "multi || !first?.onlyStores",
     "multi",
     "a worker gets a job that has no data yet",
@@ -57,7 +57,7 @@ const STORY_MUTANTS = mutantsOf("core", {
   [
     "a read overtakes a write of several keys",
     "router/order.ts",
-    "if (job.isWide) this.#wideWrites = join(this.#wideWrites, place);",
+    "if (unit.isWide) this.#wideWrites = join(this.#wideWrites, place);",
     "",
     "a connection does not see what its script has written",
   ],
@@ -74,14 +74,14 @@ const ORDER_MUTANTS = mutantsOf("core", { test: "tests/unit/router/order_test.ts
   [
     "a pipeline goes on during an inquiry",
     "router/dispatcher.ts",
-    'line.jobs.filter(({ state }) => state !== "over");',
-    'line.jobs.filter(({ state }) => state === "queued");',
+    'lane.units.filter(({ state }) => state !== "over");',
+    'lane.units.filter(({ state }) => state === "queued");',
     "a failover keeps only the later write",
   ],
   [
     "a pipeline goes on behind a timeout",
-    "router/line.ts",
-    "else job.finish(behindFailure());",
+    "router/lane_queue.ts",
+    "else unit.finish(behindFailure());",
     "",
     "the version is written without its data",
   ],
@@ -94,7 +94,7 @@ const ORDER_MUTANTS = mutantsOf("core", { test: "tests/unit/router/order_test.ts
   ],
   [
     "a pipeline that is gathered is redirected",
-    "router/job.ts",
+    "router/pending_unit.ts",
     "this.stay || this.gatheredAt !== undefined",
     "this.stay",
     "its commands share no commit",

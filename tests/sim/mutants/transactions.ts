@@ -43,8 +43,8 @@ const ROWS: readonly Row[] = [
   [
     "applied rows count as new",
     "grantor.ts",
-    "compareMarks(position, through) > 0);",
-    "position !== through);",
+    "compareMarks(position, through) <= 0) continue;",
+    "position === through) continue;",
     "writes are overwritten or dropped",
   ],
   [
@@ -106,8 +106,8 @@ const ROWS: readonly Row[] = [
   [
     "a group is granted beside one of its keys",
     "grantor.ts",
-    "return overlapping(this.#delegations, name).flatMap(",
-    "return overlapping(this.#delegations, name).filter((other) => other.length <= name.length).flatMap(",
+    "names = overlapping(this.#delegations, name);",
+    "names = overlapping(this.#delegations, name).filter((other) => other.length <= name.length);",
     "a key has two holders",
   ],
   [
@@ -119,28 +119,28 @@ const ROWS: readonly Row[] = [
   ],
   [
     "an inquiry is not logged",
-    "batch_job.ts",
+    "pending_batch.ts",
     "return this.#note(Outcome.NotDone, []);",
     "return this.#reply(Outcome.NotDone, []), true;",
     "a batch that was not done has an effect",
   ],
   [
     "the write ID is checked on arrival only",
-    "batch_job.ts",
+    "pending_batch.ts",
     "if (hasId && ",
     "if (hasId && this.#misses.length === 0 && ",
     "a batch that was not done has an effect",
   ],
   [
     "a batch before the last one runs",
-    "batch_job.ts",
+    "pending_batch.ts",
     "? identity.lowestUnfinished : identity.sequence;",
     "? identity.lowestUnfinished : 0;",
     "it overwrites the reply row",
   ],
   [
     "the reply is not in the record",
-    "batch_job.ts",
+    "pending_batch.ts",
     "own.push(this.#replyRow(run.results));",
     ";",
     "a failover loses the reply",
@@ -225,8 +225,8 @@ const ROWS: readonly Row[] = [
   [
     "each command of a batch has its own age",
     "run.ts",
-    "const command = this.batch.commands[i]!;",
-    "const command = this.batch.commands[i]!;\n      this.priority += this.ages[i] - (this.ages[i - 1] ?? this.ages[i]);",
+    "const unit = this.batch.units[i]!;",
+    "const unit = this.batch.units[i]!;\n      this.priority += this.ages[i] - (this.ages[i - 1] ?? this.ages[i]);",
     "commands of one batch wait for each other",
   ],
   [
@@ -261,7 +261,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   ...mutantsOf("core/txn", { test: "tests/unit/txn/full_disk_test.ts" }, [
     [
       "a holder ignores a full grantor",
-      "batch_job.ts",
+      "pending_batch.ts",
       "this.#checkGrantorsDisks(run, foreign);",
       ";",
       "write-backs use up the reserve that deletes need",
@@ -321,7 +321,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "a command overtakes one of its connection that is not done",
     file: "core/txn/run.ts",
-    find: "(heldBack ??= new Set()).add(command.connection);",
+    find: "(heldBack ??= new Set()).add(unit.connection);",
     replace: "",
     why: "a pipeline runs out of order",
     test: "tests/unit/txn/delegation_test.ts",

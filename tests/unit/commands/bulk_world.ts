@@ -48,6 +48,8 @@ export class MemoryCluster extends FakeClient {
   /** Runs before each Redis command or MULTI of a client. What it throws is the error reply. */
   onUnit: (calls: readonly Args[]) => unknown = () => {};
   override readonly databases: Client["databases"] = {
+    scan: () => Promise.reject(new Error("only a front end scans")),
+    sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: (db, prefix) =>
       Promise.resolve({ entries: this.#typed(db, prefix), next: undefined, failure: undefined }),
     describe: (db, key) =>

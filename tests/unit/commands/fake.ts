@@ -107,6 +107,8 @@ export class FakeClient implements Client {
     },
   };
   readonly databases: Client["databases"] = {
+    scan: () => Promise.reject(new Error("only a front end scans")),
+    sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),
     describe: () => Promise.reject(new Error("the fake has no databases")),
     watch: (_db, what, options) => this.watch(what, options),

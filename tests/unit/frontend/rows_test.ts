@@ -2,15 +2,16 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { ALL_COMMANDS } from "../../../core/frontend/catalog.ts";
-import type { Row } from "../../../core/frontend/session.ts";
+import type { CommandRow } from "../../../core/frontend/session.ts";
 import { mayWrite } from "../../../core/keyspace/redis/command.ts";
 import { REDIS_COMMANDS } from "../../../core/keyspace/redis/table.ts";
-import { Job } from "../../../core/router/job.ts";
+import { PendingUnit } from "../../../core/router/pending_unit.ts";
 import { HELD, Precedence } from "../../../core/router/order.ts";
 
-const jobOf = (...args: string[]) => new Job({ calls: [args], multi: false, db: 0, protocol: 2 }, () => {});
+const jobOf = (...args: string[]) =>
+  new PendingUnit({ calls: [args], multi: false, db: 0, protocol: 2 }, () => {});
 
-function namesWith(field: keyof Row["command"]): string {
+function namesWith(field: keyof CommandRow["command"]): string {
   return [...ALL_COMMANDS].filter(([, { command }]) => command[field]).map(([name]) => name).sort().join(" ");
 }
 

@@ -49,8 +49,8 @@ export class MemoryKeyspace {
       limits: this.limits,
       nowMs: this.nowMs,
       random: () => (this.#seed = this.#seed * 48271 % 0x7fffffff) / 0x7fffffff,
-      spend: (units) => {
-        if ((this.spent += units) > this.budget) throw new Refusal("too-large", "the command takes too long");
+      spend: (fuel) => {
+        if ((this.spent += fuel) > this.budget) throw new Refusal("too-large", "the command takes too long");
       },
       spent: () => this.spent,
       publish: (channel, message) => (this.#push(this.messages, [channel, message]), 0),
@@ -134,7 +134,7 @@ export class MemoryKeyspace {
       return this.#writtenAt.get(rowName(space, key)) ?? 0;
     };
     const rows: Rows = {
-      missCount: 0,
+      missCount: () => 0,
       read: (space, key) => {
         const row = this.keys.get(rowName(space, key));
         if (row === undefined || row.expiresAtMs === 0 || row.expiresAtMs > this.nowMs) return row;

@@ -103,8 +103,8 @@ Deno.test("an invalid batch is refused before it reaches a slot", async () => {
   const cases: [Partial<RedisBatch>, RegExp][] = [
     [{ slot: 13 }, /from 0 to 12/],
     [{ kind: 9 as BatchKind }, /batch kind/],
-    [{ units: [] }, /1 to 256 units/],
-    [{ units: Array(257).fill(UNIT) }, /1 to 256 units/],
+    [{ units: [] }, /1 to 1000 units/],
+    [{ units: Array(1001).fill(UNIT) }, /1 to 1000 units/],
     [{ kind: BatchKind.INQUIRY }, /an inquiry has none/],
     [{ sequence: 0, clientId: bytes("") }, /needs a sequence/],
     [{ requestHash: 0 }, /and a hash/],

@@ -14,7 +14,7 @@ import { fnv1a32Binary, slotOf as slotOfHash } from "../../../core/ring/keys.ts"
 import type { Engine } from "../../../core/storage/engine.ts";
 import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
-import type { Atomic, Batch, BatchReply } from "../../../core/txn/batch.ts";
+import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
 import { Pace } from "../../../core/txn/pace.ts";
 import { Turns } from "../../../core/txn/long_runs.ts";
 import { Ages } from "../../../core/txn/pins.ts";
@@ -123,7 +123,7 @@ export class Node {
   }
 
   /** Hands in a transaction, which waits until it is done, or a batch of another kind. */
-  send(command: Atomic | undefined, more: Partial<Batch> = {}): Sent {
+  send(command: RunnableUnit | undefined, more: Partial<Batch> = {}): Sent {
     const sent: Sent = {};
     const isRead = more.kind === "read" || more.kind === "reserve";
     const identity = isRead ? { ...this.bench.newId(), clientId: "", sequence: 0 } : this.bench.newId();
@@ -135,7 +135,7 @@ export class Node {
       untilMs: Infinity,
       isAbandoned: () => false,
     };
-    this.txn.run({ ...batch, kind: "transaction", commands: command ? [command] : [], ...more }, {
+    this.txn.run({ ...batch, kind: "transaction", units: command ? [command] : [], ...more }, {
       done(reply) {
         const result = reply.results[0]?.result;
         Object.assign(sent, { reply, text: result?.$case === "done" ? textOf(result.done) : undefined });

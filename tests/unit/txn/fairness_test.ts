@@ -20,15 +20,15 @@ async function contend(latency: { latencyMsMin: number; latencyTailMs: number })
     }, { timeoutMs: 80_000 });
   /** As a front end does it, with the latency of its connection. */
   const redis = async (keys: string[]) => {
-    let atomic = command(
+    let unit = command(
       keys,
       (context) => keys.forEach((key) => store(context, key, numberAt(context, key))),
     );
     for (;; await clock.sleep(20 + network.latencyMs())) {
-      const reply = await send(Math.min(...keys.map(slotOf)), [atomic]);
+      const reply = await send(Math.min(...keys.map(slotOf)), [unit]);
       const result = reply instanceof Error ? undefined : reply.results[0]!.result;
       if (result?.$case === "done") return;
-      if (result?.$case === "notDone") atomic = { ...atomic, age: result.notDone.age };
+      if (result?.$case === "notDone") unit = { ...unit, age: result.notDone.age };
     }
   };
   const accounts = ["ann", "bob", "cyd", "dan"];

@@ -26,7 +26,7 @@ for (const [name, commandAt] of Object.entries(PIPELINES)) {
         assert(!(reply instanceof Error));
         rest = rest.filter((_, i) => reply.results[i]!.result?.$case !== "done");
       }
-      assert(runs <= 3.5 * length, `${runs} runs of ${length} commands`);
+      assert(runs <= 3.5 * length, `${runs} runs of ${length} units`);
       assertEquals(batches, 1);
     }
   });

@@ -5,7 +5,7 @@ import type { Context } from "../../../core/keyspace/context.ts";
 import { groupOf } from "../../../core/keyspace/groups.ts";
 import { rowName } from "../../../core/keyspace/rows.ts";
 import { Outcome } from "../../../core/storage/log/record.ts";
-import type { Atomic } from "../../../core/txn/batch.ts";
+import type { RunnableUnit } from "../../../core/txn/batch.ts";
 import { slotOfName } from "../../../core/txn/names.ts";
 import { bytesOf } from "../storage/world.ts";
 import { Bench, keyIn, type Node } from "./bench.ts";
@@ -19,28 +19,28 @@ const WRITE = { kind: "write" } as const;
 /** Reads the key, works for 20 slices, and writes ten times the value plus one to the target. */
 function slowly(
   key: string,
-  more: Partial<Atomic> = {},
-  units = 100_000,
+  more: Partial<RunnableUnit> = {},
+  fuel = 100_000,
   target = key,
-): Atomic & { slices: number } {
-  const atomic = {
+): RunnableUnit & { slices: number } {
+  const unit = {
     ...command([key], () => {}, { isLong: true, age: 1000, ...more }),
     slices: 0,
     *run(context: Context) {
       const before = numberAt(context, key);
-      for (let spent = 0; spent < units; spent += 5000, atomic.slices++) yield context.spend(5000);
+      for (let spent = 0; spent < fuel; spent += 5000, unit.slices++) yield context.spend(5000);
       store(context, target, 10 * before + 1);
       return bytesOf(String(before));
     },
   };
-  return atomic;
+  return unit;
 }
 
 const set = (key: string, value: number, age: number) =>
   command([key], (context) => store(context, key, value), { age });
 
 function story(name: string, play: (bench: Bench, a: Node, b: Node) => Promise<void>): void {
-  Deno.test(`long commands: ${name}`, async () => {
+  Deno.test(`long units: ${name}`, async () => {
     await using bench = new Bench();
     await play(bench, await bench.node(A), await bench.node(B));
   });
@@ -48,9 +48,9 @@ function story(name: string, play: (bench: Bench, a: Node, b: Node) => Promise<v
 
 /** Starts the command, and returns during a pause of a run that misses nothing. */
 async function paused(bench: Bench, node: Node, key: string, more = {}) {
-  const atomic = slowly(key);
-  const sent = node.send(atomic, { ...WRITE, ...more });
-  while (atomic.slices < (key === b1 ? 25 : 5)) await bench.pass(10);
+  const unit = slowly(key);
+  const sent = node.send(unit, { ...WRITE, ...more });
+  while (unit.slices < (key === b1 ? 25 : 5)) await bench.pass(10);
   assertEquals(sent.reply, undefined);
   return sent;
 }
@@ -97,9 +97,9 @@ for (const [where, key] of [["its own slot", a1], ["another slot", b1]] as const
   });
 
   story(`it begins again when a key of ${where} that it only reads goes elsewhere`, async (bench, a, b) => {
-    const atomic = slowly(key, {}, 100_000, a2);
-    const long = a.send(atomic, WRITE);
-    while (atomic.slices < (key === b1 ? 25 : 5)) await bench.pass(10);
+    const unit = slowly(key, {}, 100_000, a2);
+    const long = a.send(unit, WRITE);
+    while (unit.slices < (key === b1 ? 25 : 5)) await bench.pass(10);
     bench.delays = ({ body }) => body?.$case === "exchange" && body.exchange.records.length > 0;
     const older = b.send(set(key, 7, 1));
     await bench.pass(400);

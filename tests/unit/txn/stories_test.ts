@@ -463,8 +463,8 @@ story("a cached page goes with the name that RENAME has moved it to", async (ben
 });
 
 story("the commands of a batch do not wait for each other's pins", async (bench, a) => {
-  const commands = [set({ [b1]: 1 }), { ...set({ [b2]: 1 }), connection: 2 }];
-  const batch = a.send(undefined, { kind: "write", commands });
+  const units = [set({ [b1]: 1 }), { ...set({ [b2]: 1 }), connection: 2 }];
+  const batch = a.send(undefined, { kind: "write", units });
   await bench.settle();
   assertEquals(batch.reply?.results.map(({ result }) => result?.$case), ["done", "done"]);
 });

@@ -8,7 +8,7 @@ import type { Config } from "../../../core/platform/config.ts";
 import type { KvError } from "../../../core/platform/errors.ts";
 import { MEMBER } from "../../../core/platform/ports.ts";
 import { uuidV7 } from "../../../core/platform/system.ts";
-import type { Atomic, Batch, BatchReply } from "../../../core/txn/batch.ts";
+import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { cluster } from "../node/cluster.ts";
 import { bytesOf, seeded, textOf } from "../storage/world.ts";
@@ -24,8 +24,8 @@ export function store({ rows }: Context, key: string, value: unknown, expiresAtM
 export function command(
   keys: string[],
   run: (context: Context) => unknown,
-  more: Partial<Atomic> = {},
-): Atomic {
+  more: Partial<RunnableUnit> = {},
+): RunnableUnit {
   const names = keys.map((key) => rowName(0, key));
   return {
     keys: names,
@@ -55,7 +55,7 @@ export async function world(config: Partial<Config> = {}) {
       | undefined;
 
   /** Sends one attempt. It never settles if the owner dies. */
-  const send = (slot: number, commands: Atomic[], more: Partial<Batch> = {}) =>
+  const send = (slot: number, units: RunnableUnit[], more: Partial<Batch> = {}) =>
     new Promise<BatchReply | KvError>((resolve) => {
       const kind = more.kind ?? "write";
       const identity = kind === "read" || kind === "reserve"
@@ -65,7 +65,7 @@ export async function world(config: Partial<Config> = {}) {
         kind,
         slot,
         caller: MEMBER,
-        commands,
+        units,
         identity,
         requestHash: 1,
         untilMs: Infinity,
@@ -75,14 +75,14 @@ export async function world(config: Partial<Config> = {}) {
     });
 
   /** Sends the command until it is done, with its age, and follows redirects. Returns its result, and where it ran. */
-  const complete = async (slot: number, atomic: Atomic, more: Partial<Batch> = {}) => {
+  const complete = async (slot: number, unit: RunnableUnit, more: Partial<Batch> = {}) => {
     for (;;) {
-      const reply = await send(slot, [atomic], more);
+      const reply = await send(slot, [unit], more);
       const result = reply instanceof Error ? undefined : reply.results[0]!.result;
       if (result?.$case === "done") return { text: textOf(result.done), slot };
       if (result?.$case === "refused") throw new Error(result.refused.message);
       if (result !== undefined) {
-        [atomic, slot] = [{ ...atomic, age: result.notDone.age }, result.notDone.slot ?? slot];
+        [unit, slot] = [{ ...unit, age: result.notDone.age }, result.notDone.slot ?? slot];
       }
       await clock.sleep(1);
     }

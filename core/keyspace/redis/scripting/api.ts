@@ -75,9 +75,9 @@ export class RedisApi {
     const { session, isReadOnly, trial } = this.#invocation(lua, "call/pcall");
     const args = argumentsOf(lua);
     const refusal = typeof args === "string" ? args : refusalOf(session, args, isReadOnly);
-    const fuelBefore = session.spent(), missesBefore = session.rows.missCount;
+    const fuelBefore = session.spent(), missesBefore = session.rows.missCount();
     let reply: Reply = refusal === undefined ? session.call(args as Args) : { type: "error", text: refusal };
-    const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount > missesBefore;
+    const fuel = session.spent() - fuelBefore, hasMissed = session.rows.missCount() > missesBefore;
     if (refusal === undefined) reply = trial.replyTo(args as Args, reply, hasMissed, fuel);
     lua.machine.worked(fuel);
     lua.top = 0;

@@ -5,11 +5,11 @@ import { DEPTH_MAX, type Lua, Type } from "../../../lua/state.ts";
 import { doubleReply } from "../numbers.ts";
 import type { Protocol, Reply, Tagged } from "../reply.ts";
 
-const VALUE_UNITS = 0.1;
+const VALUE_FUEL = 0.1;
 
 /** Pushes a reply as a script sees it in this protocol. */
 export function pushReply(lua: Lua, reply: Reply, protocol: Protocol): void {
-  lua.charge(VALUE_UNITS);
+  lua.charge(VALUE_FUEL);
   if (typeof reply === "string" || reply instanceof Uint8Array) lua.pushString(reply);
   else if (typeof reply === "boolean" && protocol === 3) lua.pushBoolean(reply);
   else if (typeof reply !== "object") lua.pushNumber(Number(reply));
@@ -68,7 +68,7 @@ function pushTagged(lua: Lua, reply: Tagged, protocol: Protocol): void {
 
 /** Pops a value, and returns it as a reply. `protocol` is the one that the script has chosen. No metamethod runs. */
 export function popReply(lua: Lua, protocol: Protocol, depth = 0): Reply {
-  lua.charge(VALUE_UNITS);
+  lua.charge(VALUE_FUEL);
   const index = lua.top;
   const type = lua.type(index);
   let reply: Reply = null;

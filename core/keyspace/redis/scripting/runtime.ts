@@ -45,7 +45,7 @@ export interface Invocation {
   readonly args: Args;
 }
 
-const HASHED_BYTES_PER_UNIT = 512;
+const HASHED_BYTES_PER_FUEL = 512;
 
 let loading: Promise<void> | undefined;
 let loaded: Runtime | Error | undefined;
@@ -73,7 +73,7 @@ function load(): Promise<void> {
 
 /** The SHA-1 of a text, at the command's expense. */
 export function hashOf(context: Context, text: string): string {
-  context.spend(4 + Math.floor(text.length / HASHED_BYTES_PER_UNIT));
+  context.spend(4 + Math.floor(text.length / HASHED_BYTES_PER_FUEL));
   return sha1Hex(text);
 }
 

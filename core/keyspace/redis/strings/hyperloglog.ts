@@ -8,7 +8,7 @@ import { addElement, encodeSketch, estimate, isSketch, mergeSketch, REGISTERS } 
 import { readString, updateString } from "./value.ts";
 
 /** The cost of one pass over all registers. */
-const PASS_UNITS = 30;
+const PASS_FUEL = 30;
 
 /** The registers of the union of these keys. */
 function readUnion(session: Session, keys: Args): Uint8Array {
@@ -17,14 +17,14 @@ function readUnion(session: Session, keys: Args): Uint8Array {
     const sketch = ofType(row, RowType.String)?.value;
     if (sketch === undefined) continue;
     if (!isSketch(sketch)) throw new CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.");
-    session.spend(Math.min(PASS_UNITS, sketch.length >> 7));
+    session.spend(Math.min(PASS_FUEL, sketch.length >> 7));
     if (!mergeSketch(registers, sketch)) throw new CommandError("INVALIDOBJ Corrupted HLL object detected");
   }
   return registers;
 }
 
 function store(session: Session, key: string, registers: Uint8Array): void {
-  session.spend(PASS_UNITS);
+  session.spend(PASS_FUEL);
   updateString(session, key, encodeSketch(registers));
   session.notify("$", "pfadd", session.db, key);
 }
@@ -42,7 +42,7 @@ function pfadd(session: Session, args: Args): Reply {
 }
 
 function pfcount(session: Session, args: Args): Reply {
-  session.spend(PASS_UNITS);
+  session.spend(PASS_FUEL);
   return estimate(readUnion(session, args.slice(1)));
 }
 

@@ -10,7 +10,7 @@ import { EMPTY } from "./value.ts";
 import { OptionCursor } from "../options.ts";
 
 /** Of the table. With a command's budget this also bounds its memory, at one bit a cell. */
-const CELLS_PER_UNIT = 128;
+const CELLS_PER_FUEL = 128;
 
 /** A run of bytes that both strings have, by its first index in each. */
 interface Match {
@@ -68,7 +68,7 @@ function lcs(session: Session, args: Args): Reply {
     throw new CommandError("ERR The specified keys must contain string values");
   });
   const { flags, lengthMin } = parseOptions(args);
-  session.spend(Math.ceil((a.length + 1) * (b.length + 1) / CELLS_PER_UNIT));
+  session.spend(Math.ceil((a.length + 1) * (b.length + 1) / CELLS_PER_FUEL));
   const matches = findMatches(a, b);
   const total = matches.reduce((sum, { length }) => sum + length, 0);
   if (flags.has("len")) return total;

@@ -12,7 +12,7 @@ import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 /** What a field adds to a message beside its content, at most. */
 const FIELD_BYTES = 6;
 const UNIT_BYTES = 64;
-/** After so many a job goes to its own slot, which may still work. */
+/** After so many a unit goes to its own slot, which may still work. */
 const FAILED_GATHERINGS_MAX = 2;
 /** Shared by all messages, and never changed. */
 const NONE: never[] = [];
@@ -21,7 +21,7 @@ const NONE: never[] = [];
 export type OnResult = (result: Uint8Array | CommandError) => void;
 
 /**
- * When a job without progress fails.
+ * When a unit without progress fails.
  *
  * - `limited`: always.
  * - `unless-in-flight`: a pop's reply has the only copy of its element, so a write in flight is waited for.
@@ -30,7 +30,7 @@ export type OnResult = (result: Uint8Array | CommandError) => void;
 export type Patience = "limited" | "unless-in-flight" | "unlimited";
 
 /** `queued` and `sent` alternate until it is `over`. A write stays `sent` until its outcome is settled. */
-export class Job {
+export class PendingUnit {
   state: "queued" | "sent" | "over" = "queued";
   patience: Patience = "limited";
   /** Its {@link keys} without their databases. One that a call repeats may be repeated. */
@@ -44,7 +44,7 @@ export class Job {
   readonly isScripted: boolean;
   /** It has several keys, none, or unknown ones. */
   readonly isWide: boolean;
-  /** Decides the slot of a job without keys: the channel, or the script. */
+  /** Decides the slot of a unit without keys: the channel, or the script. */
   readonly subject: string;
   /** By the monotonic clock. */
   queuedMs = 0;
@@ -64,11 +64,11 @@ export class Job {
   failures = 0;
   lastReason: string | undefined;
   sendsScripts = false;
-  /** Its batch was refused as a whole, perhaps because of another job. */
+  /** Its batch was refused as a whole, perhaps because of another unit. */
   goesAlone = false;
-  /** It runs in slices, and in a batch that no other job waits for. */
+  /** It runs in slices, and in a batch that no other unit waits for. */
   isLong = false;
-  /** It has had to wait for a long job. */
+  /** It has had to wait for a long unit. */
   isBehindLong = false;
   /** If the attempt in flight does nothing, there is no further one. */
   isLastAttempt = false;
@@ -79,8 +79,8 @@ export class Job {
   /** Undefined once it has been called, or the caller has gone. */
   #done: OnResult | undefined;
 
-  constructor(readonly unit: Unit, done: OnResult) {
-    const { calls, multi, watched = NONE } = unit;
+  constructor(readonly content: Unit, done: OnResult) {
+    const { calls, multi, watched = NONE } = content;
     const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
     let writes = false, isScripted = false, readsByPattern = false;
     for (const args of calls) {
@@ -103,15 +103,19 @@ export class Job {
     this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;
   }
 
-  /** Most jobs never need them. */
+  /** Most units never need them. */
   get keys(): readonly RowName[] {
-    return this.#keys ??= declaredKeys(this.unit.db, this.unit.calls, this.unit.watched ?? NONE);
+    return this.#keys ??= declaredKeys(this.content.db, this.content.calls, this.content.watched ?? NONE);
   }
 
   /** At least the size of its next attempt. */
   get bytes(): number {
     let bytes = this.#bytes;
-    if (this.sendsScripts) { for (const text of this.unit.scripts ?? []) bytes += text.length + FIELD_BYTES; }
+    if (this.sendsScripts) {
+      for (const text of this.content.scripts ?? []) {
+        bytes += text.length + FIELD_BYTES;
+      }
+    }
     for (const { key } of this.awaited?.keys ?? NONE) bytes += key.length + 4 * FIELD_BYTES;
     return bytes;
   }
@@ -128,11 +132,11 @@ export class Job {
   /** Blocking commands and watched keys go by positions in the logs of their keys' own slots. */
   get mayBeGathered(): boolean {
     return !this.goesAlone && this.failedGatherings < FAILED_GATHERINGS_MAX && this.patience === "limited" &&
-      !this.unit.watched?.length;
+      !this.content.watched?.length;
   }
 
   attempt(connection: number): RedisUnit {
-    const { calls, multi, db, protocol, watched, scripts } = this.unit;
+    const { calls, multi, db, protocol, watched, scripts } = this.content;
     return {
       calls: calls.map((args) => ({ args })),
       multi,
@@ -148,7 +152,7 @@ export class Job {
     };
   }
 
-  /** Reports the result, unless one has been reported. A write in flight still holds back the jobs behind it. */
+  /** Reports the result, unless one has been reported. A write in flight still holds back the units behind it. */
   report(result: Uint8Array | CommandError): void {
     const done = this.#done;
     this.#done = undefined;

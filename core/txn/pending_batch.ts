@@ -21,7 +21,7 @@ import { CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.t
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
-/** After this time without progress, a front end's batch runs without the commands that still miss something. */
+/** After this time without progress, a front end's batch runs without the units that still miss something. */
 const WAIT_MS = 20;
 /** Progress lets it wait this much longer for each key. Otherwise its runs would grow in number with its keys. */
 const WAIT_MS_PER_KEY = 1;
@@ -31,7 +31,7 @@ const RESERVED_MS = 100;
 const READ_RESERVED_MS = 50;
 /** A transaction waits this long for a slot that does not reply. Then its client sends it again. */
 const TRANSACTION_WAIT_MS = 5000;
-/** A long command may miss tens of thousands of rows. One poll looks at so many. */
+/** A long unit may miss tens of thousands of rows. One poll looks at so many. */
 const MISSES_PER_POLL = 2000;
 /** The grants of many names keep the nodes busy. So a slot may reply this much later for each {@link MANY_NAMES}. */
 const GRANTS_MS = 500;
@@ -40,14 +40,14 @@ const REPLY_TTL_MS = 3_600_000;
 
 const NO_EFFECTS: ReadonlyMap<number, Effect[]> = new Map();
 
-/** What a job needs of its slot. */
-export interface JobParts extends SlotParts {
+/** What a batch needs of its slot. */
+export interface BatchParts extends SlotParts {
   readonly access: KeyAccess;
   readonly waiters: Waiters;
 }
 
-/** The batch has the age of its oldest command: commands of one batch must not wait for each other through other slots. */
-export class BatchJob implements Waiting {
+/** The batch has the age of its oldest unit: units of one batch must not wait for each other through other slots. */
+export class PendingBatch implements Waiting {
   pinned: Set<string> | undefined;
   readonly priority: number;
   readonly #ages: readonly number[];
@@ -55,7 +55,7 @@ export class BatchJob implements Waiting {
   readonly #arrivedMs: number;
   /** When it last made progress: it arrived, ran a slice, or got something that it had missed. */
   #activeMs: number;
-  /** The run of a long command, from its first slice until it is logged or dropped. */
+  /** The run of a long unit, from its first slice until it is logged or dropped. */
   #sliced: SlicedRun | undefined;
   #hasRecord = false;
   #polledMs = -Infinity;
@@ -68,12 +68,12 @@ export class BatchJob implements Waiting {
   #missed: readonly Claim[] = [];
 
   constructor(
-    private readonly parts: JobParts,
+    private readonly parts: BatchParts,
     private readonly batch: Batch,
     private readonly waiter: BatchWaiter,
     nowMs: number,
   ) {
-    this.#ages = batch.commands.map(({ age }) => parts.ages.of(age));
+    this.#ages = batch.units.map(({ age }) => parts.ages.of(age));
     this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
     this.#arrivedMs = this.#activeMs = nowMs;
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
@@ -110,7 +110,7 @@ export class BatchJob implements Waiting {
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
     if (isLong(batch)) return this.#runSlice(nowMs);
     const run = this.#newRun().execute();
-    // The other commands of the batch need not wait for a long one.
+    // The other units of the batch need not wait for a long one.
     return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
   }
 
@@ -121,7 +121,7 @@ export class BatchJob implements Waiting {
     }
     const extraMs = WAIT_MS_PER_KEY * Math.min(this.#missed.length, MANY_NAMES);
     // Giving up costs two more runs, and helps only the batch's other connections.
-    const isShared = this.batch.commands.some(({ connection }, _, all) => connection !== all[0]!.connection);
+    const isShared = this.batch.units.some(({ connection }, _, all) => connection !== all[0]!.connection);
     const sinceMs = this.#activeMs + extraMs / (isShared ? 8 : 2);
     return Math.min(sinceMs, this.#arrivedMs + extraMs) + waitMsOf(this.batch, this.parts);
   }
@@ -181,7 +181,7 @@ export class BatchJob implements Waiting {
       return this.#finish(run, isStuck, nowMs);
     }
     [this.#misses, this.#missed, this.#openMisses] = [run.misses, run.missedClaims, run.misses.length];
-    // A command that waits for an unavailable slot must not keep other keys from their users.
+    // A unit that waits for an unavailable slot must not keep other keys from their users.
     if (isStuck) pins.release(this);
     else for (const { key, slot } of [...run.claims, ...run.missedClaims]) pins.add(this, key, slot);
     return false;
@@ -229,7 +229,7 @@ export class BatchJob implements Waiting {
   /** What must hold in the turn in which a run takes effect. */
   #assertValid({ results, claims, hasEffects }: Run): void {
     assert(!this.#hasRecord, "a batch makes one record at most");
-    assert(results.length === this.batch.commands.length, "each command has one result");
+    assert(results.length === this.batch.units.length, "each unit has one result");
     assert(
       !hasEffects || results.some(({ result }) => result?.$case === "done"),
       "what is not done has no effect",
@@ -362,7 +362,7 @@ export class BatchJob implements Waiting {
       : "the node was too busy";
     return new KvError(
       "unavailable",
-      `slot ${slot} could not run the command in time: ${why}; nothing was done`,
+      `slot ${slot} could not run the unit in time: ${why}; nothing was done`,
       { slot },
     );
   }
@@ -370,11 +370,11 @@ export class BatchJob implements Waiting {
 
 /**
  * A pipeline that a front end has gathered here needs many grants. If it gave up as soon as other batches, it
- * would lose its age and its keys to a rival after every few commands.
+ * would lose its age and its keys to a rival after every few units.
  */
-function waitMsOf({ kind, commands }: Batch, { pace }: SlotParts): number {
+function waitMsOf({ kind, units }: Batch, { pace }: SlotParts): number {
   const isGathered = kind === "write" &&
-    commands.some(({ stay, connection }, i) => stay && commands[i - 1]?.connection === connection);
+    units.some(({ stay, connection }, i) => stay && units[i - 1]?.connection === connection);
   return isGathered ? STUCK_MS : pace.scale(WAIT_MS);
 }
 

@@ -9,7 +9,7 @@ import { DATABASES, type RowName, rowName } from "../../keyspace/rows.ts";
 import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
-import type { Atomic } from "../../txn/batch.ts";
+import type { RunnableUnit } from "../../txn/batch.ts";
 import {
   type BlockedOn,
   type Completion,
@@ -17,8 +17,8 @@ import {
   type RedisUnit,
 } from "../../../proto/gen/kv/v1/redis.ts";
 
-/** A unit as a command. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
-export class UnitCommand implements Atomic {
+/** A unit of a front end. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
+export class RunnableRedisUnit implements RunnableUnit {
   readonly keys: readonly RowName[];
   readonly connection: number;
   readonly age: number;

@@ -1,0 +1,96 @@
+/** The unfinished units of one connection, and when they time out. */
+
+import type { CommandError } from "../keyspace/redis/reply.ts";
+import type { Cancel } from "../platform/ports.ts";
+import { behindFailure, tryAgain, unknown } from "./errors.ts";
+import type { PendingUnit } from "./pending_unit.ts";
+import type { Order } from "./order.ts";
+
+/** A long unit, and those behind it in its connection or on its keys, get so many timeouts. */
+const LONG_TIMEOUTS = 6;
+
+/** In strict order a unit takes effect only after all before it have, or have failed for good. */
+export class LaneQueue {
+  /** In the order sent. Finished ones stay until the next pass. */
+  units: PendingUnit[] = [];
+  /** When its oldest unit last completed or moved up. The units behind it have made progress until then. */
+  progressMs = 0;
+  /** The next flush will look at it. */
+  isAwake = false;
+  timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
+
+  /**
+   * @param wake has the dispatcher look at this lane again
+   * @param failing see `LaneListener`
+   */
+  constructor(
+    readonly id: number,
+    readonly order: Order,
+    readonly wake: () => void,
+    private readonly failing?: () => void,
+  ) {}
+
+  /** When its oldest unfinished unit was queued; 0 if there is none. */
+  get waitingSinceMs(): number {
+    return this.units.find(({ state }) => state !== "over")?.queuedMs ?? 0;
+  }
+
+  /** It waits for a writer, and a batch ahead of it has completed. A long queue is no outage. */
+  movedUp(nowMs: number): void {
+    const first = this.units[0];
+    const isUntried = first?.state === "queued" && first.lastReason === undefined;
+    if (this.order === "strict" && isUntried) this.progressMs = nowMs;
+  }
+
+  /** The unit's attempt has done nothing. */
+  requeue(unit: PendingUnit, reason: string): void {
+    if (unit.state !== "sent") return;
+    unit.lastReason = reason;
+    if (unit.isLastAttempt) this.fail(unit, tryAgain(reason));
+    else unit.state = "queued";
+  }
+
+  /** Ends a unit because of an outage. */
+  fail(unit: PendingUnit, error: CommandError): void {
+    this.#failBehind(unit);
+    unit.finish(error);
+    this.wake();
+  }
+
+  /** Its last command fails because of an outage, without a unit. */
+  failWithoutUnit(): void {
+    if (this.order === "strict") this.failing?.();
+  }
+
+  /** Fails the units that have made no progress for too long. */
+  timeOut(nowMs: number, timeoutMs: number, troubleOf: (unit: PendingUnit) => string): void {
+    const overdueMs = nowMs - timeoutMs, longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;
+    const isBusy = (unit: PendingUnit) =>
+      (unit.isLong || unit.isBehindLong) && unit.state !== "over" && unit.queuedMs > longOverdueMs;
+    if (this.progressMs > overdueMs || this.units.some(isBusy)) return;
+    for (const unit of this.units) {
+      if (unit.queuedMs > overdueMs) break;
+      if (unit.state === "over" || unit.patience === "unlimited") continue;
+      if (!unit.isWriteInFlight) this.fail(unit, tryAgain(troubleOf(unit)));
+      else if (unit.patience === "limited") this.#timeOutInFlight(unit, troubleOf(unit));
+    }
+  }
+
+  #timeOutInFlight(unit: PendingUnit, reason: string): void {
+    // One more sweep lets an owner that replies say that nothing was done.
+    if (!unit.isLastAttempt) return void (unit.isLastAttempt = true);
+    this.#failBehind(unit);
+    unit.report(unknown(reason));
+  }
+
+  /** The client sent the later units without knowing of this failure, and they may rely on this one. */
+  #failBehind(failed: PendingUnit): void {
+    if (this.order !== "strict" || failed.isReported || failed.patience === "unlimited") return;
+    this.failing?.();
+    for (const unit of this.units.slice(this.units.indexOf(failed) + 1)) {
+      if (unit.state === "over" || unit.patience === "unlimited") continue;
+      if (unit.isWriteInFlight) unit.isLastAttempt = true;
+      else unit.finish(behindFailure());
+    }
+  }
+}
