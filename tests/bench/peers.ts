@@ -5,7 +5,7 @@
  *     deno task bench:peers [--quick] [--workloads set,get16,bullmq] [--only kv2,redis] [--against PROGRAM]
  *                           [--rounds 3] [--seconds 1] [--warm 2] [--tls] [--json]
  *
- * --quick      one short round without kv-redis and kv-keys, in under three minutes rather than twelve
+ * --quick      one short round without kv-redis and kv-keys, in under three minutes rather than 15
  * --workloads  workloads or their groups, as peers/workloads.ts names them, and `failover`
  * --only       stores: kv2, kv-redis, kv-keys, kv-nodes, kv3, etcd, redis, redis-alone, redis-nosync, kvrocks
  * --against    also runs the servers of another version of kv, such as scripts/kv of another checkout

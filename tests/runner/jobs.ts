@@ -93,13 +93,13 @@ export function stages(): Stage[] {
     stage(
       "queues",
       "long",
-      "Sidekiq, Celery and RQ while data nodes are killed; a large BullMQ queue",
+      "Sidekiq, Celery and RQ while data nodes are killed; large sizes; CPU hogs",
       queues,
     ),
     stage(
       "upgrade",
       "long",
-      "a rolling upgrade from the last release",
+      "rolling upgrades from earlier releases",
       testFiles("tests/releases", "servers"),
     ),
     stage(
