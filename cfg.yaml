@@ -51,8 +51,9 @@
 # For master, up.
 #promiseMs: 600
 
-# The number of slots, which is also the most data nodes that the cluster can have. A prime.
-# Integer from 13 to 1021. Default 137. For master, data, standby, up.
+# The number of slots, which is also the most data nodes that the cluster can have. 1 makes a
+# single-slot cluster, and a prime from 13 on a sharded one.
+# Integer from 1 to 1021. Default 137. For master, data, standby, up.
 #msn: 137
 
 # Directory levels of a data directory: 1 level has 3 data files, 2 have 3 x 5, 3 have 3 x 5 x 7, 4

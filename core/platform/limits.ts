@@ -1,6 +1,8 @@
 /** Limits that several layers check: the configuration, the ring, servers and clients. */
 
-/** Slots of the smallest ring. */
+/** The MSN of a single-slot cluster, in which all keys share one log. */
+export const SINGLE_SLOT = 1;
+/** Slots of the smallest sharded ring. */
 export const MSN_MIN = 13;
 /** Slots of the largest ring. Its document must still fit into one coordinator node. */
 export const MSN_MAX = 1021;
@@ -40,9 +42,12 @@ export function isPrime(value: number): boolean {
   return true;
 }
 
-/** The next primes below and above `value` that can be an MSN, for messages. */
-export function primesNear(value: number): number[] {
+/** Why no cluster can have this many slots, to follow the number in a message. Undefined if one can. */
+export function msnProblem(msn: number): string | undefined {
+  if (msn === SINGLE_SLOT || msn >= MSN_MIN && msn <= MSN_MAX && isPrime(msn)) return undefined;
   const primes = Array.from({ length: MSN_MAX - MSN_MIN + 1 }, (_, i) => MSN_MIN + i).filter(isPrime);
-  const near = [primes.findLast((prime) => prime < value), primes.find((prime) => prime > value)];
-  return near.filter((prime) => prime !== undefined);
+  const all = [SINGLE_SLOT, ...primes];
+  const [below, above] = [all.findLast((other) => other < msn), all.find((other) => other > msn)];
+  const near = below === undefined || above === undefined ? "" : `: the nearest are ${below} and ${above}`;
+  return `is neither ${SINGLE_SLOT} nor a prime from ${MSN_MIN} to ${MSN_MAX}${near}`;
 }

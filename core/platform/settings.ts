@@ -4,13 +4,13 @@
  */
 
 import {
-  isPrime,
   KEY_BYTES_MAX,
   LEVELS_MAX,
   MSN_MAX,
   MSN_MIN,
-  primesNear,
+  msnProblem,
   PROMISE_MS_MIN,
+  SINGLE_SLOT,
   VALUE_BYTES_MAX,
 } from "./limits.ts";
 import { addresses, choice, integer, orOff, type Setting, text } from "./setting_kinds.ts";
@@ -110,14 +110,9 @@ export const SETTINGS = {
   }, { default: 600, min: PROMISE_MS_MIN, max: 60_000, unit: "ms" }),
   msn: integer({
     ...cluster,
-    about: "The number of slots, which is also the most data nodes that the cluster can have. A prime.",
-  }, {
-    default: 137,
-    min: MSN_MIN,
-    max: MSN_MAX,
-    rule: (msn) =>
-      isPrime(msn) ? undefined : `is not a prime: the nearest are ${primesNear(msn).join(" and ")}`,
-  }),
+    about: "The number of slots, which is also the most data nodes that the cluster can have. " +
+      `${SINGLE_SLOT} makes a single-slot cluster, and a prime from ${MSN_MIN} on a sharded one.`,
+  }, { default: 137, min: SINGLE_SLOT, max: MSN_MAX, rule: msnProblem }),
   levels: integer({
     ...cluster,
     about:

@@ -2,7 +2,7 @@
 
 import type { Config } from "../platform/config.ts";
 import { KvError } from "../platform/errors.ts";
-import { isPrime, LEVELS_MAX, MSN_MAX, MSN_MIN, primesNear } from "../platform/limits.ts";
+import { LEVELS_MAX, msnProblem } from "../platform/limits.ts";
 import type { User } from "../../proto/gen/kv/v1/ring.ts";
 
 /**
@@ -10,9 +10,9 @@ import type { User } from "../../proto/gen/kv/v1/ring.ts";
  * versions cannot understand gets a new level, and is used only once the ring has reached it. That makes rolling
  * upgrades possible.
  */
-export const LEVEL = 3;
+export const LEVEL = 4;
 /** The level that a cluster reaches by itself, once all its nodes support it. */
-export const AUTOMATIC_LEVEL = 3;
+export const AUTOMATIC_LEVEL = 4;
 /** From this level on, a ring may have `versionsAbove`, and a log may skip LSNs. */
 export const SKIPPING_LEVEL = 2;
 /** From this level on, a log skips multiples of {@link SKIP_STEP}, not only of {@link SKIPPED_LSNS}. */
@@ -22,6 +22,8 @@ export const FINE_SKIPPING_LEVEL = 3;
  * acknowledge such a record and ignore it.
  */
 export const TRANSACTIONS_LEVEL = 3;
+/** From this level on, a cluster may have large values, large commands and eviction. */
+export const LARGE_LEVEL = 4;
 
 export interface Ring {
   /** Increases with every write. */
@@ -325,10 +327,8 @@ export function slotRuns(slots: readonly number[]): string {
 
 /** @throws KvError `invalid` unless a cluster can have these settings */
 export function checkSettings({ msn, hash, levels }: ClusterSettings): void {
-  if (!isPrime(msn) || msn < MSN_MIN || msn > MSN_MAX) {
-    const near = Number.isFinite(msn) ? `; the nearest are ${primesNear(msn).join(" and ")}` : "";
-    throw new KvError("invalid", `msn ${msn} is not a prime from ${MSN_MIN} to ${MSN_MAX}${near}`);
-  }
+  const problem = msnProblem(msn);
+  if (problem !== undefined) throw new KvError("invalid", `msn ${msn} ${problem}`);
   if (hash !== "fnv1a32") throw new KvError("invalid", `hash "${hash}" is not known; only "fnv1a32" is`);
   if (!Number.isSafeInteger(levels) || levels < 1 || levels > LEVELS_MAX) {
     throw new KvError("invalid", `levels ${levels} is not an integer from 1 to ${LEVELS_MAX}`);

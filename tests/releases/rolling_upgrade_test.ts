@@ -10,7 +10,7 @@ import { Cluster } from "../e2e/harness/cluster.ts";
 import { Load, openClient } from "../e2e/harness/load.ts";
 import { eventually, KvProcess, patient, TempDirectory } from "../e2e/harness/process.ts";
 import { Ensemble } from "../e2e/harness/zookeepers.ts";
-import { TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
+import { LEVEL, TRANSACTIONS_LEVEL } from "../../core/ring/ring.ts";
 import { needs } from "../runner/tools.ts";
 
 const OPERATIONS = 300;
@@ -53,7 +53,7 @@ Deno.test("a rolling upgrade from 5211838", needs("zookeeper", "history"), async
         node.program = undefined;
         await load.more(OPERATIONS);
       });
-      await eventually("the level rises", async () => await level() === TRANSACTIONS_LEVEL || undefined);
+      await eventually("the level rises", async () => await level() === LEVEL || undefined);
       await load.more(OPERATIONS);
       assertEquals(load.failures, []);
       assertEquals(new TextDecoder().decode((await client.get("before"))?.value), "the upgrade");
@@ -74,10 +74,10 @@ Deno.test("a rolling upgrade from 5211838", needs("zookeeper", "history"), async
     await standby.stop();
     const before = await members();
     for (const role of ["data", "standby"]) {
-      assertMatch(await refusalOf(role, `${directory.path}/new-${role}`), /level 3/);
+      assertMatch(await refusalOf(role, `${directory.path}/new-${role}`), /level 4/);
     }
-    assertMatch(await refusalOf("standby", standby.directory!), /format 7/);
-    assertMatch(await refusalOf("standby", savedDirectory), /level 3/);
+    assertMatch(await refusalOf("standby", standby.directory!), /format 8/);
+    assertMatch(await refusalOf("standby", savedDirectory), /level 4/);
     assertEquals(await members(), before);
     await load.more(OPERATIONS);
     assertEquals(load.failures, []);
@@ -99,7 +99,8 @@ Deno.test(
     const redis = running.use(new Connection(released));
     await writeAllTypes(redis, 0);
     const before = await describe(redis);
-    const native = running.use(new Load(running.use(openClient(cluster.masterAddresses))));
+    const client = running.use(openClient(cluster.masterAddresses));
+    const native = running.use(new Load(client));
     const queues = [released, current].map((address) => running.use(new QueueLoad(address, JOB_PAUSE_MS)));
     const more = () => Promise.all([native.more(OPERATIONS), ...queues.map((queue) => queue.more(JOBS))]);
 
@@ -113,6 +114,7 @@ Deno.test(
       node.program = undefined;
       await more();
     });
+    await eventually("the level rises", async () => (await client.ring()).level === LEVEL || undefined);
     await more();
 
     for (const load of [native, ...queues]) {

@@ -159,9 +159,12 @@ const WRONG: [text: string, problem: string][] = [
   ["\nmsm: 13\n", 'cfg.yaml:2: there is no setting "msm"; did you mean "msn"?'],
   ["session_timeout_ms: 9\n", 'did you mean "sessionTimeoutMs"?'],
   ["__proto__: 1\n", 'cfg.yaml:1: there is no setting "__proto__"'],
-  ["levels: 2\nmsn: 135\n", "cfg.yaml:2: msn 135 is not a prime: the nearest are 131 and 137"],
-  ["msn: 11\n", "cfg.yaml:1: msn 11 is below 13: give an integer from 13 to 1021"],
-  ["msn: 1031\n", "cfg.yaml:1: msn 1031 is above 1021: give an integer from 13 to 1021"],
+  [
+    "levels: 2\nmsn: 135\n",
+    "cfg.yaml:2: msn 135 is neither 1 nor a prime from 13 to 1021: the nearest are 131 and 137",
+  ],
+  ["msn: 11\n", "cfg.yaml:1: msn 11 is neither 1 nor a prime from 13 to 1021: the nearest are 1 and 13"],
+  ["msn: 1031\n", "cfg.yaml:1: msn 1031 is above 1021: give an integer from 1 to 1021"],
   ['# a\n\n"msn" : "13s"\n', 'cfg.yaml:3: msn "13s" is not an integer'],
   ["msn: 13.5\n", "cfg.yaml:1: msn 13.5 is not an integer"],
   ["msn: .nan\n", "cfg.yaml:1: msn NaN is not an integer"],
@@ -191,7 +194,7 @@ const WRONG: [text: string, problem: string][] = [
   ["zk: [a\n", "invalid YAML: "],
   ["- msn\n", "cfg.yaml:1: expected settings"],
   ["# a\nmsn:13\n", 'cfg.yaml:2: expected settings, in lines such as "msn: 137"'],
-  ["{msn: 12}\n", "cfg.yaml: msn 12 is below 13"],
+  ["{msn: 12}\n", "cfg.yaml: msn 12 is neither 1 nor a prime"],
 ];
 
 for (const [text, problem] of WRONG) {
@@ -204,7 +207,7 @@ for (const [text, problem] of WRONG) {
 
 Deno.test("config: a wrong flag is named as it was typed", () => {
   assertEquals(problemsOf("", { msn: "x" }), [
-    '--msn: msn "x" is not an integer: give an integer from 13 to 1021',
+    '--msn: msn "x" is not an integer: give an integer from 1 to 1021',
   ]);
   assertStringIncludes(problemsOf("", { zk: "a:1,b:x" })[0]!, '--zk: zk "a:1,b:x" has an invalid entry 2');
   assertStringIncludes(problemsOf("", { "session-timeout-ms": "soon" })[0]!, "--session-timeout-ms: ");
@@ -297,7 +300,7 @@ Deno.test("config: each command has its own settings as flags, and the help desc
   assertStringIncludes(settingsHelp("master"), "  --session-timeout-ms VALUE\n      ZooKeeper expires");
   assertStringIncludes(
     settingsHelp("master").replaceAll(/\s+/g, " "),
-    "Integer from 13 to 1021. Default 137.",
+    "Integer from 1 to 1021. Default 137.",
   );
 });
 

@@ -105,10 +105,10 @@ Deno.test("document: invalid settings are refused, naming the valid values", () 
   assertThrows(
     create({ msn: 100 }),
     KvError,
-    "msn 100 is not a prime from 13 to 1021; the nearest are 97 and 101",
+    "msn 100 is neither 1 nor a prime from 13 to 1021: the nearest are 97 and 101",
   );
-  assertThrows(create({ msn: 11 }), KvError, "nearest are 13");
-  assertThrows(create({ msn: 1031 }), KvError, "nearest are 1021");
+  assertThrows(create({ msn: 11 }), KvError, "nearest are 1 and 13");
+  assertThrows(create({ msn: 1031 }), KvError, "from 13 to 1021");
   assertThrows(create({ msn: NaN }), KvError, "msn NaN");
   assertThrows(create({ levels: 5 }), KvError, "levels 5 is not an integer from 1 to 4");
   assertThrows(create({ hash: "md5" as "fnv1a32" }), KvError, 'hash "md5"');

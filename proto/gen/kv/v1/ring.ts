@@ -138,7 +138,7 @@ export interface AssignedRun {
 
 /** Settings that can never change once a cluster has been created. */
 export interface ClusterSettings {
-  /** Maximum server number: the number of slots. A prime from 13 to 1021. */
+  /** Maximum server number: the number of slots. 1, or a prime from 13 to 1021. */
   msn: number;
   /** Name of the hash of keys: "fnv1a32". */
   hash: string;
