@@ -8,19 +8,20 @@ import { availableParallelism } from "node:os";
 import { CoordinatorError } from "../../core/coordination/coordinator.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { neverHit } from "./faults.ts";
-import { drawProfile } from "./plan.ts";
+import { drawLayout, drawProfile } from "./plan.ts";
 import { type RunReport, runSeed } from "./run.ts";
 import { SeededRandom } from "./world/random.ts";
 import { reportsOf, type Seeds } from "./worker.ts";
 
 const USAGE = `Usage: deno task sim --seed N [--trace] [--operations N]
        deno task sim --seeds COUNT [--first N] [--jobs 2] [--operations N] [--profile NAME]
+                     [--layout sharded|single-slot]
 Without --operations the seed decides the length: 400 operations, or 2000 for one seed in twenty.
 Example: deno task sim --seeds 1000 --first 1`;
 
 async function main(): Promise<number> {
   const flags = parseArgs(Deno.args, {
-    string: ["seed", "seeds", "first", "stride", "jobs", "operations", "profile", "before"],
+    string: ["seed", "seeds", "first", "stride", "jobs", "operations", "profile", "layout", "before"],
     boolean: ["trace", "worker", "help"],
     unknown: (argument) => {
       console.error(`unknown argument ${argument}\n${USAGE}`);
@@ -42,6 +43,7 @@ async function main(): Promise<number> {
     before: countOf(flags.before, "before", undefined),
     operations,
     profile: flags.profile as string | undefined,
+    layout: flags.layout as string | undefined,
   };
   if (flags.worker !== true) {
     return await runMany(seeds, countOf(flags.jobs, "jobs", Math.min(2, availableParallelism())));
@@ -86,13 +88,14 @@ async function runMany(seeds: Seeds, jobs: number): Promise<number> {
 
 /** Calls `found` with the report of each seed, computed in this process. */
 async function runHere(
-  { first, seeds, stride, before, operations, profile }: Seeds,
+  { first, seeds, stride, before, operations, profile, layout }: Seeds,
   found: (report: RunReport) => void,
 ): Promise<void> {
   dropStacks();
   if (before !== undefined) found(await runSeed(before, { operations }));
   for (let seed = first; seed < first + seeds * stride; seed += stride) {
     if (profile !== undefined && drawProfile(new SeededRandom(seed)) !== profile) continue;
+    if (layout !== undefined && drawLayout(new SeededRandom(seed)) !== layout) continue;
     found(await runSeed(seed, { operations }));
   }
 }

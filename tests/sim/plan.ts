@@ -6,6 +6,7 @@ import { type Config, defaultConfig } from "../../core/platform/config.ts";
 import { fnv1a32Binary, slotOf } from "../../core/ring/keys.ts";
 import type { Order } from "../../core/router/order.ts";
 import type { EngineLimits } from "../../core/storage/engine.ts";
+import { type Layout, MSN_OF } from "../layouts.ts";
 import type { SeededRandom } from "./world/random.ts";
 
 /** Features that a run's clients may use besides gets and puts. "deadlines" means TTLs. */
@@ -197,6 +198,12 @@ export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): str
     usual;
 }
 
+const SINGLE_SLOT_SHARE = 0.25;
+
+export function drawLayout(seed: SeededRandom): Layout {
+  return seed.fork("layout").chance(SINGLE_SLOT_SHARE) ? "single-slot" : "sharded";
+}
+
 /** After these faults a slot clock differs from the wall clock, which a restarted cluster relies on. */
 const SETS_CLOCKS = /clock|suspended|asked by a client/;
 
@@ -207,6 +214,13 @@ export function drawOperations(seed: SeededRandom): number {
 
 /** Draws a plan from the seed. `faults`: all kinds of fault to choose from. */
 export function drawPlan(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
+  const plan = drawSharded(seed, operations, faults);
+  if (drawLayout(seed) === "sharded") return plan;
+  const standbys = Math.min(3, plan.dataNodes + plan.standbys - 1);
+  return { ...plan, dataNodes: 1, standbys, config: { ...plan.config, msn: MSN_OF["single-slot"] } };
+}
+
+function drawSharded(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
   const random = seed.fork("plan");
   const profile = drawProfile(seed, random);
   const shape = drawShape(random.fork("shape"));

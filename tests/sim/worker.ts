@@ -13,6 +13,8 @@ export interface Seeds {
   readonly operations?: number | undefined;
   /** Skips the seeds that draw another profile. */
   readonly profile?: string | undefined;
+  /** Likewise another layout. */
+  readonly layout?: string | undefined;
 }
 
 const V8_FLAGS = "--v8-flags=" + [
