@@ -3,7 +3,7 @@
  * `kv bench check` checks linearizability. A second one checks transactions, also through a Redis front end that stays.
  *
  *     deno task chaos [--minutes 3] [--every 5] [--seed S] [--rate 600] [--data 3] [--standbys 2] [--history FILE]
- *                     [--transactions 100]
+ *                     [--transactions 100] [--msn 137]
  *
  * A seed draws the same faults as long as the cluster recovers in the same time. Exit code 0: all guarantees held.
  */
@@ -14,6 +14,7 @@ import { GROUPS, World } from "./harness/cluster.ts";
 import { NumberedKeys } from "./harness/load.ts";
 import { enterNetwork, type Network } from "./harness/network.ts";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { MSN_OF } from "../layouts.ts";
 
 const CLIENTS = 16;
 const KEYS = 200;
@@ -31,6 +32,8 @@ export interface ChaosOptions {
   readonly rate: number;
   /** Transactions per second; 0: none. */
   readonly transactions: number;
+  /** With 1, all data nodes but one become standbys. */
+  readonly msn: number;
   readonly data: number;
   readonly standbys: number;
   /** Where the history of operations is to be kept. That of transactions goes beside it. */
@@ -43,6 +46,7 @@ export const DEFAULTS: ChaosOptions = {
   seed: "",
   rate: 600,
   transactions: 100,
+  msn: MSN_OF.sharded,
   data: 3,
   standbys: 2,
 };
@@ -128,7 +132,7 @@ function optionsOf(args: readonly string[]): ChaosOptions | undefined {
     return false;
   };
   const given = parseArgs([...args], { string: names, unknown });
-  const number = (name: "minutes" | "every" | "rate" | "transactions" | "data" | "standbys") => {
+  const number = (name: "minutes" | "every" | "rate" | "transactions" | "msn" | "data" | "standbys") => {
     const value = Number(given[name] ?? DEFAULTS[name]);
     if (!(value >= 0)) problems.push(`--${name} ${given[name]} is not a non-negative number`);
     return value;
@@ -139,6 +143,7 @@ function optionsOf(args: readonly string[]): ChaosOptions | undefined {
     seed: String(given.seed ?? crypto.randomUUID().slice(0, 8)),
     rate: number("rate"),
     transactions: number("transactions"),
+    msn: number("msn"),
     data: number("data"),
     standbys: number("standbys"),
     history: given.history as string | undefined,

@@ -1,34 +1,39 @@
-/** Random commands of all families, to a cluster of three data nodes and to the installed Redis. */
+/** Random commands of all families, to a cluster of each layout and to the installed Redis. */
 
 import { assert } from "@std/assert";
 import { startReferenceRedis } from "../differential/redis.ts";
 import { Connection } from "../differential/resp.ts";
 import { compareWithRedis } from "../differential/run.ts";
 import { KvProcess, TempDirectory } from "./harness/process.ts";
+import { LAYOUTS, MSN_OF, NODES_OF } from "../layouts.ts";
 import { needs } from "../runner/tools.ts";
 
-Deno.test(
-  "Redis: random commands get the same replies from a cluster",
-  needs("redis-7.0"),
-  async () => {
-    await using stack = new AsyncDisposableStack();
-    const { path } = stack.use(await TempDirectory.make());
-    const up = stack.use(
-      new KvProcess([
-        "up",
-        "--addr",
-        "127.0.0.1:",
-        "--redis",
-        "127.0.0.1:",
-        "--dir",
-        `${path}/cluster`,
-        "--data",
-        "3",
-      ]),
-    );
-    const port = Number((await up.ready("redis")).split(":").at(-1));
-    await up.errorLine(/^kv is ready/);
-    const ours = stack.use(await Connection.open(port));
-    assert(await compareWithRedis(ours, await startReferenceRedis(stack), 6000) > 0);
-  },
-);
+for (const layout of LAYOUTS) {
+  Deno.test(
+    `Redis: random commands get the same replies from a ${layout} cluster`,
+    needs("redis-7.0"),
+    async () => {
+      await using stack = new AsyncDisposableStack();
+      const { path } = stack.use(await TempDirectory.make());
+      const up = stack.use(
+        new KvProcess([
+          "up",
+          "--addr",
+          "127.0.0.1:",
+          "--redis",
+          "127.0.0.1:",
+          "--dir",
+          `${path}/cluster`,
+          "--data",
+          `${NODES_OF[layout].data}`,
+          "--msn",
+          `${MSN_OF[layout]}`,
+        ]),
+      );
+      const port = Number((await up.ready("redis")).split(":").at(-1));
+      await up.errorLine(/^kv is ready/);
+      const ours = stack.use(await Connection.open(port));
+      assert(await compareWithRedis(ours, await startReferenceRedis(stack), 6000) > 0);
+    },
+  );
+}

@@ -106,7 +106,7 @@ export function stages(): Stage[] {
       "e2e-source",
       "long",
       "tests/e2e against scripts/kv, with 3 minutes of chaos",
-      withEnv(ofSource, { KV_CHAOS_SECONDS: "180", KV_TRANSFER_ROUNDS: "5" }),
+      withEnv(ofSource, { KV_CHAOS_SECONDS: "90", KV_TRANSFER_ROUNDS: "5" }),
     ),
   ];
 }

@@ -11,6 +11,8 @@ export interface ClusterOptions {
   readonly zk: string;
   /** A data directory, which the caller creates and removes. */
   readonly directory: string;
+  /** Default: that of kv. */
+  readonly msn?: number;
   readonly masters?: number;
   readonly data?: number;
   readonly standbys?: number;
@@ -140,7 +142,8 @@ export class Cluster implements AsyncDisposable {
 
   get #common(): readonly string[] {
     const reachable = this.options.network === undefined ? [] : ["--insecure"];
-    return ["--zk", this.options.zk, "--root", this.root, ...reachable];
+    const { zk, msn } = this.options;
+    return ["--zk", zk, "--root", this.root, ...reachable, ...msn === undefined ? [] : ["--msn", `${msn}`]];
   }
 
   #add(list: Server[], kind: Kind): Server {
@@ -179,7 +182,7 @@ export class World implements AsyncDisposable {
   static async start(
     network: Network,
     directory: string,
-    shape: { readonly data: number; readonly standbys: number },
+    shape: { readonly data: number; readonly standbys: number; readonly msn?: number },
   ): Promise<World> {
     await using parts = new AsyncDisposableStack();
     const ensemble = parts.use(await ZooKeepers.start(network, directory));
@@ -246,6 +249,8 @@ export class World implements AsyncDisposable {
     ]);
     const isPlaced = ({ kind }: Server, i: number) => {
       const { data, standbys } = rolesIn(ring, replies[i] === undefined ? [] : [replies[i]]);
+      // A single slot has one label, which any node may get.
+      if (ring.slots.length === 1) return data.length + standbys.length === 1;
       return (kind === "data" ? data : standbys).length === 1;
     };
     const misplaced = nodes.find((node, i) => !isPlaced(node, i));
