@@ -16,7 +16,6 @@ import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
 import type { SavedRow } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
-import { Space } from "../core/keyspace/rows.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock, systemRandom } from "../core/platform/system.ts";
 import { ScratchFile } from "../core/bulk/scratch_file.ts";
@@ -128,7 +127,7 @@ function beforeSignalExit(cleanUp: () => void): Disposable {
 
 /** One damaged collection must not cost the backup of all other keys. */
 function saveSlot(writer: BackupWriter, slot: number, rows: SlotRows, damaged: KeyList): Promise<void> {
-  const page = (name: string) => rows.get(Space.Pages, name)?.value;
+  const { page } = rows;
   const stored = ({ type, value }: SavedRow) => ({ type: type as CollectionType, root: value, page });
   const whole = rows.keys().filter((row) => {
     if (row.type === undefined || isWhole(stored(row))) return true;

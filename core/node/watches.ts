@@ -2,13 +2,15 @@
 
 import { checkDatabase } from "./browse.ts";
 import { listedEntry } from "./listed.ts";
+import { RowScan } from "./row_scan.ts";
 import type { Settle } from "./settle.ts";
-import { type Effect, isKeySpace, RowType, Space } from "../keyspace/rows.ts";
+import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { KEY_BYTES_MAX, UNTAKEN_MAX } from "../platform/limits.ts";
 import type { Caller, Cancel, Clock, Incoming, Replies, Services } from "../platform/ports.ts";
+import { firstWhere } from "../platform/search.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -16,7 +18,7 @@ import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { effectsOf, SPACES } from "../storage/log/effects.ts";
-import { type EncodedRecord, RecordKind } from "../storage/log/record.ts";
+import type { EncodedRecord } from "../storage/log/record.ts";
 import type {
   Change,
   ListedEntry,
@@ -36,6 +38,8 @@ const BATCH_MS = 5;
 const PROGRESS_MS = 500;
 /** A reply is full at this size. It exceeds it by one entry at most, which keeps it below the message limit. */
 const REPLY_BYTES = 64 * 1024;
+/** Likewise for a backup, which must keep up with all writes. */
+const BACKUP_REPLY_BYTES = 256 * 1024;
 /** A reply is also full after this much work: values may have to come from the disk. */
 const REPLY_MS = 0.8;
 /** After a full reply, a stream yields for this multiple of the time that the reply took. */
@@ -70,7 +74,10 @@ export class Watches {
   committed(slot: number, records: readonly EncodedRecord[]): boolean {
     const watches = this.#slots.get(slot);
     if (watches === undefined) return false;
-    for (const watch of watches) watch.stream.committed(watch, records);
+    let names: RowName[] | undefined;
+    const written = () =>
+      names ??= records.flatMap(effectsOf).map(({ space, key }) => rowName(space, key)).sort();
+    for (const watch of watches) watch.stream.committed(watch, records, written);
     return true;
   }
 
@@ -95,7 +102,7 @@ interface SlotWatch {
   /** The initial listing continues at this key; undefined: it is complete. from <= below */
   below: string | undefined;
   /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
-  unlisted: Iterator<readonly [space: number, key: string]> | undefined;
+  unlisted: RowScan | undefined;
   /** Whether the delegated keys have come home once since the watch began, or why they have not. */
   settled: "no" | "waiting" | "yes" | KvError;
 }
@@ -159,7 +166,7 @@ class WatchStream implements Incoming<WatchRequest> {
     this.#flush();
   }
 
-  #resumeAt({ slot, lsn, below: bound, asking }: WatchPlace): void {
+  #resumeAt({ slot, lsn, below: bound, asking, cursor }: WatchPlace): void {
     // The client chooses `below`, and the listing starts there: it must not lead out of the range.
     const claimed = boundOf(bound);
     const below = claimed === "" ? undefined : claimed < this.#from ? this.#from : claimed;
@@ -174,7 +181,9 @@ class WatchStream implements Incoming<WatchRequest> {
       lsn,
       reportedLsn: lsn,
       below,
-      unlisted: undefined,
+      unlisted: cursor === undefined
+        ? undefined
+        : new RowScan(this.watches.engine, slot, this.#spaces, cursor),
       settled,
     };
     this.#slots.set(slot, watch);
@@ -204,11 +213,15 @@ class WatchStream implements Incoming<WatchRequest> {
     for (const watch of this.#slots.values()) this.#remove(watch);
   }
 
-  /** A watch that is up to date steps over records outside its range at once, so that it never needs them later. */
-  committed(watch: SlotWatch, records: readonly EncodedRecord[]): void {
+  /**
+   * A watch that is up to date steps over records outside its range at once, so that it never needs them later.
+   *
+   * @param written the rows that the records change, sorted
+   */
+  committed(watch: SlotWatch, records: readonly EncodedRecord[], written: () => readonly RowName[]): void {
     const isNext = watch.lsn > 0 && records[0]?.lsn === watch.lsn + 1;
     const isContiguous = records.at(-1)?.lsn === watch.lsn + records.length;
-    if (!isNext || !isContiguous || records.some((record) => this.#concerns(watch, record))) {
+    if (!isNext || !isContiguous || this.#pages || this.#seesAny(watch, written())) {
       return this.wake(watch);
     }
     watch.lsn += records.length;
@@ -239,7 +252,11 @@ class WatchStream implements Incoming<WatchRequest> {
     const { clock } = this.watches;
     while (this.#maySend && this.#awake.size > 0) {
       const news: SlotNews[] = [];
-      const budget = new ReplyBudget(clock, this.watches.engine.limits.listedMax);
+      const budget = new ReplyBudget(
+        clock,
+        this.#pages ? BACKUP_REPLY_BYTES : REPLY_BYTES,
+        this.watches.engine.limits.listedMax,
+      );
       // A copy, because emptying an old Set leaves long-lived garbage: see `NumberMap`.
       this.#awake = new Set(this.#awake);
       for (const watch of this.#awake) {
@@ -250,7 +267,9 @@ class WatchStream implements Incoming<WatchRequest> {
       }
       if (news.length === 0) continue;
       this.#blocked = !this.outgoing.send({ number: ++this.#number, news });
-      if (budget.isSpent) return this.#throttle(clock.monotonicMs() - budget.startMs);
+      // With one reply of changes for each turn, a backup would fall ever further behind a busy owner.
+      const mayLag = !this.#pages || news.some(({ stretch }) => stretch !== undefined);
+      if (budget.isSpent && mayLag) return this.#throttle(clock.monotonicMs() - budget.startMs);
     }
   }
 
@@ -294,7 +313,13 @@ class WatchStream implements Incoming<WatchRequest> {
       if (!isUpToDate || watch.below !== undefined) this.#awake.add(watch);
       if (stretch === undefined && watch.lsn === watch.reportedLsn) return undefined;
       watch.reportedLsn = watch.lsn;
-      const place = { slot, lsn: watch.lsn, below: bytesFromBinary(watch.below ?? ""), asking };
+      const place = {
+        slot,
+        lsn: watch.lsn,
+        below: bytesFromBinary(watch.below ?? ""),
+        asking,
+        cursor: watch.unlisted?.cursor,
+      };
       return { place, changes, stretch, refused: undefined };
     } catch (error) {
       this.#remove(watch);
@@ -331,16 +356,18 @@ class WatchStream implements Incoming<WatchRequest> {
       isKnown = record !== undefined;
       if (record === undefined) break;
       watch.lsn++;
-      if (!this.#concerns(watch, record)) continue;
+      const before = changes.length;
       // The budget ends a reply only between records, so the effects of a transaction arrive together.
       for (const effect of effectsOf(record)) {
         if (this.#isVisible(watch, effect.space, effect.key)) {
           changes.push(this.#changeOf(effect, record.lsn, owner));
         }
       }
-      budget.bytesLeft -= record.byteLength;
+      if (this.#pages || changes.length > before) budget.bytesLeft -= record.byteLength;
     }
     if (isKnown) return changes;
+    // An owner that does not serve yet may not know of all commits.
+    owner.checkLease();
     watch.lsn = committedLsn;
     watch.below = this.#from;
     watch.unlisted = undefined;
@@ -374,13 +401,12 @@ class WatchStream implements Incoming<WatchRequest> {
     return type === RowType.String || this.#types;
   }
 
-  /** Whether the record has a visible effect. */
-  #concerns(watch: SlotWatch, record: EncodedRecord): boolean {
-    const { kind } = record;
-    if (kind === RecordKind.Many) {
-      return effectsOf(record).some(({ space, key }) => this.#isVisible(watch, space, key));
-    }
-    return (kind === RecordKind.Put || kind === RecordKind.Delete) && this.#isVisible(watch, 0, record.key);
+  #seesAny(watch: SlotWatch, sorted: readonly RowName[]): boolean {
+    return this.#spaces.some((space) => {
+      const from = rowName(space, this.#from);
+      const first = sorted[firstWhere(sorted.length, (at) => sorted[at]! >= from)];
+      return first?.charCodeAt(0) === space && this.#isVisible(watch, space, first.slice(1));
+    });
   }
 
   /** Whether the row is a key in the range that the listing may already have passed. */
@@ -417,18 +443,19 @@ class WatchStream implements Incoming<WatchRequest> {
   #listUnordered(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Stretch {
     const { engine } = this.watches;
     const from = watch.unlisted === undefined ? bytesFromBinary(this.#from) : EMPTY;
-    const unlisted = watch.unlisted ??= this.#spaces.values().flatMap((space) =>
-      engine.anyKeys(watch.slot, space).map((key) => [space, key] as const)
-    );
+    const unlisted = watch.unlisted ??= new RowScan(engine, watch.slot, this.#spaces);
     const entries: ListedEntry[] = [];
     while (!budget.isSpent) {
-      const { done, value } = unlisted.next();
-      if (done) {
+      const [key, space] = [unlisted.step(), unlisted.space];
+      if (space === undefined) {
         owner.checkLease();
-        watch.below = undefined;
+        watch.below = watch.unlisted = undefined;
         return { from, until: EMPTY, entries };
       }
-      const [space, key] = value;
+      if (key === undefined) {
+        budget.spend(0);
+        continue;
+      }
       const entry = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
       const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs), this.#pages);
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
@@ -462,9 +489,8 @@ function checkOnlyStrings(engine: Engine, slot: number): void {
 /** What one reply may still take. Changes count by their bytes alone, because they come from memory. */
 class ReplyBudget {
   readonly startMs: number;
-  bytesLeft = REPLY_BYTES;
 
-  constructor(private readonly clock: Clock, private entriesLeft: number) {
+  constructor(private readonly clock: Clock, public bytesLeft: number, private entriesLeft: number) {
     this.startMs = clock.monotonicMs();
   }
 

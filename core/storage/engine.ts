@@ -492,21 +492,6 @@ export class Engine {
     return this.#ordered(slot, space).keysFrom(from, until);
   }
 
-  /**
-   * Yields the slot's keys in any order, over many turns. Every key that exists throughout is included. Deleted keys
-   * and keys of other slots or spaces may be too. Throws KvError `unavailable` if the replica is replaced meanwhile.
-   */
-  *anyKeys(slot: number, space = 0): Generator<string> {
-    const index = this.#intact(slot).indexOf(space);
-    if (index === undefined) return;
-    for (const row of index.walk(WALKED_CELLS).flatMap((rows) => rows)) {
-      if (this.#slot(slot).indexOf(space) !== index) {
-        throw new KvError("unavailable", "the replica was replaced", { slot });
-      }
-      yield index.places.key(row);
-    }
-  }
-
   /** Counts the keys in [from, until). Throws like {@link keysFrom}. */
   countKeys(slot: number, from: string, until: string, withoutTickets = false, space = 0): number {
     const order = this.#ordered(slot, space);
@@ -625,7 +610,7 @@ function parentOf(path: string): string {
   return slash < 0 ? "." : slash === 0 ? "/" : path.slice(0, slash);
 }
 
-/** Cells of a hash table that `anyKeys` scans at a time. */
+/** Cells of a hash table that a walk scans at a time. */
 const WALKED_CELLS = 64;
 
 /** The directory for incoming snapshots. */

@@ -14,7 +14,7 @@ import { newSha256 } from "../../platform/sha256.ts";
 import { jsonField } from "../../platform/text.ts";
 
 /** The size of one step. Between steps servers on this machine get the CPU. */
-const STEP_LINES = 64, STEP_CHARS = 2 ** 20;
+const STEP_LINES = 1024, STEP_CHARS = 2 ** 20;
 const OWNER_ONLY = 0o600;
 const encoder = new TextEncoder();
 

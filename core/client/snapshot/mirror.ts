@@ -33,6 +33,8 @@ interface MirroredSlot {
   /** All rows have come, and all changes through `lsn`. */
   isListed: boolean;
   lsn: number;
+  /** Where its listing continues after `lsn`. Undefined: from the start, unless it is listed. */
+  cursor: number | undefined;
   listings: number;
   /** The slot's forced owners and unclean elections. An LSN means the same only while they stay the same. */
   history: string;
@@ -52,7 +54,7 @@ export class Mirror {
   constructor(private readonly context: CallContext, private readonly sink: SnapshotSink, slots: number) {
     this.#slots = Array.from({ length: slots }, (_, slot) => ({
       ...{ slot, feed: undefined, asking: 0, isListed: false, lsn: 0, listings: 0, history: "" },
-      ...{ waitedSinceMs: undefined, trouble: "" },
+      ...{ cursor: undefined, waitedSinceMs: undefined, trouble: "" },
     }));
   }
 
@@ -115,7 +117,9 @@ export class Mirror {
     for (const each of this.#slots) {
       const { lineage, alone } = ring.slots[each.slot]!;
       const history = JSON.stringify([lineage, alone]);
-      if (each.history !== history) Object.assign(each, { history, isListed: false, feed: undefined });
+      if (each.history !== history) {
+        Object.assign(each, { history, isListed: false, cursor: undefined, feed: undefined });
+      }
       if (each.feed?.address !== ownerAddress(ring, each.slot)) each.feed = undefined;
     }
     // A node lists one slot at a time. More would crowd the changes of busy slots out of its stream.
@@ -136,7 +140,16 @@ export class Mirror {
     if (each.isListed) each.waitedSinceMs = undefined;
     else if (each.waitedSinceMs === undefined) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
-    const place = { slot: each.slot, lsn: each.isListed ? each.lsn : 0, below: EMPTY, asking: ++each.asking };
+    const { slot, cursor } = each;
+    const lsn = each.isListed || cursor !== undefined ? each.lsn : 0;
+    // An older owner ignores the cursor, and starts over.
+    const place = {
+      slot,
+      lsn,
+      below: cursor === undefined ? EMPTY : ALL_ROWS.from,
+      cursor,
+      asking: ++each.asking,
+    };
     stream.send({ ...ALL_ROWS, places: [place], taken: 0 });
   }
 
@@ -192,7 +205,7 @@ export class Mirror {
     }
     if (this.#backlog === undefined) this.#apply(slot, news, clock.wallMs());
     else this.#backlog.push({ slot, news, atMs: clock.wallMs() });
-    each.lsn = place!.lsn;
+    [each.lsn, each.cursor] = [place!.lsn, place!.cursor];
     if (stretch !== undefined) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = undefined;
     if (!each.isListed) return this.#await(each, `${each.feed!.address} does not answer`);

@@ -1,5 +1,6 @@
 /** The sorted index of a slot's keys, for lists, counts and watches. */
 
+import { firstWhere } from "../../platform/search.ts";
 import { assert } from "../../platform/assert.ts";
 import { TICKET_EXTRA_BYTES, TICKET_MARKER } from "../../ring/tickets.ts";
 import type { KeyIndex, Places } from "./key_index.ts";
@@ -195,15 +196,4 @@ export class KeyOrder {
 
 function newBlock(from: string): Block {
   return { from, rows: new Uint32Array(BLOCK_ROWS), size: 0 };
-}
-
-/** Binary search: the first index below `count` for which the monotonic `isTrue` holds, or else `count`. */
-function firstWhere(count: number, isTrue: (at: number) => boolean): number {
-  let [low, high] = [0, count];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isTrue(middle)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

@@ -253,6 +253,25 @@ Deno.test("spool: the last write of each row counts, in memory or in the file, a
   assertEquals([...Deno.readDirSync(directory.path)], []);
 });
 
+Deno.test("spool: pages are found by name, among many runs and index blocks", async () => {
+  await using directory = await tempDirectory();
+  using scratch = new ScratchFile(() => openNameless(directory.path));
+  const [spool, random, model] = [new Spool(scratch, undefined, 100_000), new SeededRandom(2), new Map()];
+  for (let version = 1; version < 5000; version++) {
+    const name = `page${random.below(1000)}`;
+    const value = `${version}`.repeat(random.pick([0, 1, 100, 5000]));
+    const row = { space: Space.Pages, key: bytes(name), value: bytes(value), version };
+    if (random.chance(0.2)) spool.delete(0, row.space, row.key), model.delete(name);
+    else spool.put(0, { ...row, type: undefined, expiresMs: undefined }), model.set(name, value);
+  }
+  const rows = spool.rowsOf(0);
+  for (const name of ["a", ...Array.from({ length: 1000 }, (_, i) => `page${i}`), "z"]) {
+    const page = rows.page(name);
+    assertEquals(page && readBinary(page), model.get(name), name);
+  }
+  assertEquals(rows.keys().toArray(), []);
+});
+
 /** The lines of a quarantine file. */
 function quarantineOf({ keyspace }: MemoryCluster): string {
   const line = (space: number, name: string, fields: object) =>

@@ -146,6 +146,27 @@ Deno.test("a backup reads a slot that takes many replies, while its keys are cre
   assertEquals(stage.cluster.violations, []);
 });
 
+Deno.test("a backup continues its listing at the next owner", async () => {
+  const { stage, client, run, keysBeside } = await cluster();
+  const keys = keysBeside("key0", "key", 300);
+  for (const key of keys) await run(client.put(key, new Uint8Array(20_000)));
+  const victim = stage.ownerOf("key0");
+  let [listings, rows] = [0, 0];
+  const sink = new class extends MemorySink {
+    override clear(slot: number): void {
+      if (slot === stage.cluster.slotOf("key0")) listings++;
+      super.clear(slot);
+    }
+    override put(slot: number, row: SavedRow): void {
+      if (++rows === 20) victim.kill("process");
+      super.put(slot, row);
+    }
+  }();
+  await run(client.snapshot(sink));
+  assertEquals(sink.rows.map(({ key }) => textOf(key)).sort(), keys.toSorted());
+  assertEquals([listings, victim.program, stage.cluster.violations], [1, undefined, []]);
+});
+
 Deno.test("a backup of older servers takes all events of a reply, and says that it is not of one moment", async () => {
   const { stage, client, run } = await cluster();
   const present = await run(client.ring());

@@ -340,8 +340,8 @@ export interface WatchRequest {
   taken: number;
   /**
    * Send the existing keys in any order, which is much cheaper for the owner. Read only from the first message. Such a
-   * watch can be resumed only after its last stretch. A stretch then says nothing about keys that it omits: the first has the `from` of this
-   * request, and the last has an empty `until`.
+   * watch can be resumed after its last stretch, or with a `cursor`. A stretch then says nothing about keys that it
+   * omits: the first has the `from` of this request, and the last has an empty `until`.
    */
   anyOrder: boolean;
   /**
@@ -375,6 +375,8 @@ export interface WatchPlace {
   below: Uint8Array;
   /** The client's count of its requests for this slot. Replies echo it, so that stale ones can be ignored. */
   asking: number;
+  /** With `any_order`, between the first stretch and the last: where the existing keys continue. */
+  cursor?: number | undefined;
 }
 
 export interface WatchReply {
@@ -2388,7 +2390,7 @@ export const WatchRequest = {
 };
 
 function createBaseWatchPlace(): WatchPlace {
-  return { slot: 0, lsn: 0, below: _m0.EMPTY_BYTES, asking: 0 };
+  return { slot: 0, lsn: 0, below: _m0.EMPTY_BYTES, asking: 0, cursor: undefined };
 }
 
 export const WatchPlace = {
@@ -2404,6 +2406,9 @@ export const WatchPlace = {
     }
     if (message.asking !== 0) {
       writer.uint32(32).uint32(message.asking);
+    }
+    if (message.cursor !== undefined) {
+      writer.uint32(40).uint64(message.cursor);
     }
     return writer;
   },
@@ -2442,6 +2447,13 @@ export const WatchPlace = {
           }
 
           message.asking = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.cursor = reader.uint64();
           continue;
       }
       reader.skip(tag);

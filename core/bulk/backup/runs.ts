@@ -1,0 +1,113 @@
+/** Sorted runs of named records in a temporary file: the parts of an external merge sort, and an index over its result. */
+
+import type { Extent, ScratchFile } from "../scratch_file.ts";
+import { readBinary, writeBinary } from "../../platform/bytes.ts";
+import { LruCache } from "../../platform/lru_cache.ts";
+import { firstWhere } from "../../platform/search.ts";
+
+/** A record is the lengths of its name (u16) and of its content (u32), and then those two. */
+const HEAD_BYTES = 6;
+/** A merge keeps this much of each run in memory. It exceeds the head and the longest name. */
+const WINDOW_BYTES = 16 << 10;
+const INDEX_BLOCK_NAMES = 128;
+const INDEX_CACHE_BYTES = 16 << 20;
+/** What a name takes in a cached block of the index. */
+const INDEXED_BYTES = 150;
+
+/** A record of a run. The extent is that of its content. */
+export interface RunRecord extends Extent {
+  readonly name: string;
+  /** Undefined if it did not fit into the window: it is then read only if it is needed. */
+  readonly content: Uint8Array | undefined;
+}
+
+/** Names and contents are binary strings. */
+export function writeRun(file: ScratchFile, contents: ReadonlyMap<string, string>): Extent {
+  let length = 0;
+  for (const [name, content] of contents) length += HEAD_BYTES + name.length + content.length;
+  const bytes = new Uint8Array(length);
+  const view = new DataView(bytes.buffer);
+  let at = 0;
+  for (const name of [...contents.keys()].sort()) {
+    const content = contents.get(name)!;
+    view.setUint16(at, name.length);
+    view.setUint32(at + 2, content.length);
+    writeBinary(name, bytes, at += HEAD_BYTES);
+    writeBinary(content, bytes, at += name.length);
+    at += content.length;
+  }
+  return file.append(bytes);
+}
+
+function* readRun(file: ScratchFile, run: Extent): Generator<RunRecord, undefined> {
+  const end = run.position + run.length;
+  for (let position = run.position; position < end;) {
+    const window = file.read({ position, length: Math.min(WINDOW_BYTES, end - position) });
+    const view = new DataView(window.buffer);
+    let at = 0;
+    while (at + HEAD_BYTES <= window.length) {
+      const [contentAt, length] = [at + HEAD_BYTES + view.getUint16(at), view.getUint32(at + 2)];
+      if (contentAt > window.length) break;
+      const name = readBinary(window, at + HEAD_BYTES, contentAt);
+      at = contentAt + length;
+      const content = at <= window.length ? window.subarray(contentAt, at) : undefined;
+      yield { name, position: position + contentAt, length, content };
+    }
+    position += at;
+  }
+}
+
+/** The records of all runs, sorted by name. Of equal names, only that of the last run. */
+export function* mergeRuns(file: ScratchFile, runs: readonly Extent[]): Generator<RunRecord, undefined> {
+  if (runs.length <= 1) return runs.length === 0 ? undefined : yield* readRun(file, runs[0]!);
+  const half = runs.length >> 1;
+  const older = mergeRuns(file, runs.slice(0, half));
+  let old = older.next().value;
+  for (const record of mergeRuns(file, runs.slice(half))) {
+    for (; old !== undefined && old.name <= record.name; old = older.next().value) {
+      if (old.name !== record.name) yield old;
+    }
+    yield record;
+  }
+  for (; old !== undefined; old = older.next().value) yield old;
+}
+
+/** Finds records by name. Its blocks are in the file, and only the first name of each is in memory. */
+export class RunIndex {
+  readonly #blocks: (Extent & { readonly first: string })[] = [];
+  readonly #cache = new LruCache<Map<string, Extent>>(INDEX_CACHE_BYTES, ({ size }) => size * INDEXED_BYTES);
+
+  constructor(private readonly file: ScratchFile, sorted: Iterable<RunRecord>) {
+    let block = new Map<string, string>();
+    for (const { name, position, length } of sorted) {
+      block.set(name, `${position} ${length}`);
+      if (block.size < INDEX_BLOCK_NAMES) continue;
+      this.#write(block);
+      block = new Map();
+    }
+    if (block.size > 0) this.#write(block);
+  }
+
+  /** The extent of the record's content. */
+  find(name: string): Extent | undefined {
+    const blocks = this.#blocks;
+    const block = blocks[firstWhere(blocks.length, (at) => blocks[at]!.first > name) - 1];
+    if (block === undefined) return undefined;
+    let extents = this.#cache.get(block.first);
+    if (extents === undefined) this.#cache.set(block.first, extents = this.#read(block));
+    return extents.get(name);
+  }
+
+  #write(block: ReadonlyMap<string, string>): void {
+    this.#blocks.push({ ...writeRun(this.file, block), first: block.keys().next().value! });
+  }
+
+  #read(block: Extent): Map<string, Extent> {
+    return new Map(
+      readRun(this.file, block).map((record) => {
+        const [position, length] = readBinary(record.content ?? this.file.read(record)).split(" ");
+        return [record.name, { position: Number(position), length: Number(length) }];
+      }),
+    );
+  }
+}
