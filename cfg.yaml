@@ -115,6 +115,12 @@
 # or 64MB. Default 67108864. For data, standby, up.
 #transferBytesPerSecond: 67108864
 
+# The disk space for writes that a follower or a backup has yet to read. It must hold what is
+# written during one snapshot. It is given up when the disk is nearly full.
+# Number of bytes from 0 to 1099511627776 (1 TiB), or a size with a unit, such as 64MiB or 64MB.
+# Default 34359738368. For data, standby, up.
+#spoolBytesMax: 34359738368
+
 # A node compares one of its slots with the slot's replicas this often; 0: never. A replica that
 # differs from the others is fetched again.
 # Number of milliseconds from 0 to 3600000, or a duration with a unit, such as 1.5s. Default 1000.

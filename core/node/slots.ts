@@ -54,10 +54,7 @@ export class NodeSlots {
     began: () => void,
   ) {
     const common = { ...config, ...world, self, engine };
-    const memory = {
-      recent: new RecentRecords(engine.limits.recentBytesMax),
-      recentOfSnapshots: new RecentRecords(engine.limits.recentOfSnapshotsBytesMax),
-    };
+    const recent = new RecentRecords(engine.limits.recentBytesMax);
     const uncommitted = this.uncommitted = new Uncommitted(config.pendingBytesMax);
     const confirm = config.reads === "confirmed" ? () => this.replicator.confirm() : undefined;
     const committed: OwnerParts["committed"] = (slot, records) => {
@@ -69,14 +66,14 @@ export class NodeSlots {
       this.transactions.began(owner);
       began();
     };
-    const owners = { ...common, ...memory, uncommitted, began: onBegan, committed, confirm };
+    const owners = { ...common, recent, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
     this.#collector = new Collector(engine, ownership, world.clock);
     this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
-    const replica = this.replica = new Replica({ ...common, ...memory, ownership, suspect });
+    const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
       ...world,
@@ -110,6 +107,11 @@ export class NodeSlots {
         "kv_transfer_bytes_left",
         "Snapshot bytes left to send.",
         ({ transfer }) => transfer?.bytesLeft ?? 0,
+      ),
+      gauge(
+        "kv_spool_bytes",
+        "Bytes of records kept for followers and watches that lag.",
+        engine.spool.bytes,
       ),
       eventLoopDelay(this.replica.watch.time),
       gauge("kv_owned_slots", "Slots that this node owns.", ownership.owners.size),

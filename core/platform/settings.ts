@@ -176,6 +176,11 @@ export const SETTINGS = {
     ...replication,
     about: "The rate limit for snapshots that this node sends, to all followers together.",
   }, { default: 64 * MIB, min: 64 * KIB, max: 1024 * GIB, unit: "bytes" }),
+  spoolBytesMax: integer({
+    ...replication,
+    about: "The disk space for writes that a follower or a backup has yet to read. It must hold what is " +
+      "written during one snapshot. It is given up when the disk is nearly full.",
+  }, { default: 32 * GIB, min: 0, max: 1024 * GIB, unit: "bytes" }),
   compareEveryMs: integer({
     ...replication,
     about: "A node compares one of its slots with the slot's replicas this often; 0: never. A replica that " +

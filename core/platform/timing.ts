@@ -18,6 +18,8 @@ export const LEASE_SHARE = 0.8;
 export const HOLD_MS = 100;
 /** How long a round of hand-overs waits for successors that lag. */
 export const SUCCESSOR_WAIT_MS = 80;
+/** How long both ends keep a snapshot whose stream broke, so that it can resume. */
+export const RESUME_MS = 60_000;
 /** How long an operation waits at a node for its slot to be served, before its client is told to retry. */
 export const UNSERVED_WAIT_MS = 250;
 

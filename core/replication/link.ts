@@ -7,7 +7,7 @@ import type { Histogram } from "../platform/metrics.ts";
 import type { Address, Cancel, Incoming, Outgoing, World } from "../platform/ports.ts";
 import type { Ownership } from "./ownership.ts";
 import { type Owner, type Progress, STUCK_REFUSALS } from "./progress.ts";
-import { SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
+import { type Beginning, SnapshotSender, type TransferBudget } from "./snapshot_sender.ts";
 import type { NodeRef } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 import type { Engine } from "../storage/engine.ts";
@@ -124,7 +124,7 @@ export class Link implements Incoming<ReplicateReply> {
 
   constructor(private readonly parts: LinkParts, readonly to: NodeRef, readonly address: Address) {
     this.#snapshots = new SnapshotSender(parts.engine, parts.clock, parts.budget, {
-      send: (progress, records, since, end) => this.#sendPart(progress, records, since, end),
+      send: (progress, records, begin, end) => this.#sendPart(progress, records, begin, end),
       unreadable: (progress) => progress.restart(parts.clock.monotonicMs() + UNREADABLE_MS),
     });
     this.#open();
@@ -214,8 +214,8 @@ export class Link implements Incoming<ReplicateReply> {
     this.#heartbeats.clear();
     this.#ready.clear();
     this.#unreported.clear();
-    this.#snapshots.clear();
-    for (const progress of this.#slots.values()) progress.restart();
+    this.#snapshots.suspend();
+    for (const progress of this.#slots.values()) progress.interrupt();
     this.#down(isAbsence(error));
     log("debug", "the stream to a follower broke", { to: this.address, error: messageOf(error) });
     if (this.#slots.size === 0) return;
@@ -340,7 +340,11 @@ export class Link implements Incoming<ReplicateReply> {
     const progress = this.#slots.get(slot);
     if (progress?.phase !== "asked" || progress.owner.epoch !== epoch) return;
     const { clock, wake } = this.parts;
+    const wasInstalled = progress.hasInstalled(position);
     const way = progress.catchUp(position, clock.monotonicMs());
+    if (way.kind !== "snapshot") this.#snapshots.drop(progress);
+    else if (this.#snapshots.resume(progress, way.since, position.partial)) return;
+    else if (wasInstalled && way.since > 0) this.#warnOfOverrun(slot);
     if (way.kind === "unusable" || way.kind === "ahead") return wake();
     if (way.kind === "snapshot") {
       // A starting owner may not know yet how far its slot was committed, so its snapshot could be too old.
@@ -353,6 +357,12 @@ export class Link implements Incoming<ReplicateReply> {
     this.#ready.add(progress);
     this.#flush();
     wake();
+  }
+
+  #warnOfOverrun(slot: number): void {
+    const message = "the writes during a snapshot did not fit in the spool, so another snapshot follows; " +
+      "free some disk space, or raise spoolBytesMax";
+    this.parts.log("warn", message, { slot, to: this.address });
   }
 
   #refused(slot: number, epoch: number, reason: string): void {
@@ -452,12 +462,11 @@ export class Link implements Incoming<ReplicateReply> {
   }
 
   /** Sends a part of a snapshot. Once it is installed, the follower reports where its log ends. */
-  #sendPart(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void {
+  #sendPart(progress: Progress, records: Uint8Array, first: Beginning | undefined, end?: SnapshotEnd): void {
     const { slot, owner: { epoch } } = progress;
     const { version: ringVersion } = known(this.parts.ownership.ring, "the ring in which the slot is owned");
-    const begin = since === undefined
-      ? undefined
-      : { since, ringVersion, alone: [...progress.owner.alone ?? []] };
+    const begin = first &&
+      { since: first.since, id: first.id, ringVersion, alone: [...progress.owner.alone ?? []] };
     if (end !== undefined) progress.phase = "asked";
     this.#send({ number: this.#sending(records, [], true), part: { slot, epoch, begin, records, end } });
   }

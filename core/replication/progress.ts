@@ -2,6 +2,7 @@
 
 import { assert } from "../platform/assert.ts";
 import { AdaptiveTimeout, AFTER_PAUSE_MS_MAX } from "../platform/own_time.ts";
+import { RESUME_MS } from "../platform/timing.ts";
 import { isAheadOf, type NodeRef, sameRef, type SlotEntry, type UncleanElection } from "../ring/ring.ts";
 import type { SlotView } from "../storage/engine.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
@@ -36,7 +37,7 @@ export interface Owner extends KnownLog {
   readonly awaitedMs: number;
   /** Records through this one are in the owner's log file. A full disk cannot take them back, so they may be sent. */
   readonly writtenLsn: number;
-  /** The record that has this LSN, or has skipped it, if it is still in memory. */
+  /** The record that has this LSN, or has skipped it, if it is still kept. */
   recordAt(lsn: number): EncodedRecord | undefined;
   /** The follower has replied to a heartbeat that was sent at this time. */
   leaseRenewed(progress: Progress, sentMs: number, sentWallMs: number): void;
@@ -82,6 +83,9 @@ const DOWN_MS = 200;
 export const STUCK_REFUSALS = 8;
 /** After a refusal, a follower is not proposed again for this long. */
 const REFUSED_MS = 1000;
+/** The lag at which commits wait for a follower to join is this share of the time for which it has trailed. */
+const JOIN_LAG_SHARE = 0.1;
+const [JOIN_LAG_MS_MIN, JOIN_LAG_MS_MAX] = [50, 1000];
 
 /** What the owner knows of one follower of a slot, in the current epoch. */
 export class Progress {
@@ -124,6 +128,12 @@ export class Progress {
   refusals = 0;
   /** True from the start of a snapshot until the follower also has all that was written meanwhile. */
   isSnapshotting = false;
+  /** The LSN of that snapshot, until the follower streams. */
+  #snapshotLsn = 0;
+  /** See {@link giveUpIfAbsent}. */
+  #isGivenUp = false;
+  /** Since when it has streamed without joining the in-sync set. */
+  trailsSinceMs = 0;
 
   constructor(readonly owner: Owner, readonly ref: NodeRef, nowMs: number) {
     this.ackedMs = this.downSinceMs = nowMs;
@@ -143,7 +153,38 @@ export class Progress {
     return this.inRing || this.proposedSeq !== undefined;
   }
 
-  /** The stream broke, or the node refused the slot: what was sent so far is void. */
+  /** The owner keeps the committed records after this one for the follower; Infinity: none. */
+  get retainedLsn(): number {
+    if (this.counts || this.#isGivenUp) return Infinity;
+    if (this.isSnapshotting) return Math.max(this.#snapshotLsn, this.ackedLsn);
+    return this.phase === "snapshot" ? Infinity : this.ackedLsn;
+  }
+
+  /** Keeps no more records for a follower that takes none, until it reports its position. */
+  giveUpIfAbsent(nowMs: number): void {
+    const silentMs = nowMs - (this.downSinceMs ?? this.askedMs ?? nowMs);
+    if (silentMs >= RESUME_MS || !this.isKnown && !this.isSnapshotting) this.#isGivenUp = true;
+  }
+
+  /** A snapshot of the state at `lsn` begins or resumes. */
+  snapshotAt(lsn: number): void {
+    this.isSnapshotting = true;
+    this.#snapshotLsn = lsn;
+  }
+
+  /** Whether the position shows that the follower has installed its snapshot. */
+  hasInstalled({ committedLsn }: SlotPosition): boolean {
+    return this.isSnapshotting && committedLsn >= this.#snapshotLsn;
+  }
+
+  /** The stream broke. As {@link restart}, but a snapshot may resume, or be installed meanwhile. */
+  interrupt(): void {
+    const { isSnapshotting } = this;
+    this.restart();
+    this.isSnapshotting = isSnapshotting;
+  }
+
+  /** The node refused the slot, or cannot go on from where it is: what was sent so far is void. */
   restart(askAtMs = 0): void {
     this.session++;
     this.isSnapshotting = false;
@@ -169,6 +210,9 @@ export class Progress {
   catchUp(position: SlotPosition, nowMs: number): CatchUp {
     assert(this.phase === "asked", "a follower says where its log ends when it was asked");
     const way = this.#wayFrom(position);
+    this.#isGivenUp = false;
+    this.trailsSinceMs = nowMs;
+    if (way.kind !== "log") this.isSnapshotting = false;
     const agreedLsn = way.kind === "log" ? way.afterLsn : 0;
     this.ackedLsn = Math.min(this.ackedLsn, agreedLsn);
     this.acked(agreedLsn, nowMs);
@@ -182,6 +226,7 @@ export class Progress {
     assert(this.phase === "asked" || this.phase === "snapshot", "records follow a position or a snapshot");
     this.phase = "streaming";
     this.nextLsn = lsn + 1;
+    this.#snapshotLsn = 0;
   }
 
   /** Takes the next record to send, once the owner's log file has it. */
@@ -192,7 +237,7 @@ export class Progress {
     return record;
   }
 
-  /** There are records to send, but they are not in memory any more. */
+  /** There are records to send, but they are not kept any more. */
   get fallenBehind(): boolean {
     return this.phase === "streaming" && this.nextLsn <= this.owner.writtenLsn &&
       this.owner.recordAt(this.nextLsn) === undefined;
@@ -205,6 +250,8 @@ export class Progress {
     this.ackedLsn = lsn;
     this.ackedMs = nowMs;
     this.refusals = 0;
+    this.#isGivenUp = false;
+    if (this.counts) this.trailsSinceMs = nowMs;
     if (lsn >= this.owner.committedLsn) this.isSnapshotting = false;
   }
 
@@ -231,6 +278,15 @@ export class Progress {
   isReady(neededLsn: number, nowMs: number): boolean {
     return this.phase === "streaming" && this.ackedLsn >= neededLsn && this.leaseUntilMs > nowMs &&
       !this.isRefused(nowMs) && !this.isStopping;
+  }
+
+  /**
+   * A bound on the follower's lag, if it is close enough for commits to wait for it. One that is still gaining gets close
+   * soon. One that is far away never does, so the bound grows.
+   */
+  joinLagMs(due: Pick<DueMarks, "through">, nowMs: number): number | undefined {
+    const lagMs = Math.min(JOIN_LAG_MS_MAX, JOIN_LAG_SHARE * (nowMs - this.trailsSinceMs));
+    return lagMs >= JOIN_LAG_MS_MIN && this.isReady(due.through(nowMs, lagMs), nowMs) ? lagMs : undefined;
   }
 
   /** Whether there has been no stream to the node for a while. */

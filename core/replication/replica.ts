@@ -4,6 +4,7 @@ import { assert, known } from "../platform/assert.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { OwnTime } from "../platform/own_time.ts";
 import type { Cancel, Clock, Incoming, Log, Outgoing, World } from "../platform/ports.ts";
+import { RESUME_MS } from "../platform/timing.ts";
 import { digestOf } from "./comparison.ts";
 import type { Ownership } from "./ownership.ts";
 import { positionOf } from "./progress.ts";
@@ -23,7 +24,6 @@ import type {
   SlotPosition,
   SlotRefusal,
   SnapshotBegin,
-  SnapshotEnd,
   SnapshotPart,
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
@@ -43,8 +43,16 @@ interface OwnerSession {
   readonly epoch: number;
   /** This log is a prefix of the owner's, so records may be appended and committed. */
   begun: boolean;
-  /** The owner sends a snapshot instead of the log. */
-  snapshot?: IncomingSnapshot;
+  /** The owner sends a snapshot instead of the log, and its last part has not arrived. */
+  receiving?: Receiving | undefined;
+  /** Set once the stream has ended. */
+  cancelExpiry?: Cancel;
+}
+
+interface Receiving {
+  /** See `SnapshotBegin.id`. */
+  readonly id: number;
+  readonly snapshot: IncomingSnapshot;
 }
 
 /**
@@ -57,6 +65,8 @@ export class Replica {
   readonly #sessions = new Map<number, OwnerSession>();
   /** Slots whose replicas were offered for deletion, and which no owner has asked for since. */
   readonly #offered = new Set<number>();
+  /** By slot: the snapshots that are being installed. Each resolves to the reason of its failure, if any. */
+  readonly #installs = new Map<number, Promise<string | undefined>>();
   readonly #toQuarantine = new Set<number>();
   #quarantining = Promise.resolve();
   /** If set, owners are told to remove this node from their in-sync sets. */
@@ -78,6 +88,7 @@ export class Replica {
 
   stop(): void {
     this.watch.stop();
+    for (const { cancelExpiry } of this.#sessions.values()) cancelExpiry?.();
   }
 
   /** Reports where the slot's log ends, once all of it is durable. From then on only this stream counts. */
@@ -86,14 +97,20 @@ export class Replica {
     const present = this.#sessions.get(slot);
     // The network may delay a query until its stream has been replaced.
     if (present?.epoch === epoch && present.stream.openedMs > stream.openedMs) return;
-    this.#end(slot);
+    const receiving = present?.epoch === epoch ? present.receiving : undefined;
+    present?.cancelExpiry?.();
+    if (receiving === undefined) this.#end(slot);
     this.#offered.delete(slot);
-    const { busy } = engine.slot(slot);
-    if (busy !== undefined) return stream.refuse(slot, busy);
-    const session: OwnerSession = { stream, epoch, begun: false };
+    const session: OwnerSession = { stream, epoch, begun: false, receiving };
     this.#sessions.set(slot, session);
+    // Refusals throughout a long installation would make the owner send another snapshot.
+    if (this.#installs.has(slot)) return void this.#answerInstalled(session, slot, answer);
+    const { busy } = engine.slot(slot);
+    if (busy !== undefined) return this.#refuse(slot, busy);
     engine.whenSynced(() => {
-      if (this.#sessions.get(slot) === session) answer(positionOf(engine.slot(slot), epoch));
+      if (this.#sessions.get(slot) !== session) return;
+      const partial = receiving && { id: receiving.id, parts: receiving.snapshot.partCount };
+      answer({ ...positionOf(engine.slot(slot), epoch), partial });
     });
   }
 
@@ -103,6 +120,7 @@ export class Replica {
     if (session === undefined) return stream.refuse(slot, "the slot was not asked for");
     const reason = this.#cut(slot, prevEpoch, prevLsn);
     if (reason !== undefined) return this.#refuse(slot, reason);
+    discardSnapshot(session);
     session.begun = true;
   }
 
@@ -113,16 +131,24 @@ export class Replica {
     if (session === undefined) return stream.refuse(slot, "the slot was not asked for");
     const reason = begin === undefined ? undefined : this.#whyNoSnapshot(slot, begin);
     if (reason !== undefined) return this.#refuse(slot, reason);
-    if (begin !== undefined) session.snapshot = this.parts.engine.incomingSnapshot(slot, begin.since);
-    if (session.snapshot === undefined) return this.#refuse(slot, "the snapshot has not begun");
+    if (begin !== undefined) {
+      discardSnapshot(session);
+      session.receiving = { id: begin.id, snapshot: this.parts.engine.incomingSnapshot(slot, begin.since) };
+    }
+    const snapshot = session.receiving?.snapshot;
+    if (snapshot === undefined) return this.#refuse(slot, "the snapshot has not begun");
     try {
-      session.snapshot.add(records);
+      snapshot.add(records);
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
-      if (error.code === "disk-full") this.#freeSpace(slot, session.snapshot);
+      if (error.code === "disk-full") this.#freeSpace(slot, snapshot);
       return this.#refuse(slot, error.message);
     }
-    if (end !== undefined) void this.#install(session, session.snapshot, slot, end, answer);
+    if (end === undefined) return;
+    session.receiving = undefined;
+    const installed = snapshot.install(end).then(() => undefined, messageOf);
+    this.#installs.set(slot, installed.finally(() => this.#installs.delete(slot)));
+    void this.#answerInstalled(session, slot, answer);
   }
 
   /** The disk cannot hold both, so the current replica is deleted if the snapshot needs nothing of it. */
@@ -134,14 +160,12 @@ export class Replica {
     );
   }
 
-  async #install(
+  async #answerInstalled(
     session: OwnerSession,
-    snapshot: IncomingSnapshot,
     slot: number,
-    end: SnapshotEnd,
     answer: (position: SlotPosition) => void,
   ): Promise<void> {
-    const reason = await snapshot.install(end).then(() => undefined, messageOf);
+    const reason = await this.#installs.get(slot);
     if (this.#sessions.get(slot) !== session) return;
     if (reason !== undefined) return this.#refuse(slot, reason);
     answer(positionOf(this.parts.engine.slot(slot), session.epoch));
@@ -212,10 +236,13 @@ export class Replica {
     return this.parts.engine.drop(slot);
   }
 
-  /** The stream has ended. */
+  /** The stream has ended. Its snapshots are kept for a while, since the next stream may resume them. */
   ended(stream: OwnerStream): void {
     for (const [slot, session] of this.#sessions) {
-      if (session.stream === stream) this.#end(slot);
+      if (session.stream !== stream) continue;
+      const end = () => this.#sessions.get(slot) === session && this.#end(slot);
+      if (session.receiving === undefined || session.receiving.id === 0) end();
+      else session.cancelExpiry ??= this.parts.clock.after(RESUME_MS, end);
     }
   }
 
@@ -225,7 +252,10 @@ export class Replica {
   }
 
   #end(slot: number): void {
-    this.#sessions.get(slot)?.snapshot?.discard();
+    const session = this.#sessions.get(slot);
+    if (session === undefined) return;
+    session.cancelExpiry?.();
+    discardSnapshot(session);
     this.#sessions.delete(slot);
   }
 
@@ -310,6 +340,11 @@ export class Replica {
       throw error;
     }
   }
+}
+
+function discardSnapshot(session: OwnerSession): void {
+  session.receiving?.snapshot.discard();
+  session.receiving = undefined;
 }
 
 /** Whether the replica may have acknowledged writes that the slot's owner lacks. */
@@ -554,7 +589,7 @@ export class CatchingUp {
     this.#sinceMs = undefined;
   }
 
-  /** The owner's stream has broken; its snapshots start over. */
+  /** The owner's stream has broken. */
   lost(ownerId: string): void {
     this.#bytesBefore += this.#transfers.get(ownerId)?.bytesSent ?? 0;
     this.#transfers.delete(ownerId);

@@ -214,6 +214,7 @@ export class Replicator {
     for (const owner of this.#owners.values()) {
       owner.due.note(owner.writtenLsn, nowMs, Math.max(lagMsMax, EXTENDED_MS_MAX));
       if (owner.state === "starting") owner.advance();
+      owner.trimBacklog(nowMs);
     }
     void this.#consider();
   }
@@ -283,8 +284,22 @@ export class Replicator {
       const wanted = { owner: successor, superfluous, leaving, fetching: late, retiring: this.#retiring };
       const change = nextChange(owner, wanted, limits, nowMs);
       if (change !== undefined) changes.push({ owner, ...change });
+      else this.#waitForTrailing(owner, wanted, nowMs);
     }
     return changes;
+  }
+
+  /** Lets commits wait for a follower that only steady writes keep out of the in-sync set. */
+  #waitForTrailing(owner: SlotOwner, { superfluous, fetching = [] }: Wanted, nowMs: number): void {
+    if (owner.state !== "serving" || !this.#rounds.isAnswered) return;
+    const { followers, ringMembers } = owner.inSync;
+    for (const follower of followers) {
+      const lagMs = follower.counts ? undefined : follower.joinLagMs(owner.due, nowMs);
+      const isIt = (ref: NodeRef) => sameRef(ref, follower.ref);
+      if (lagMs === undefined || superfluous.some(isIt) || ringMembers > 1 && fetching.some(isIt)) continue;
+      // The lag is sampled once per heartbeat, and the proposal follows at another one.
+      return owner.waitFor(follower, lagMs + 3 * this.#heartbeatMs);
+    }
   }
 
   /** The nodes that should own the slots if this one left. */
@@ -452,8 +467,8 @@ export class Rounds {
   /** The changes to propose now. */
   due(changes: readonly OwnedChange[], transferring: boolean): readonly OwnedChange[] {
     const nowMs = this.clock.monotonicMs();
-    const urgent = changes.filter(({ kind, reason }) =>
-      reason !== undefined || (kind === ProposalKind.ADD && !transferring)
+    const urgent = changes.filter(({ kind, reason, owner, follower }) =>
+      reason !== undefined || (kind === ProposalKind.ADD && (!transferring || owner.joining === follower))
     );
     if (urgent.length === changes.length) this.#openUntilMs = undefined;
     const mayBegin = this.isAnswered && nowMs >= this.#nextMs;

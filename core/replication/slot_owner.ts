@@ -1,7 +1,7 @@
 /** The owner of one slot in one epoch: when it may serve, and when its records commit. */
 
 import { KvError } from "../platform/errors.ts";
-import type { Clock } from "../platform/ports.ts";
+import type { Cancel, Clock } from "../platform/ports.ts";
 import { LEASE_SHARE } from "../platform/timing.ts";
 import { Appender, type AppenderParts, type CommitWaiter } from "./appender.ts";
 import { WaitQueue } from "./wait_queue.ts";
@@ -17,6 +17,7 @@ import {
 } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
+import { Backlog } from "../storage/log/backlog.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
 
@@ -24,6 +25,9 @@ import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/recor
 export const CLOCKS_APART_MS = 50;
 /** At most this many operations wait for a slot to be served. */
 const DEFERRED_MAX = 128;
+
+/** The spool may exceed a slot's size by the log of this many checkpoints before it gives up on absent followers. */
+const ABSENT_CHECKPOINTS = 4;
 
 /** The leases that this process has granted to former owners: it does not serve a slot before they end. */
 export interface GrantedLeases {
@@ -50,11 +54,6 @@ export interface OwnerParts extends AppenderParts {
   readonly clock: Clock;
   readonly leases: GrantedLeases;
   readonly recent: RecentRecords;
-  /**
-   * For slots with a snapshot in progress. Otherwise writes to other slots would soon evict the records that must
-   * follow it.
-   */
-  readonly recentOfSnapshots: RecentRecords;
   readonly minInSync: number;
   readonly waitForCopiesMs: number;
   /** Called when an owner has begun to serve. */
@@ -102,11 +101,17 @@ export class SlotOwner implements Owner {
   /** Reused, because thousands of operations may be refused at once, and an Error costs more than a write. */
   #refusal: KvError | undefined;
   awaitedMs = -1;
+  readonly #backlog: Backlog;
+  /** See {@link retain}. */
+  readonly #readers = new Set<() => number>();
+  /** See {@link waitFor}. */
+  #joining: Progress | undefined;
 
   /** @param lineage see `SlotEntry.lineage`; 0: none */
   constructor(parts: OwnerParts, readonly slot: number, readonly epoch: number, readonly lineage = 0) {
     this.#parts = parts;
     this.#engine = parts.engine;
+    this.#backlog = new Backlog(parts.engine.spool);
     this.appender = new Appender(parts, this);
     this.#waiting = new WaitQueue(parts.clock);
     this.inSync = new InSyncSet(this, parts.self);
@@ -223,6 +228,25 @@ export class SlotOwner implements Owner {
     return this.#heldUntilMs > 0 && this.#parts.clock.monotonicMs() < this.#heldUntilMs;
   }
 
+  /**
+   * Lets commits wait for a follower outside the in-sync set, for a while. It may join only when it has all that is
+   * committed, and in a slot that never rests it would always be a little behind.
+   */
+  waitFor(follower: Progress, forMs: number): void {
+    if (this.#joining !== undefined) return;
+    const { clock } = this.#parts;
+    this.#joining = follower;
+    clock.after(forMs, () => {
+      this.#joining = undefined;
+      follower.trailsSinceMs = clock.monotonicMs() + forMs;
+      this.advance();
+    });
+  }
+
+  get joining(): Progress | undefined {
+    return this.#joining;
+  }
+
   /** Holds off all writes but the exchanges of transactions, or lets them go on. The caller bounds the time. */
   holdForBackup(isHeld: boolean): void {
     this.#isHeldForBackup = isHeld;
@@ -234,6 +258,7 @@ export class SlotOwner implements Owner {
     if (this.#state === "closed") return;
     this.#state = "closed";
     this.#why = why;
+    this.#backlog.clear();
     const message = `the write was in flight in epoch ${this.epoch}: ${why}`;
     if (!this.idle) this.appender.fail(0, new KvError("outcome-unknown", message, { slot: this.slot }));
     this.#waiting.release();
@@ -397,14 +422,40 @@ export class SlotOwner implements Owner {
   recordAt(lsn: number): EncodedRecord | undefined {
     const log = this.#log;
     if (lsn > log.committedLsn) return log.recordFrom(lsn);
-    const { recent, recentOfSnapshots } = this.#parts;
-    return recent.at(this.slot, lsn) ?? recentOfSnapshots.at(this.slot, lsn);
+    return this.#parts.recent.at(this.slot, lsn) ?? this.#backlog.at(lsn);
+  }
+
+  /**
+   * Keeps the records that commit from now on for {@link recordAt}, until the reader is past them or cancels. The spool
+   * may still run out of room.
+   */
+  retain(readLsn: () => number): Cancel {
+    this.#readers.add(readLsn);
+    return () => void this.#readers.delete(readLsn);
+  }
+
+  /** Releases the records that nobody needs any more. To be called periodically. */
+  trimBacklog(nowMs: number): void {
+    const { spool, limits } = this.#engine;
+    const isSnapshotCheaper = spool.bytes > this.#log.bytes + ABSENT_CHECKPOINTS * limits.checkpointBytes;
+    if (isSnapshotCheaper) { for (const follower of this.inSync.followers) follower.giveUpIfAbsent(nowMs); }
+    const lsn = this.#retainedLsn();
+    if (lsn === Infinity) this.#backlog.clear();
+    else this.#backlog.trim(lsn);
+  }
+
+  /** Somebody has yet to read the committed records after this one; Infinity: nobody. */
+  #retainedLsn(): number {
+    let least = Infinity;
+    for (const { retainedLsn } of this.inSync.followers) least = Math.min(least, retainedLsn);
+    for (const readLsn of this.#readers) least = Math.min(least, readLsn());
+    return least;
   }
 
   epochAt(lsn: number): number | undefined {
     const { lastLsn, committedLsn, committedEpoch } = this.#log;
     if (this.#startLsn > 0 && lsn >= this.#startLsn && lsn <= lastLsn) return this.epoch;
-    return lsn === committedLsn ? committedEpoch : this.recordAt(lsn)?.epoch;
+    return lsn === committedLsn ? committedEpoch : this.recordAt(lsn)?.epoch ?? this.#backlog.epochAt(lsn);
   }
 
   // Starting the epoch, and leases.
@@ -459,7 +510,8 @@ export class SlotOwner implements Owner {
   }
 
   #mayCommitLsn(): number {
-    return this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
+    const lsn = this.inSync.ringMembers < this.#parts.minInSync ? 0 : this.#inSyncLsn();
+    return this.#joining?.phase === "streaming" ? Math.min(lsn, this.#joining.ackedLsn) : lsn;
   }
 
   /** The LSN that all members have fsynced. */
@@ -468,12 +520,12 @@ export class SlotOwner implements Owner {
   }
 
   #commit(throughLsn: number): void {
+    const { committedLsn: lsn, committedEpoch: epoch } = this.#log;
     const records = this.#engine.commit(this.slot, throughLsn);
-    const { followers } = this.inSync;
-    const { recent, recentOfSnapshots } = this.#parts;
-    const kept = followers.some(({ isSnapshotting }) => isSnapshotting) ? recentOfSnapshots : recent;
+    if (this.#retainedLsn() === Infinity) this.#backlog.clear();
+    else this.#backlog.add({ lsn, epoch }, records);
     const isWatched = this.#parts.committed(this.slot, records);
-    if (isWatched || followers.length > 0) kept.add(this.slot, records);
+    if (isWatched || this.inSync.followers.length > 0) this.#parts.recent.add(this.slot, records);
   }
 
   get #leaseMs(): number {

@@ -4,10 +4,11 @@ import { known } from "../platform/assert.ts";
 import { ByteWriter } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, Clock } from "../platform/ports.ts";
+import { RESUME_MS } from "../platform/timing.ts";
 import type { Progress } from "./progress.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { OutgoingSnapshot } from "../storage/snapshot.ts";
-import type { SnapshotEnd } from "../../proto/gen/kv/v1/cluster.ts";
+import type { PartialSnapshot, SnapshotEnd } from "../../proto/gen/kv/v1/cluster.ts";
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 
 interface Pace {
@@ -39,14 +40,21 @@ export class TransferBudget {
   }
 }
 
+/** What the first part says of its snapshot. */
+export type Beginning = Pick<OutgoingSnapshot, "since" | "id">;
+
 interface SnapshotListener {
-  /** Sends a part. `since` comes with the first one, `end` with the last. */
-  send(progress: Progress, records: Uint8Array, since: number | undefined, end?: SnapshotEnd): void;
+  /** Sends a part. `begin` comes with the first one, `end` with the last. */
+  send(progress: Progress, records: Uint8Array, begin: Beginning | undefined, end?: SnapshotEnd): void;
   /** The replica is unreadable or corrupt, so the rest of the snapshot will not come. */
   unreadable(progress: Progress): void;
 }
 
 interface Part {
+  readonly sending: Sending;
+  /** Counts the parts of its snapshot, from 0. */
+  readonly number: number;
+  readonly records: Uint8Array;
   readonly startMs: number;
   readonly pace: Pace;
   /** It ends its snapshot, and is smaller than others. */
@@ -56,10 +64,18 @@ interface Part {
 interface Sending {
   readonly progress: Progress;
   readonly snapshot: OutgoingSnapshot;
-  /** Until the first part was sent. */
-  since: number | undefined;
+  /** How many parts were built. */
+  parts: number;
   /** The next part, as far as it is built. */
   part: ByteWriter;
+}
+
+/** A snapshot whose stream broke. */
+interface Suspended {
+  readonly sending: Sending;
+  /** Its latest parts, which may not have arrived. */
+  readonly unacked: readonly Part[];
+  readonly cancelExpiry: Cancel;
 }
 
 /**
@@ -77,6 +93,7 @@ export class SnapshotSender {
   readonly #waiting = new Map<Progress, number>();
   /** The slots that are read together. */
   readonly #group = new Map<Progress, Sending>();
+  readonly #suspended = new Map<Progress, Suspended>();
   /** How many more bytes of slots the group may take. */
   #freeBytes = GROUP_BYTES;
   /** The one that is being read. */
@@ -105,13 +122,16 @@ export class SnapshotSender {
 
   /** Queues the slot. Entries that the follower has as of `since` go without their values. */
   add(progress: Progress, since: number): void {
-    if (!this.isBusy) {
-      this.sinceMs = this.clock.monotonicMs();
-      this.#bytesSent = 0;
-      this.#quickestMs = Infinity;
-    }
+    this.#beginSeries();
     this.#waiting.set(progress, since);
     this.#pump();
+  }
+
+  #beginSeries(): void {
+    if (this.isBusy) return;
+    this.sinceMs = this.clock.monotonicMs();
+    this.#bytesSent = 0;
+    this.#quickestMs = Infinity;
   }
 
   /** A client has written to one of this follower's slots. */
@@ -121,17 +141,51 @@ export class SnapshotSender {
 
   /** The slot does not need a snapshot any more, or needs another one. */
   drop(progress: Progress): void {
+    this.#takeSuspended(progress);
     this.#waiting.delete(progress);
     if (this.#leave(progress)) this.#pump();
   }
 
-  /** The stream broke. */
-  clear(): void {
+  /** The stream broke. The snapshots that have begun can {@link resume} for a while. */
+  suspend(): void {
+    const ended = this.#unacked.filter(({ last }) => last).map(({ sending }) => sending);
+    for (const sending of [...ended, ...this.#group.values()]) {
+      const { progress } = sending;
+      this.#takeSuspended(progress);
+      const unacked = this.#unacked.filter((part) => part.sending === sending);
+      const cancelExpiry = this.clock.after(RESUME_MS, () => this.#suspended.delete(progress));
+      this.#suspended.set(progress, { sending, unacked, cancelExpiry });
+    }
     this.#waiting.clear();
     for (const progress of this.#group.keys()) this.#leave(progress);
     this.#unacked.length = 0;
     this.#timer?.();
     this.#timer = undefined;
+  }
+
+  /** Continues the snapshot of which the follower has the first parts. Returns false if it needs a new one. */
+  resume(progress: Progress, since: number, partial: PartialSnapshot | undefined): boolean {
+    const suspended = this.#takeSuspended(progress);
+    if (suspended === undefined || partial?.id !== suspended.sending.snapshot.id) return false;
+    const { sending, unacked } = suspended;
+    const missing = unacked.filter(({ number }) => number >= partial.parts);
+    if (sending.snapshot.since > since || partial.parts + missing.length !== sending.parts) return false;
+    this.#beginSeries();
+    progress.snapshotAt(sending.snapshot.lsn);
+    if (!unacked.some(({ last }) => last)) {
+      this.#group.set(progress, sending);
+      this.#freeBytes = 0;
+    }
+    for (const part of missing) this.#send({ ...part, startMs: this.clock.monotonicMs() });
+    this.#pump();
+    return true;
+  }
+
+  #takeSuspended(progress: Progress): Suspended | undefined {
+    const suspended = this.#suspended.get(progress);
+    this.#suspended.delete(progress);
+    suspended?.cancelExpiry();
+    return suspended;
   }
 
   get isBusy(): boolean {
@@ -205,10 +259,10 @@ export class SnapshotSender {
   #take(): void {
     const [progress, since] = known(this.#waiting.entries().next().value, "a slot that waits for its turn");
     this.#waiting.delete(progress);
-    progress.isSnapshotting = true;
     this.#freeBytes -= this.engine.slot(progress.slot).bytes;
     const snapshot = this.engine.outgoingSnapshot(progress.slot, since);
-    this.#group.set(progress, { progress, snapshot, since, part: new ByteWriter() });
+    progress.snapshotAt(snapshot.lsn);
+    this.#group.set(progress, { progress, snapshot, parts: 0, part: new ByteWriter() });
   }
 
   /** Returns whether the slot was in the group. */
@@ -226,16 +280,21 @@ export class SnapshotSender {
     this.#freeBytes = 0;
     const made = this.#read(pace, startMs + pace.partMs);
     if (made === undefined) return;
-    const { sending: { progress, snapshot, since, part }, last } = made;
-    const records = part.take();
-    made.sending.since = undefined;
-    if (last) this.#leave(progress);
-    else made.sending.part = new ByteWriter(pace.partBytes);
+    const { sending, last } = made;
+    const records = sending.part.take();
+    if (last) this.#leave(sending.progress);
+    else sending.part = new ByteWriter(pace.partBytes);
+    this.#send({ sending, number: sending.parts++, records, startMs, pace, last });
+  }
+
+  #send(part: Part): void {
+    const { sending: { progress, snapshot }, number, records, startMs, last } = part;
     this.#bytesSent += records.length;
-    this.#unacked.push({ startMs, pace, last });
+    this.#unacked.push(part);
     this.budget.spend(records.length, startMs);
     const { lsn, epoch, newestLsn } = snapshot;
-    this.listener.send(progress, records, since, last ? { lsn, epoch, newestLsn } : undefined);
+    const begin = number === 0 ? snapshot : undefined;
+    this.listener.send(progress, records, begin, last ? { lsn, epoch, newestLsn } : undefined);
   }
 
   /** Reads until a part is full or a slot ends. Undefined: it is time to yield. */

@@ -26,6 +26,7 @@ import { mayUseReserve, spaceIn, typeIn } from "./log/effects.ts";
 import { GroupCommit } from "./log/group_commit.ts";
 import { encoded, type EncodedRecord, type LogRecord } from "./log/record.ts";
 import type { Damage } from "./log/slot_log.ts";
+import { Spool } from "./log/spool.ts";
 import { DEFAULT_LIMITS, type EngineLimits, type EngineOptions } from "./options.ts";
 import { openIdentity, recover, type Recovered } from "./recovery.ts";
 import { Rescue } from "./rescue.ts";
@@ -52,6 +53,7 @@ export interface RowAddress {
 export class Engine {
   /** Salvages and quarantines replicas. */
   readonly rescue: Rescue;
+  readonly spool: Spool;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
   /**
    * Fires before each sync with the slots that have new records in the log file. A full disk can no longer revert them.
@@ -73,8 +75,8 @@ export class Engine {
   readonly #scrub: Scrub;
   readonly #reserve: DiskReserve;
   readonly #replacing: ReplacingParts;
-  /** Numbers the incoming snapshots. */
-  #incoming = 0;
+  /** Numbers the snapshots. */
+  #snapshots = 0;
   readonly #sorter: Sorter;
   #failure: Error | undefined;
   #closed = false;
@@ -95,7 +97,7 @@ export class Engine {
       disk,
       directory,
       limits.reserveBytes,
-      () => this.#checkpoints.maybe(),
+      () => this.#reclaim(),
     );
     this.#groups = new GroupCommit(writer, clock, limits, slots, {
       written: (touched) => this.#writes.emit(touched),
@@ -116,6 +118,11 @@ export class Engine {
     const failed = (error: unknown) => this.#groups.fail(error);
     this.#compaction = new Compaction({ ...shared, checkpoint, failed });
     this.#scrub = new Scrub(shared);
+    this.spool = new Spool({
+      ...shared,
+      directory: `${directory}/${SPOOL}`,
+      freeBytes: () => this.freeBytes,
+    });
     this.#sorter = new Sorter(clock);
     this.#replacing = {
       clock,
@@ -149,7 +156,7 @@ export class Engine {
     try {
       const { identity: saved, manifest } = openIdentity(options);
       checkIdentity(saved, directory, options.clusterId, options.settings);
-      makeEmpty(disk, `${directory}/${INCOMING}`);
+      for (const name of [INCOMING, SPOOL]) makeEmpty(disk, `${directory}/${name}`);
       const clusterId = saved.clusterId ?? options.clusterId;
       const incarnation = nextIncarnation(saved.incarnation, options.clock, options.random);
       const identity = { ...saved, clusterId, incarnation };
@@ -246,12 +253,12 @@ export class Engine {
 
   /** Starts a snapshot of the slot for another node. See {@link OutgoingSnapshot} for `since`. */
   outgoingSnapshot(slot: number, since: number): OutgoingSnapshot {
-    return new OutgoingSnapshot(this.recovered.entries, this.#intact(slot), since);
+    return new OutgoingSnapshot(this.recovered.entries, this.#intact(slot), since, ++this.#snapshots);
   }
 
   /** Starts to receive a snapshot of the slot. See {@link IncomingSnapshot} for `since`. */
   incomingSnapshot(slot: number, since: number): IncomingSnapshot {
-    const path = `${this.options.directory}/${INCOMING}/${slot}.${++this.#incoming}`;
+    const path = `${this.options.directory}/${INCOMING}/${slot}.${++this.#snapshots}`;
     return new IncomingSnapshot(this.#replacing, this.#slot(slot), since, path);
   }
 
@@ -524,6 +531,7 @@ export class Engine {
     await this.#groups.flush();
     this.#closed = true;
     this.#scrub.stop();
+    this.spool.vacate();
     this.#checkpoints.stop();
     await this.#compaction.stop();
     const warn = (error: unknown) =>
@@ -577,6 +585,11 @@ export class Engine {
     this.#checkpoints.maybe();
   }
 
+  #reclaim(): void {
+    this.spool.vacate();
+    this.#checkpoints.maybe();
+  }
+
   #onRejection(slot: number, fromLsn: number, error: KvError): void {
     this.#reserve.full();
     this.#rejected.emit(slot, fromLsn, error);
@@ -613,5 +626,5 @@ function parentOf(path: string): string {
 /** Cells of a hash table that a walk scans at a time. */
 const WALKED_CELLS = 64;
 
-/** The directory for incoming snapshots. */
-const INCOMING = "incoming";
+/** The directories for incoming snapshots and for the spool. Neither outlives the process. */
+const [INCOMING, SPOOL] = ["incoming", "spool"];

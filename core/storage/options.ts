@@ -22,8 +22,10 @@ export interface EngineLimits extends GroupLimits {
   readonly listedMax: number;
   /** Size of the node's buffer of recent records, from which followers and watches catch up. */
   readonly recentBytesMax: number;
-  /** Size of a second such buffer, for the slots that have a snapshot transfer in progress. */
-  readonly recentOfSnapshotsBytesMax: number;
+  /** The disk space for the records that followers and watches have yet to read. */
+  readonly spoolBytesMax: number;
+  /** The memory for such records while the disk has no room. */
+  readonly spoolMemoryBytesMax: number;
 }
 
 export const DEFAULT_LIMITS: EngineLimits = {
@@ -37,7 +39,8 @@ export const DEFAULT_LIMITS: EngineLimits = {
   scrubBytesPerSecond: 1 << 20,
   listedMax: 256,
   recentBytesMax: 16 << 20,
-  recentOfSnapshotsBytesMax: 64 << 20,
+  spoolBytesMax: 32 * 2 ** 30,
+  spoolMemoryBytesMax: 64 << 20,
 };
 
 export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {

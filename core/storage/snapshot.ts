@@ -51,8 +51,16 @@ export class OutgoingSnapshot {
   #ordering: Steps<Uint32Array> | undefined;
   #next = 0;
 
-  /** @param since the receiver has all entries through this version, so they are sent without values */
-  constructor(private readonly entries: Entries, private readonly slot: SlotState, since: number) {
+  /**
+   * @param since the receiver has all entries through this version, so they are sent without values
+   * @param id unique in this process, and above 0
+   */
+  constructor(
+    private readonly entries: Entries,
+    private readonly slot: SlotState,
+    readonly since: number,
+    readonly id: number,
+  ) {
     this.lsn = slot.committedLsn;
     this.epoch = slot.committedEpoch;
     this.#bytes = slot.bytes;
@@ -169,6 +177,10 @@ export class IncomingSnapshot {
     readonly since: number,
     private readonly path: string,
   ) {}
+
+  get partCount(): number {
+    return this.#spooled.length;
+  }
 
   /** Spools a part. Throws KvError `invalid` if it is corrupt, `disk-full` or `unavailable`. */
   add(part: Uint8Array): void {

@@ -75,7 +75,7 @@ export interface Plan {
   /** The settings, and the storage limits that only tests can change. */
   readonly config:
     & Config
-    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "recentOfSnapshotsBytesMax">;
+    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "spoolMemoryBytesMax">;
   readonly masters: number;
   readonly dataNodes: number;
   readonly standbys: number;
@@ -432,7 +432,8 @@ function drawConfig(random: SeededRandom): Plan["config"] {
     listedMax: random.pick([1, 3, 256]),
     // The small buffers wrap, so that followers and watches fall behind them.
     recentBytesMax: random.pick([4, 16, 64, 1024]) << 10,
-    recentOfSnapshotsBytesMax: random.pick([16, 64, 1024]) << 10,
+    spoolMemoryBytesMax: random.pick([16, 64, 1024]) << 10,
+    spoolBytesMax: random.pick([0, 16, 1024, 1024]) << 10,
   };
 }
 
@@ -471,7 +472,7 @@ export function quietPlan(
     syncNowBytesMax: 100_000,
     listedMax: 256,
     recentBytesMax: 1 << 20,
-    recentOfSnapshotsBytesMax: 1 << 20,
+    spoolMemoryBytesMax: 1 << 20,
   };
   return { ...QUIET, ...shape, config: { ...small, ...config } };
 }

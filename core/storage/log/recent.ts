@@ -15,8 +15,8 @@ interface Run {
 }
 
 /**
- * The latest committed records of the slots that this node owns. A follower that lacks only these gets them; any other
- * needs a snapshot. All slots share one size limit, and the oldest records are overwritten first.
+ * The latest committed records of the slots that this node owns. Older ones may be in a slot's `Backlog`.
+ * All slots share one size limit, and the oldest records are overwritten first.
  *
  * The records are stored as bytes. As objects they would live just long enough for V8 to promote them to the old
  * generation, and become garbage there.

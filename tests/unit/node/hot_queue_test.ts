@@ -15,7 +15,7 @@ return redis.call('DEL', 'jobs:mail:' .. oldest) * oldest`.replaceAll(" ", "\t")
 
 const SMALL = {
   recentBytesMax: 16 << 10,
-  recentOfSnapshotsBytesMax: 64 << 10,
+  spoolMemoryBytesMax: 64 << 10,
   segmentBytes: 68 << 10,
   checkpointBytes: 128 << 10,
   compactBytesMin: 64 << 10,

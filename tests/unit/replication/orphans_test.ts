@@ -47,7 +47,6 @@ async function owning(lineage = 0) {
     ...bounds,
     leases: NO_LEASES,
     recent,
-    recentOfSnapshots: recent,
     ...unheard(clock),
   };
   for (const epoch of [2, 2, 3]) {
@@ -359,7 +358,7 @@ Deno.test("snapshots: a partial one is deleted with its session; on a full disk,
   a.rings.offer(ring(1));
   const stream = a.copies.replica.open({ send: () => true, end: () => {}, cancel: () => {} });
   const query = (epoch: number) => ({ ...NOTHING, from: B.ref, to: A.ref, queries: [{ slot: SLOT, epoch }] });
-  const begin = { since: 0, ringVersion: 1, alone: [] };
+  const begin = { id: 0, since: 0, ringVersion: 1, alone: [] };
   const records = part(SLOT, PUT, "other", 5, new Uint8Array(100));
   const first = (epoch: number) => ({
     ...NOTHING,

@@ -23,7 +23,6 @@ async function owning() {
   const ownership = new Ownership({
     ...{ self, engine, clock, msn: SETTINGS.msn, clientsMax: 1, minInSync: 1, waitForCopiesMs: 0 },
     recent: new RecentRecords(1 << 20),
-    recentOfSnapshots: new RecentRecords(1 << 20),
     uncommitted: new Uncommitted(1 << 20),
     log: () => {},
     ...unheard(clock),

@@ -325,7 +325,7 @@ Deno.test("progress: a follower that lacks only recent records gets them from me
     leases: NO_LEASES,
   };
   const owner = new SlotOwner(
-    { ...parts, recent, recentOfSnapshots: recent, uncommitted: new Uncommitted(1 << 20), ...unheard(clock) },
+    { ...parts, recent, uncommitted: new Uncommitted(1 << 20), ...unheard(clock) },
     SLOT,
     1,
   );
@@ -381,7 +381,6 @@ Deno.test("progress: records that a full disk rolls back from the owner's log ar
   };
   const memory = {
     recent: new RecentRecords(1 << 20),
-    recentOfSnapshots: new RecentRecords(1),
     uncommitted: new Uncommitted(1 << 20),
   };
   const owner = new SlotOwner({ ...parts, ...memory, ...unheard(clock) }, SLOT, 2);
@@ -409,7 +408,6 @@ async function world() {
     ...{ self, engine, clock, clientsMax: 10, minInSync: 1, waitForCopiesMs: 0, ...unheard(clock) },
     leases: NO_LEASES,
     recent: new RecentRecords(1000),
-    recentOfSnapshots: new RecentRecords(1000),
     uncommitted: new Uncommitted(1 << 20),
   };
   const change = (slot: number, kind: ProposalKind, reason?: string): OwnedChange => {

@@ -28,7 +28,6 @@ async function newOwner(clientsMax = 10, minInSync = 1, bytesMax = 1 << 20, conf
     clock,
     leases: NO_LEASES,
     recent,
-    recentOfSnapshots: recent,
     uncommitted,
     clientsMax,
     minInSync,

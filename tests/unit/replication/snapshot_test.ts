@@ -22,7 +22,6 @@ function newProgress(engine: Engine, clock: TestClock, slot: number): Progress {
   };
   const memory = {
     recent: new RecentRecords(1),
-    recentOfSnapshots: new RecentRecords(1),
     uncommitted: new Uncommitted(1),
   };
   const owner = new SlotOwner({ ...parts, ...memory, leases: NO_LEASES, ...unheard(clock) }, slot, 1);

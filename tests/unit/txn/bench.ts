@@ -83,7 +83,7 @@ export class Node {
       waitForCopiesMs: 0,
       uncommitted: new Uncommitted(1 << 26),
     };
-    const hooks = { began: () => {}, committed: () => false, recent, recentOfSnapshots: recent };
+    const hooks = { began: () => {}, committed: () => false, recent };
     this.owner = new SlotOwner(
       { self: this.self, engine, clock, clocks, leases: NO_LEASES, ...limits, ...hooks },
       slot,

@@ -134,6 +134,20 @@ export interface MayDeleteReply {
   ahead: number[];
 }
 
+export interface FetchRowRequest {
+  /** The intended process. */
+  node: NodeRef | undefined;
+  slot: number;
+  space: number;
+  key: Uint8Array;
+  version: number;
+}
+
+export interface FetchRowReply {
+  /** In the format of the data files. Empty if the replica has no intact row of that version. */
+  record: Uint8Array;
+}
+
 export interface ReplicateBatch {
   /** Only in the first message of a stream: the sender, and the intended receiver. */
   from: NodeRef | undefined;
@@ -235,6 +249,14 @@ export interface SnapshotBegin {
    * replaced.
    */
   alone: LoneStart[];
+  /** Unique within the slot's epoch. 0: the owner cannot resume a snapshot, as in release a188a6f. */
+  id: number;
+}
+
+/** The first parts of a snapshot whose stream broke. The owner may send the next part, or begin anew. */
+export interface PartialSnapshot {
+  id: number;
+  parts: number;
 }
 
 /** The log position that the snapshot represents. */
@@ -297,6 +319,7 @@ export interface SlotPosition {
   /** The last LSN of each epoch from committed_lsn on, ascending. The first is at least committed_lsn. */
   runEpochs: number[];
   runLsns: number[];
+  partial?: PartialSnapshot | undefined;
 }
 
 /** The follower has not accepted the slot's records since its SlotBegin. */
@@ -1090,6 +1113,114 @@ export const MayDeleteReply = {
   },
 };
 
+function createBaseFetchRowRequest(): FetchRowRequest {
+  return { node: undefined, slot: 0, space: 0, key: _m0.EMPTY_BYTES, version: 0 };
+}
+
+export const FetchRowRequest = {
+  encode(message: FetchRowRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.node !== undefined) {
+      NodeRef.encode(message.node, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.slot !== 0) {
+      writer.uint32(16).uint32(message.slot);
+    }
+    if (message.space !== 0) {
+      writer.uint32(24).uint32(message.space);
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(34).bytes(message.key);
+    }
+    if (message.version !== 0) {
+      writer.uint32(40).uint64(message.version);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FetchRowRequest): FetchRowRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFetchRowRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.node = NodeRef.decode(reader, reader.uint32(), message.node);
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.slot = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.space = reader.uint32();
+          continue;
+        case 4:
+          if (tag !== 34) {
+            break;
+          }
+
+          message.key = reader.bytes();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.version = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseFetchRowReply(): FetchRowReply {
+  return { record: _m0.EMPTY_BYTES };
+}
+
+export const FetchRowReply = {
+  encode(message: FetchRowReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.record.length !== 0) {
+      writer.uint32(10).bytes(message.record);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: FetchRowReply): FetchRowReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseFetchRowReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.record = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseReplicateBatch(): ReplicateBatch {
   return {
     from: undefined,
@@ -1661,7 +1792,7 @@ export const SnapshotPart = {
 };
 
 function createBaseSnapshotBegin(): SnapshotBegin {
-  return { since: 0, ringVersion: 0, alone: [] };
+  return { since: 0, ringVersion: 0, alone: [], id: 0 };
 }
 
 export const SnapshotBegin = {
@@ -1674,6 +1805,9 @@ export const SnapshotBegin = {
     }
     for (const v of message.alone) {
       LoneStart.encode(v!, writer.uint32(26).fork()).ldelim();
+    }
+    if (message.id !== 0) {
+      writer.uint32(40).uint64(message.id);
     }
     return writer;
   },
@@ -1706,6 +1840,57 @@ export const SnapshotBegin = {
 
           reader.countElement();
           message.alone.push(LoneStart.decode(reader, reader.uint32()));
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBasePartialSnapshot(): PartialSnapshot {
+  return { id: 0, parts: 0 };
+}
+
+export const PartialSnapshot = {
+  encode(message: PartialSnapshot, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    if (message.parts !== 0) {
+      writer.uint32(16).uint64(message.parts);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: PartialSnapshot): PartialSnapshot {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBasePartialSnapshot();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.id = reader.uint64();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.parts = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -2111,7 +2296,7 @@ export const SlotMismatch = {
 };
 
 function createBaseSlotPosition(): SlotPosition {
-  return { slot: 0, epoch: 0, committedLsn: 0, damaged: false, runEpochs: [], runLsns: [] };
+  return { slot: 0, epoch: 0, committedLsn: 0, damaged: false, runEpochs: [], runLsns: [], partial: undefined };
 }
 
 export const SlotPosition = {
@@ -2138,6 +2323,9 @@ export const SlotPosition = {
       writer.uint64(v);
     }
     writer.ldelim();
+    if (message.partial !== undefined) {
+      PartialSnapshot.encode(message.partial, writer.uint32(66).fork()).ldelim();
+    }
     return writer;
   },
 
@@ -2216,6 +2404,13 @@ export const SlotPosition = {
           }
 
           break;
+        case 8:
+          if (tag !== 66) {
+            break;
+          }
+
+          message.partial = PartialSnapshot.decode(reader, reader.uint32(), message.partial);
+          continue;
       }
       reader.skip(tag);
     }
@@ -2344,6 +2539,15 @@ export const ClusterDefinition = {
       requestType: MayDeleteRequest,
       requestStream: false,
       responseType: MayDeleteReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Node to another replica of a slot: send a row whose value is corrupt here. */
+    fetchRow: {
+      name: "FetchRow",
+      requestType: FetchRowRequest,
+      requestStream: false,
+      responseType: FetchRowReply,
       responseStream: false,
       options: {},
     },

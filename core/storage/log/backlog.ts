@@ -1,0 +1,122 @@
+/** The committed records of one slot that a follower or a watch has yet to read. */
+
+import { assert } from "../../platform/assert.ts";
+import { bufferOf, type EncodedRecord, recordIn } from "./record.ts";
+import type { Chunk, Spool } from "./spool.ts";
+
+const NOTHING = new Uint8Array(0);
+
+/** The position of a record in its slot's log. */
+interface Position {
+  readonly lsn: number;
+  readonly epoch: number;
+}
+
+/** A chunk of records, with the position of the last one. */
+interface Spooled extends Position {
+  readonly chunk: Chunk;
+}
+
+/** A stretch of a slot's log without gaps, kept in the node's spool. Its memory grows by chunks, not by records. */
+export class Backlog {
+  /** The record before the first one; undefined while the backlog is not in use. */
+  #base: Position | undefined;
+  /** base.lsn <= #lastLsn */
+  #lastLsn = 0;
+  /** Ascending. */
+  readonly #spooled: Spooled[] = [];
+  /** The records after those of #spooled are in the first #openBytes of this. */
+  #open = NOTHING;
+  #openBytes = 0;
+  /** The records of the chunk that was read last. */
+  #read: readonly EncodedRecord[] = [];
+
+  constructor(private readonly spool: Spool) {}
+
+  /** Adds the records that follow `previous` in the log. */
+  add(previous: Position, records: readonly EncodedRecord[]): void {
+    if (this.#base === undefined) this.#startAfter(previous);
+    assert(previous.lsn === this.#lastLsn, "a backlog has no gaps");
+    for (const record of records) {
+      this.#gather(record);
+      if (this.#openBytes >= this.spool.chunkBytes) this.#store(record);
+    }
+  }
+
+  /** The record that has this LSN, or has skipped it; undefined if it was not kept, or is lost. It stays valid. */
+  at(lsn: number): EncodedRecord | undefined {
+    if (this.#base === undefined || lsn <= this.#base.lsn || lsn > this.#lastLsn) return undefined;
+    if (this.#read.length === 0 || lsn < this.#read[0]!.lsn || lsn > this.#read.at(-1)!.lsn) {
+      const spooled = this.#spooled[countBelow(this.#spooled, lsn)];
+      const bytes = spooled ? this.spool.read(spooled.chunk) : this.#open.slice(0, this.#openBytes);
+      this.#read = recordsIn(bytes ?? NOTHING);
+    }
+    return this.#read[countBelow(this.#read, lsn)];
+  }
+
+  /** Also known for the record before the first one, where a follower's log may end. */
+  epochAt(lsn: number): number | undefined {
+    return lsn === this.#base?.lsn ? this.#base.epoch : this.at(lsn)?.epoch;
+  }
+
+  /** Releases the chunks that have no record after `lsn`. */
+  trim(lsn: number): void {
+    for (const last of this.#spooled.splice(0, countBelow(this.#spooled, lsn + 1))) {
+      this.spool.release(last.chunk);
+      this.#base = { lsn: last.lsn, epoch: last.epoch };
+    }
+  }
+
+  clear(): void {
+    if (this.#base === undefined) return;
+    this.trim(Infinity);
+    this.#base = undefined;
+    this.#open = NOTHING;
+    this.#openBytes = 0;
+    this.#read = [];
+  }
+
+  #startAfter({ lsn, epoch }: Position): void {
+    this.clear();
+    this.#base = { lsn, epoch };
+    this.#lastLsn = lsn;
+  }
+
+  #gather(record: EncodedRecord): void {
+    const end = this.#openBytes + record.byteLength;
+    if (end > this.#open.length) {
+      const grown = new Uint8Array(Math.max(end, 2 * this.#openBytes));
+      grown.set(this.#open);
+      this.#open = grown;
+    }
+    record.copyTo(this.#open, this.#openBytes);
+    this.#openBytes = end;
+    this.#lastLsn = record.lsn;
+  }
+
+  #store(last: Position): void {
+    const chunk = this.spool.store(this.#open.subarray(0, this.#openBytes));
+    if (chunk === undefined) return this.#startAfter(last);
+    this.#spooled.push({ lsn: last.lsn, epoch: last.epoch, chunk });
+    this.#openBytes = 0;
+    if (this.#open.length > 2 * this.spool.chunkBytes) this.#open = NOTHING;
+  }
+}
+
+function recordsIn(bytes: Uint8Array): EncodedRecord[] {
+  const buffer = bufferOf(bytes);
+  const records: EncodedRecord[] = [];
+  for (let at = 0; at < bytes.length; at += records.at(-1)!.byteLength) records.push(recordIn(buffer, at));
+  return records;
+}
+
+/** How many of the ascending positions lie below `lsn`. */
+function countBelow(positions: readonly Position[], lsn: number): number {
+  let [low, high] = [0, positions.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (positions[middle]!.lsn < lsn) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
