@@ -4,17 +4,15 @@ import { dirname } from "node:path";
 import { FORMAT, slotOrder, STRINGS_FORMAT } from "../core/bulk/backup/format.ts";
 import { lowerPriority } from "./backup/priority.ts";
 import { BackupFile, targetOf } from "./backup/file.ts";
-import { type SlotRows, Spool } from "../core/bulk/backup/spool.ts";
+import { checkWhole, storedOf } from "../core/bulk/backup/saved_keys.ts";
+import { Spool } from "../core/bulk/backup/spool.ts";
 import { usersOf } from "../core/bulk/backup/users.ts";
 import { nextVersion } from "../core/bulk/backup/versions.ts";
 import { BackupWriter } from "../core/bulk/backup/writer.ts";
-import type { CollectionType } from "../core/bulk/collections/parts.ts";
-import { isWhole, readStored } from "../core/bulk/collections/stored.ts";
-import { type KeyList, keyName } from "../core/bulk/key_list.ts";
+import { readStored } from "../core/bulk/collections/stored.ts";
 import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, type Context, ExitCode, flag } from "./framework/command.ts";
-import type { SavedRow } from "../core/client/api.ts";
 import { countOf } from "../core/console/cluster_view.ts";
 import { throttleAfter } from "../core/platform/own_time.ts";
 import { systemClock, systemRandom } from "../core/platform/system.ts";
@@ -91,7 +89,9 @@ async function save(context: Context, path: string): Promise<number> {
     const format = spool.hasOnlyStrings ? STRINGS_FORMAT : FORMAT;
     await writer.header(format, { clusterId: ring.clusterId, slots, atMs, isOfOneMoment, users });
     for (const [i, slot] of slotOrder(slots).entries()) {
-      await saveSlot(writer, slot, spool.rowsOf(slot), damaged);
+      const rows = spool.rowsOf(slot);
+      const whole = rows.keys().filter((row) => checkWhole(row, rows, damaged));
+      await writer.slot(slot, whole, (row) => readStored(storedOf(row, rows), systemClock.wallMs()));
       bar.show(slots + i + 1, writer.keys);
     }
     await writer.end(versions);
@@ -123,16 +123,4 @@ function beforeSignalExit(cleanUp: () => void): Disposable {
     listeners.defer(() => Deno.removeSignalListener(signal, stop));
   }
   return listeners;
-}
-
-/** One damaged collection must not cost the backup of all other keys. */
-function saveSlot(writer: BackupWriter, slot: number, rows: SlotRows, damaged: KeyList): Promise<void> {
-  const { page } = rows;
-  const stored = ({ type, value }: SavedRow) => ({ type: type as CollectionType, root: value, page });
-  const whole = rows.keys().filter((row) => {
-    if (row.type === undefined || isWhole(stored(row))) return true;
-    damaged.add(keyName(row.key, row.space), `the ${row.type} is damaged`);
-    return false;
-  });
-  return writer.slot(slot, whole, (row) => readStored(stored(row), systemClock.wallMs()));
 }

@@ -1,4 +1,4 @@
-/** `kv export`: prints keys as JSON lines, which `kv import` reads. */
+/** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. */
 
 import { partToJson } from "../core/bulk/collections/json.ts";
 import { inTurn, readLive } from "../core/bulk/collections/live.ts";
@@ -8,6 +8,8 @@ import { keyFields } from "../core/bulk/json.ts";
 import { keyName } from "../core/bulk/key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "../core/bulk/listing.ts";
 import { RedisCalls } from "../core/router/calls.ts";
+import { verboseFlag } from "./bulk/options.ts";
+import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
 import { bytesOf, jsonLine } from "./framework/io.ts";
@@ -25,7 +27,7 @@ import { TTL_MS_MAX } from "../core/platform/limits.ts";
 const KEYS_AT_ONCE = 32;
 
 export const exportCommand: Command = {
-  summary: "print keys as JSON lines",
+  summary: "print keys as JSON lines, or as an RDB file for Redis",
   usage: "export [PREFIX] [flags] > FILE",
   description:
     `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not
@@ -33,12 +35,26 @@ UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if ther
 another Redis database than 0 has "db". A collection has "type" and its content in place of "value";
 a large one takes several lines. kv import reads the output.
 It is not a snapshot, as kv backup is: a key that exists throughout is printed exactly once.
-An export that fails after its first line prints a count and exits with 5.`,
-  examples: ["kv export > all.jsonl", "kv export user: --db 0 > users.jsonl"],
+An export that fails after its first line prints a count and exits with 5.
+
+--format rdb prints a snapshot of one moment instead, with expiry times and function libraries, which
+Redis 7.0 and later load. It needs the right to read all keys, and room for them in $TMPDIR.`,
+  examples: [
+    "kv export > all.jsonl",
+    "kv export user: --db 0 > users.jsonl",
+    "kv export --format rdb > dump.rdb",
+  ],
   arity: [0, 1],
-  flags: [...clientFlags, flag("db NUMBER", "only this Redis database (default: all)")],
-  async run({ io, flags, args: [word = ""], connect }) {
+  flags: [
+    ...clientFlags,
+    flag("db NUMBER", "only this Redis database (default: all)"),
+    flag("format jsonl|rdb", "default: jsonl"),
+    verboseFlag,
+  ],
+  async run(context) {
+    const { io, flags, args: [word = ""], connect } = context;
     const [prefix, db] = [bytesOf(word), databaseOf(flags)];
+    if (flags.text("format") === "rdb") return await exportRdb(context, { prefix, db });
     const client = await connect();
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
     let [lines, keys, expiring, capped] = [0, 0, 0, 0];
@@ -76,7 +92,7 @@ An export that fails after its first line prints a count and exits with 5.`,
       io.err(noKeyMessage(word) + hint);
     }
     if (word === "" && db === undefined && await hasFunctions(client)) {
-      io.err("warning: the cluster also has function libraries. Only kv backup saves those");
+      io.err("warning: the cluster also has function libraries. Only kv backup and --format rdb save those");
     }
     return ExitCode.done;
   },

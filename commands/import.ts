@@ -1,7 +1,8 @@
-/** `kv import`: puts the keys of a JSON lines file, of Redis or of etcd. The sources are in `import/`. */
+/** `kv import`: puts the keys of a JSON lines or RDB file, of Redis or of etcd. The sources are in `import/`. */
 
 import { type Entry, Sieve } from "../core/bulk/entry.ts";
 import { BulkPut } from "../core/bulk/put.ts";
+import { loadLibraries } from "./backup/libraries.ts";
 import { keyList, verboseFlag } from "./bulk/options.ts";
 import { Bar } from "./framework/bar.ts";
 import {
@@ -15,14 +16,15 @@ import {
 } from "./framework/command.ts";
 import { type Endpoint, endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
 import { entriesOf, InputError, linesAt } from "./import/json_lines.ts";
-import type { Source } from "./import/source.ts";
+import { openRdb } from "./import/rdb.ts";
+import type { Source, SourceOptions } from "./import/source.ts";
 import { Target } from "./import/target.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { type KeyList, keyName } from "../core/bulk/key_list.ts";
 
 export const importCommand: Command = {
-  summary: "put the keys of a JSON lines file, of Redis or of etcd",
+  summary: "put the keys of a JSON lines or RDB file, of Redis or of etcd",
   usage: "import [FILE | URL] [flags]",
   description:
     `Puts every key of the source, with its type, TTL and database. A key that exists gets the new value.
@@ -31,7 +33,8 @@ A collection appears whole or not at all. Keys that only this cluster has are na
 or else in all databases. For etcd and for a URL with /NUMBER, the default is database 0.
 
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
-lines before it have been put, and no later one.
+lines before it have been put, and no later one. FILE may also be an RDB file of Redis or Valkey. It is
+checked whole before anything is put, and its function libraries come along.
 
 URL is redis[s]://, valkey[s]:// or etcd[s]:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
 kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads
@@ -42,6 +45,7 @@ An import that fails after its first write for any other reason prints a count a
   examples: [
     "kv import < all.jsonl",
     "kv import all.jsonl --prefix copy:",
+    "kv import dump.rdb",
     "kv import redis://127.0.0.1:6379",
     "kv import redis://127.0.0.1:6379 --replace",
     "kv import etcds://root@127.0.0.1:2379 --source-ca ca.crt --source-password-file password --skip",
@@ -58,14 +62,21 @@ An import that fails after its first write for any other reason prints a count a
   ],
   async run(context) {
     const [word = "-"] = context.args;
-    await (isUrl(word) ? importDatabase : importLines)(context, word);
+    await (isUrl(word) ? importDatabase : importFile)(context, word);
     return ExitCode.done;
   },
 };
 
+async function importFile(context: Context, path: string): Promise<void> {
+  refuseTyped(context.typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
+  using rdb = path === "-" ? undefined : openRdb(path, sourceOptions(context));
+  await (rdb === undefined
+    ? importLines(context, path)
+    : importSource(context, rdb, databaseOf(context.flags)));
+}
+
 async function importLines(context: Context, path: string): Promise<void> {
-  const { io, flags, typed } = context;
-  refuseTyped(typed, endpointFlags.map(({ name }) => name), (flag) => `${flag} is only for a URL`);
+  const { io, flags } = context;
   const lines = await linesAt(path, io);
   using target = await Target.connect(context, databaseOf(flags));
   const [skipped, sieve] = [keyList(context), new Sieve()];
@@ -101,11 +112,16 @@ async function importLines(context: Context, path: string): Promise<void> {
 }
 
 async function importDatabase(context: Context, url: string): Promise<void> {
-  const { io, flags } = context;
+  const { flags } = context;
   const endpoint = endpointOf(url, flags);
   using source = await openSource(context, endpoint);
   const isOneDatabase = endpoint.kind === "etcd" || endpoint.database !== undefined;
-  using target = await Target.connect(context, databaseOf(flags) ?? (isOneDatabase ? 0 : undefined));
+  await importSource(context, source, databaseOf(flags) ?? (isOneDatabase ? 0 : undefined));
+}
+
+async function importSource(context: Context, source: Source, db: number | undefined): Promise<void> {
+  const { io, flags } = context;
+  using target = await Target.connect(context, db);
   const { total, rejected } = await inspect(context, source, target);
   const [skipped, differing, sieve] = [keyList(context), keyList(context), new Sieve()];
   async function* entries(): AsyncGenerator<Entry[]> {
@@ -126,6 +142,7 @@ async function importDatabase(context: Context, url: string): Promise<void> {
     }
   }
   const puts = new BulkPut(target.to, new Bar(io, total));
+  await loadLibraries(context, target.to, source.libraries?.() ?? []);
   try {
     await puts.run(entries());
     differing.print();
@@ -144,24 +161,29 @@ async function importDatabase(context: Context, url: string): Promise<void> {
   report(context, puts, skipped);
 }
 
-/** Loads the library of a database only when it is needed. */
-async function openSource({ io, flags, config }: Context, endpoint: Endpoint): Promise<Source> {
+function sourceOptions({ io, flags, config }: Context): SourceOptions {
   const warned = new Set<string>();
   const warn = (text: string) => {
     if (!warned.has(text)) io.err(`warning: ${text}`);
     warned.add(text);
   };
+  const warnOfMissedKeys = (text: string) => {
+    if (flags.boolean("replace")) throw new KvError("refused", `${text}. So --replace deletes nothing`);
+    warn(text);
+  };
+  return { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys };
+}
+
+/** Loads the library of a database only when it is needed. */
+async function openSource(context: Context, endpoint: Endpoint): Promise<Source> {
+  const { io, flags } = context;
   if (endpoint.kind === "redis" && endpoint.database === undefined && databaseOf(flags) !== undefined) {
     throw new UsageError("--db is for one database of Redis: end the URL with /NUMBER");
   }
   if ((endpoint.database ?? 0) !== 0 && databaseOf(flags) === undefined) {
     io.err(`the keys go into database 0; --db ${endpoint.database} would keep their database`);
   }
-  const warnOfMissedKeys = (text: string) => {
-    if (flags.boolean("replace")) throw new KvError("refused", `${text}. So --replace deletes nothing`);
-    warn(text);
-  };
-  const options = { timeoutMs: config.timeoutMs, warn, warnOfMissedKeys };
+  const options = sourceOptions(context);
   return endpoint.kind === "redis"
     ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
     : await (await import("./import/etcd.ts")).openEtcd(endpoint, options);

@@ -1,4 +1,4 @@
-/** Restores the function libraries of a backup. A cluster without keys may have some: FLUSHALL keeps them. */
+/** Restores the function libraries of a backup or an RDB file. A cluster without keys may have some: FLUSHALL keeps them. */
 
 import type { Context } from "../framework/command.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
@@ -7,6 +7,7 @@ import { inBatches } from "../../core/bulk/put.ts";
 import { CATALOG_KEY, codeKey, type LibraryInfo } from "../../core/keyspace/redis/scripting/libraries.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
+import { excerpt } from "../../core/platform/text.ts";
 import { type Call, ReplyError } from "../../core/router/calls.ts";
 
 /** Well below what one transaction may write. */
@@ -38,6 +39,26 @@ export async function restoreLibraries(
   if (restored.length > 0) io.err(`the function libraries were restored: ${restored.join(", ")}`);
 }
 
+/** Each replaces the library of its name. With --skip, one that kv refuses is left out. */
+export async function loadLibraries(
+  { io, flags }: Context,
+  to: Destination,
+  codes: readonly string[],
+): Promise<void> {
+  for (const code of codes) {
+    const name = excerpt(/name=(\S*)/.exec(code)?.[1] ?? "");
+    try {
+      await to.redis.callIn(0)("function", CATALOG_KEY, "replace", code);
+      io.err(`the function library ${name} was loaded`);
+    } catch (cause) {
+      if (!(cause instanceof ReplyError && ["ERR", "NOPERM"].includes(cause.kind))) throw cause;
+      const problem = `the function library ${name} cannot be loaded: ${cause.message}`;
+      if (flags.boolean("skip")) io.err(`warning: ${problem}`);
+      else throw new KvError("invalid", `${problem}. No key was put; --skip leaves it out`, {}, { cause });
+    }
+  }
+}
+
 /** Resolves with their names, and warns of each difference that is left. */
 async function loadMissing(
   io: Context["io"],
@@ -64,7 +85,7 @@ async function loadMissing(
   return loaded;
 }
 
-function savedLibraries(rows: readonly Entry[]): Libraries {
+export function savedLibraries(rows: readonly Entry[]): Libraries {
   const texts = new Map(rows.map(({ key, value }) => [readBinary(key), readBinary(value)]));
   const catalog: LibraryInfo[] = JSON.parse(texts.get(CATALOG_KEY) ?? "[]");
   return new Map(catalog.map(({ name, sha }) => {

@@ -3,7 +3,7 @@
 import { type RedisConnection, RedisError } from "./redis_connection.ts";
 import { GONE, NO_TTL } from "../../core/bulk/collections/live.ts";
 import type { Item } from "../../core/bulk/collections/parts.ts";
-import { keyName } from "../../core/bulk/key_list.ts";
+import { fieldTtlObstacle } from "../../core/bulk/differences.ts";
 
 /** The hash has a field with a TTL, or may have one. */
 export class FieldTtlError extends Error {
@@ -30,9 +30,7 @@ export class FieldTtls {
       const ttls = await this.redis.send<number[]>("HPTTL", key, "FIELDS", `${names.length}`, ...names);
       const expiring = names[ttls.findIndex((ttlMs) => ttlMs !== NO_TTL && ttlMs !== GONE)];
       if (expiring === undefined) return fields.filter((_, i) => ttls[i] === NO_TTL);
-      throw new FieldTtlError(
-        `its field ${keyName(expiring)} has a TTL, which kv cannot store. HPERSIST removes it`,
-      );
+      throw new FieldTtlError(fieldTtlObstacle(expiring));
     } catch (error) {
       if (!(error instanceof RedisError && error.isRefusal)) throw error;
       this.#hasNone = this.counts === undefined

@@ -4,12 +4,7 @@ import { type RedisConnection, RedisError } from "./redis_connection.ts";
 import { FieldTtlError, type FieldTtls } from "./redis_field_ttls.ts";
 import type { SourceKey } from "./source.ts";
 import { GONE, inTurn, NO_TTL, readLive } from "../../core/bulk/collections/live.ts";
-import {
-  type CollectionType,
-  isCollectionType,
-  ITEM_WORDS_MAX,
-  type Part,
-} from "../../core/bulk/collections/parts.ts";
+import { type CollectionType, isCollectionType } from "../../core/bulk/collections/parts.ts";
 import { ChangedError, type Reading } from "../../core/bulk/collections/read.ts";
 import { NO_VALUE } from "../../core/bulk/entry.ts";
 import { inBatches } from "../../core/bulk/put.ts";
@@ -141,17 +136,11 @@ async function* partsOf(
         part,
         expiresMs,
         difference,
-        obstacle: obstacleIn(part),
       };
     }
   } catch (error) {
     yield unreadable(keyspace, key, error);
   }
-}
-
-function obstacleIn({ items }: Part): string | undefined {
-  if (items.every(({ words }) => words.length <= ITEM_WORDS_MAX)) return undefined;
-  return `an entry has over ${ITEM_WORDS_MAX / 2} fields`;
 }
 
 function binary(reply: unknown): Value {

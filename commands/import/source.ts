@@ -7,6 +7,8 @@ export interface Source extends Disposable {
   inspect(): AsyncIterable<readonly SourceKey[]>;
   /** Every key, in groups of bounded size. A key has its value if `fits` holds for it. */
   read(fits: (key: SourceKey) => boolean): AsyncIterable<readonly SourceKey[]>;
+  /** The code of its function libraries, once the keys have been inspected. */
+  libraries?(): readonly string[];
 }
 
 export interface SourceKey {

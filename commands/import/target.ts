@@ -4,6 +4,7 @@ import type { SourceKey } from "./source.ts";
 import { ExtraKeys } from "../bulk/extra_keys.ts";
 import { destinationFor } from "../bulk/options.ts";
 import type { Context } from "../framework/command.ts";
+import { ITEM_WORDS_MAX } from "../../core/bulk/collections/parts.ts";
 import type { Destination } from "../../core/bulk/destination.ts";
 import { type Entry, NO_VALUE, sizesOf } from "../../core/bulk/entry.ts";
 import { clusterLimits, limitViolation } from "../../core/bulk/limits.ts";
@@ -39,6 +40,9 @@ export class Target implements Disposable {
     if (!to.hasTypes && (db !== 0 || part !== undefined)) {
       const what = part === undefined ? "lies outside database 0" : `is a ${part.type}`;
       return `it ${what}, which older servers cannot store: upgrade all servers first`;
+    }
+    if (part?.items.some(({ words }) => words.length > ITEM_WORDS_MAX)) {
+      return `an entry has over ${ITEM_WORDS_MAX / 2} fields`;
     }
     const sizes = part === undefined ? { valueBytes } : sizesOf({ key, value: NO_VALUE, part });
     const ttlMs = expiresMs && expiresMs - to.clock.wallMs();

@@ -237,6 +237,6 @@ async function correctTtl(
   await runIf(to.redis, space, name, { unchangedSince: found.version }, [call]);
 }
 
-function sizeOf({ key, value, part }: Entry): number {
+export function sizeOf({ key, value, part }: Entry): number {
   return key.length + value.length + (part === undefined ? 0 : bytesOfItems(part.items));
 }

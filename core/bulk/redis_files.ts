@@ -3,11 +3,16 @@
 /** So many bytes at the start of a file are enough. */
 export const REDIS_SIGNATURE_BYTES = 16;
 
+/** Its groups are the server and the version. */
+export const RDB_SIGNATURE = /^(REDIS(?=\d{4})|VALKEY(?=\d{3}))(\d+)/;
+
+export const AOF_ADVICE = "an append-only file of Redis or Valkey, which kv cannot read. Serve it with " +
+  "redis-server --port 6390 --dir DIR --appendonly yes, and run kv import redis://127.0.0.1:6390";
+
 /** What the file is, and the way out; undefined for any other file. `start` is a binary string. */
 export function redisFileAdvice(start: string): string | undefined {
-  const advice = (what: string, flags: string) =>
-    `${what} of Redis or Valkey, which kv cannot read. Serve it with redis-server --port 6390 ${flags}, ` +
-    "and run kv import redis://127.0.0.1:6390";
-  if (/^(REDIS|VALKEY)\d{3}/.test(start)) return advice("an RDB file", "--dir DIR --dbfilename NAME");
-  if (/^\*\d+\r\n\$/.test(start)) return advice("an append-only file", "--dir DIR --appendonly yes");
+  if (RDB_SIGNATURE.test(start)) {
+    return "an RDB file of Redis or Valkey. Run kv import FILE, with a regular file";
+  }
+  if (/^\*\d+\r\n\$/.test(start)) return AOF_ADVICE;
 }

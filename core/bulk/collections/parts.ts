@@ -71,7 +71,7 @@ export function longestName({ items }: Pick<Part, "items">): number {
 }
 
 /** Splits items into runs that fit into a part. A larger item is alone in its run. */
-export function* inRuns(items: readonly Item[]): Generator<Item[]> {
+export function* inRuns(items: Iterable<Item>): Generator<Item[]> {
   let [run, bytes] = [[] as Item[], 0];
   for (const item of items) {
     const more = bytesOfItems([item]);

@@ -4,6 +4,7 @@
  */
 
 import { bytesOfItems, type CollectionType, inParts, type Item, type Part, type Section } from "./parts.ts";
+import { STREAM_DIFFERENCES } from "../differences.ts";
 import type { Call, Value } from "../../router/calls.ts";
 import { KvError } from "../../platform/errors.ts";
 
@@ -134,7 +135,7 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
   // At the end, so that it covers all entries that were read.
   const state = fieldsOf(await call("XINFO", "STREAM", key));
   if (Number(state("pids-tracked")) > 0) {
-    differs?.("the IDs by which XADD IDMP finds duplicates are left out");
+    differs?.(STREAM_DIFFERENCES.producers);
   }
   // Redis before 7 has no such counter, and the writer's stand-in entries must not count.
   const added = state("entries-added") || `${length}`;
@@ -148,9 +149,9 @@ function pendingItem({ nowMs, differs }: Reading, group: string, pending: Pendin
   const [id, consumer, idleMs, deliveries] = pending;
   const isReleased = consumer === "" && idleMs < 0;
   if (isReleased) {
-    differs?.('entries released by XNACK go to a consumer named "", and can be claimed at once');
+    differs?.(STREAM_DIFFERENCES.released);
   }
-  if (deliveries > Number.MAX_SAFE_INTEGER) differs?.("a count of deliveries is cut to 2^53 - 1");
+  if (deliveries > Number.MAX_SAFE_INTEGER) differs?.(STREAM_DIFFERENCES.deliveries);
   const deliveredMs = isReleased ? 0 : Math.floor(nowMs() - idleMs);
   return itemOf("pending", [group, consumer, id, wordOf(deliveredMs), wordOf(deliveries)]);
 }
@@ -185,7 +186,7 @@ function fieldsOf(reply: Value): (name: string) => string {
 }
 
 /** Only a command such as XSETID can take a counter beyond the safe integers. */
-function wordOf(value: Value | undefined): string {
+export function wordOf(value: Value | undefined): string {
   return String(
     typeof value === "number" ? Math.max(0, Math.min(value, Number.MAX_SAFE_INTEGER)) : value ?? "",
   );

@@ -205,11 +205,15 @@ export class MemoryCluster extends FakeClient {
   }
 
   /** Runs a command against this cluster. */
-  async kv(words: readonly string[], input: string | Uint8Array = "") {
+  async kv(
+    words: readonly string[],
+    input: string | Uint8Array = "",
+    decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes),
+  ) {
     let [out, err] = ["", ""];
     const io: Io = {
       stdinIsTerminal: false,
-      out: (text) => void (out += typeof text === "string" ? text : new TextDecoder().decode(text)),
+      out: (text) => void (out += typeof text === "string" ? text : decode(text)),
       err: (line) => void (err += `${line}\n`),
       stdin: () => ReadableStream.from([bytes(input)]),
     };

@@ -70,6 +70,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "proto",
   ],
   "core/bulk": [
+    "core/rdb",
     "core/router",
     "core/client",
     "core/keyspace",
@@ -81,6 +82,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "core/workload": ["core/check", "core/client", "core/platform"],
   "core/router": ["core/client", "core/keyspace", "core/rpc", "core/ring", "core/platform", "proto"],
   "core/frontend": [
+    "core/rdb",
     "core/router",
     "core/client",
     "core/keyspace",
@@ -90,6 +92,7 @@ export const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     "proto",
   ],
   "core/keyspace": ["core/lua", "core/platform", "proto"],
+  "core/rdb": ["core/platform"],
   "core/lua": ["core/platform"],
   "core/check": ["core/platform"],
   "core/storage": ["core/keyspace", "core/ring", "core/platform"],

@@ -1,0 +1,59 @@
+/** An RDB file as the source of an import. The first pass finds any damage, so nothing of a damaged file is put. */
+
+import type { Source, SourceKey, SourceOptions } from "./source.ts";
+import { quietly } from "../framework/io.ts";
+import { inBatches, sizeOf } from "../../core/bulk/put.ts";
+import { type RdbFile, RdbReader } from "../../core/bulk/rdb/reader.ts";
+import { RDB_SIGNATURE, REDIS_SIGNATURE_BYTES } from "../../core/bulk/redis_files.ts";
+import { readBinary } from "../../core/platform/bytes.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { systemClock } from "../../core/platform/system.ts";
+
+/** The file is read by blocking calls. After this long, the client's connections get a turn. */
+const STEP_MS = 50;
+
+/** Undefined unless the path names a regular file that begins as an RDB file does. */
+export function openRdb(path: string, options: SourceOptions): Source | undefined {
+  const opened = quietly(() => Deno.statSync(path).isFile ? Deno.openSync(path) : undefined);
+  if (opened === undefined) return undefined;
+  const file = rdbFile(path, opened);
+  if (!RDB_SIGNATURE.test(readBinary(file.readAt(0, Math.min(file.size, REDIS_SIGNATURE_BYTES))))) {
+    return void opened.close();
+  }
+  const startMs = systemClock.wallMs();
+  let libraries: readonly string[] = [];
+  async function* read(): AsyncGenerator<SourceKey[]> {
+    const reader = new RdbReader(file, options);
+    let [expired, stepMs] = [0, systemClock.monotonicMs()];
+    for (const keys of inBatches(reader.keys(), sizeOf)) {
+      const live: SourceKey[] = [];
+      for (const found of keys) {
+        if ((found.expiresMs ?? Infinity) > startMs) live.push({ ...found, valueBytes: found.value.length });
+        else if (found.part?.isFirst ?? true) expired++;
+      }
+      yield live;
+      if (systemClock.monotonicMs() - stepMs < STEP_MS) continue;
+      await systemClock.sleep(0);
+      stepMs = systemClock.monotonicMs();
+    }
+    if (expired > 0) options.warn(`${expired} keys have expired, and are left out`);
+    libraries = reader.libraries;
+  }
+  return { inspect: read, read, libraries: () => libraries, [Symbol.dispose]: () => opened.close() };
+}
+
+function rdbFile(name: string, file: Deno.FsFile): RdbFile {
+  const readAt = (position: number, length: number) => {
+    const bytes = new Uint8Array(length);
+    file.seekSync(position, Deno.SeekMode.Start);
+    for (let filled = 0; filled < length;) {
+      const count = file.readSync(bytes.subarray(filled));
+      if (count === null) {
+        throw new KvError("invalid", `${name} was cut off while it was read: import a copy`);
+      }
+      filled += count;
+    }
+    return bytes;
+  };
+  return { name, size: file.statSync().size, readAt };
+}

@@ -1,0 +1,127 @@
+/** Reads a stream in an RDB file. There the entries precede the groups, so they are passed over first, and read last. */
+
+import type { Item } from "../collections/parts.ts";
+import { wordOf } from "../collections/read.ts";
+import { STREAM_DIFFERENCES } from "../differences.ts";
+import { damaged, EntryFlag, UNKNOWN_COUNT, ValueType } from "../../rdb/format.ts";
+import { Input } from "../../rdb/input.ts";
+import { listpack } from "../../rdb/packed.ts";
+
+/** The milliseconds in the high 64 bits, and the sequence number in the low ones. */
+type Id = bigint;
+
+const ID_BYTES = 16;
+
+/** In memory are one node of entries, and the groups with their pending entries. */
+export function* readStream(input: Input, type: number, differences: Set<string>): Generator<Item> {
+  const entriesAt = input.position;
+  for (let strings = 2 * input.length(); strings > 0; strings--) input.string();
+  const [length, lastId] = [input.length(), readId(input)];
+  const [_firstId, maxDeletedId, added] = type >= ValueType.StreamWithCounters
+    ? [readId(input), readId(input), input.length()]
+    : [0n, 0n, length];
+  const groups: Item[][] = [];
+  for (let left = input.length(); left > 0; left--) groups.push(readGroup(input, type, differences));
+  if (new Set(groups.map(([group]) => group!.words[0])).size < groups.length) damaged("a group occurs twice");
+  if (type >= ValueType.StreamWithProducers) skipProducers(input, differences);
+  for (const section of ["groups", "consumers", "pending"]) {
+    for (const items of groups) yield* items.filter((item) => item.section === section);
+  }
+  const end = input.position;
+  input.position = entriesAt;
+  let [found, highest] = [0, 0n];
+  for (let nodes = input.length(); nodes > 0; nodes--) {
+    for (const { id, words } of readNode(rawId(Input.of(input.string())), input.string())) {
+      if (id <= highest) damaged("the IDs of a stream do not ascend");
+      [found, highest] = [found + 1, id];
+      yield { section: "entries", words: [textOf(id), ...words] };
+    }
+  }
+  if (found !== length || added < length || lastId < highest || lastId < maxDeletedId) {
+    damaged("the entries of a stream contradict its counters");
+  }
+  input.position = end;
+  yield { section: "state", words: [textOf(lastId), wordOf(added), textOf(maxDeletedId)] };
+}
+
+/** A node begins with two counts and the fields that its entries may share. Their IDs are offsets from `base`. */
+function* readNode(base: Id, bytes: Uint8Array): Generator<{ id: Id; words: string[] }> {
+  const words = listpack(bytes);
+  const word = () => words.next().value ?? damaged("a node of a stream ends early");
+  const integer = () =>
+    BigInt(/^-?\d{1,19}$/.exec(word())?.[0] ?? damaged("a node of a stream lacks a number"));
+  const some = (count: bigint) => {
+    const found: string[] = [];
+    while (found.length < count) found.push(word());
+    return found;
+  };
+  const [entries, shared, _zero] = [integer() + integer(), some(integer()), word()];
+  for (let left = entries; left > 0n; left--) {
+    const flags = Number(integer());
+    const id = BigInt.asUintN(64, (base >> 64n) + integer()) << 64n | BigInt.asUintN(64, base + integer());
+    const own = flags & EntryFlag.SameFields
+      ? shared.flatMap((field) => [field, word()])
+      : some(2n * integer());
+    const _wordsOfEntry = word();
+    if (own.length === 0) damaged("an entry of a stream has no fields");
+    if (!(flags & EntryFlag.Deleted)) yield { id, words: own };
+  }
+  if (!words.next().done) damaged("a node of a stream has more entries than it counts");
+}
+
+/** The group's own item comes first. */
+function readGroup(input: Input, type: number, differences: Set<string>): Item[] {
+  const [name, lastId] = [input.word(), textOf(readId(input))];
+  const read = type >= ValueType.StreamWithCounters ? input.uint64() : UNKNOWN_COUNT;
+  const items: Item[] = [{
+    section: "groups",
+    words: [name, lastId, read === UNKNOWN_COUNT ? "" : wordOf(Number(read))],
+  }];
+  const pending: { id: string; atMs: number; deliveries: number }[] = [];
+  for (let left = input.length(); left > 0; left--) {
+    pending.push({ id: textOf(rawId(input)), atMs: input.unsigned(8), deliveries: input.length() });
+  }
+  const consumers = new Map<string, string>();
+  const assignTo = (consumer: string) => {
+    for (let left = input.length(); left > 0; left--) consumers.set(textOf(rawId(input)), consumer);
+  };
+  for (let left = input.length(); left > 0; left--) {
+    const [consumer, _times] = [input.word(), input.bytes(type >= ValueType.StreamWithActiveTimes ? 16 : 8)];
+    items.push({ section: "consumers", words: [name, consumer] });
+    assignTo(consumer);
+  }
+  if (consumers.size < pending.length) differences.add(STREAM_DIFFERENCES.released);
+  if (type >= ValueType.StreamWithReleases) assignTo("");
+  for (const { id, atMs, deliveries } of pending) {
+    const consumer = consumers.get(id) ?? damaged("a pending entry has no consumer");
+    if (deliveries > Number.MAX_SAFE_INTEGER) differences.add(STREAM_DIFFERENCES.deliveries);
+    items.push({ section: "pending", words: [name, consumer, id, wordOf(atMs), wordOf(deliveries)] });
+  }
+  return items;
+}
+
+function skipProducers(input: Input, differences: Set<string>): void {
+  const [_seconds, _idsMax] = [input.length(), input.length()];
+  for (let producers = input.length(); producers > 0; producers--) {
+    differences.add(STREAM_DIFFERENCES.producers);
+    input.string();
+    for (let ids = input.length(); ids > 0; ids--) {
+      input.string();
+      readId(input);
+    }
+  }
+  const [_added, _duplicates] = [input.length(), input.length()];
+}
+
+function readId(input: Input): Id {
+  return input.uint64() << 64n | input.uint64();
+}
+
+function rawId(input: Input): Id {
+  const view = input.view(ID_BYTES);
+  return view.getBigUint64(0) << 64n | view.getBigUint64(8);
+}
+
+function textOf(id: Id): string {
+  return `${id >> 64n}-${BigInt.asUintN(64, id)}`;
+}

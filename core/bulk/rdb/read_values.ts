@@ -1,0 +1,190 @@
+/** Reads the value of a key in an RDB file, in any encoding. */
+
+import { readStream } from "./read_stream.ts";
+import type { CollectionType, Item } from "../collections/parts.ts";
+import { fieldTtlObstacle } from "../differences.ts";
+import { doubleOf, formatDouble } from "../../keyspace/redis/numbers.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import { damaged, RdbError, ValueType } from "../../rdb/format.ts";
+import type { Input } from "../../rdb/input.ts";
+import { intset, listpack, type Words, ziplist, zipmap } from "../../rdb/packed.ts";
+
+/** What turns up while a value is read. */
+export interface Findings {
+  /** Why kv cannot store the key. */
+  obstacle: string | undefined;
+  readonly differences: Set<string>;
+}
+
+export interface Encoding {
+  /** Undefined: kv has no such type, and there are no items. */
+  readonly type: CollectionType | undefined;
+  /** The input is behind the value once all items have been taken. */
+  read(input: Input, findings: Findings): Iterable<Item>;
+}
+
+type WordsOf = (input: Input, findings: Findings) => Iterable<string>;
+
+const MODULE_NAME_DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+const ModuleField = { End: 0, Signed: 1, Unsigned: 2, Float: 3, Double: 4, String: 5 } as const;
+/** In a list of listpacks, such a node is a single element. */
+const PLAIN_NODE = 1;
+/** The scores that have a code in place of the length of their text. */
+const SPECIAL_SCORES: Readonly<Record<number, string>> = { 253: "nan", 254: "inf", 255: "-inf" };
+/** These elements of an array have 8 bytes, and the others are strings. */
+const ARRAY_NUMBERS = [1, 2];
+
+/** A count, and then so many of `each`. */
+function counted(each: WordsOf): WordsOf {
+  return function* (input, findings) {
+    for (let left = input.length(); left > 0; left--) yield* each(input, findings);
+  };
+}
+
+function packed(unpack: (bytes: Uint8Array) => Words): WordsOf {
+  return (input) => unpack(input.string());
+}
+
+function members(type: CollectionType, wordsOf: WordsOf): Encoding {
+  const width = type === "hash" || type === "zset" ? 2 : 1;
+  function* read(input: Input, findings: Findings): Generator<Item> {
+    for (const words of inGroups(wordsOf(input, findings), width)) {
+      if (type === "zset" && doubleOf(words[1]!) === undefined) damaged("a score is not a number");
+      yield { section: "members", words };
+    }
+  }
+  return { type, read };
+}
+
+function* inGroups(words: Iterable<string>, width: number): Generator<string[]> {
+  let group: string[] = [];
+  for (const word of words) {
+    if (group.push(word) < width) continue;
+    yield group;
+    group = [];
+  }
+  if (group.length > 0) damaged("a member lacks its value");
+}
+
+function scoreText(input: Input): string {
+  const length = input.byte();
+  return SPECIAL_SCORES[length] ?? input.text(length);
+}
+
+function fieldOf(findings: Findings, field: string, value: string, hasTtl: boolean): string[] {
+  if (hasTtl) findings.obstacle ??= fieldTtlObstacle(bytesFromBinary(field));
+  return [field, value];
+}
+
+function* hashWithTtls(input: Input, findings: Findings): Generator<string> {
+  const _earliestMs = input.unsigned(8);
+  for (let left = input.length(); left > 0; left--) {
+    const hasTtl = input.length() > 0;
+    yield* fieldOf(findings, input.word(), input.word(), hasTtl);
+  }
+}
+
+function* listpackWithTtls(input: Input, findings: Findings): Generator<string> {
+  const _earliestMs = input.unsigned(8);
+  for (const [field, value, expiry] of inGroups(listpack(input.string()), 3)) {
+    yield* fieldOf(findings, field!, value!, expiry !== "0");
+  }
+}
+
+/** `skip` returns the name of the type. */
+function foreign(skip: (input: Input) => string): Encoding {
+  const read = (input: Input, findings: Findings) => {
+    findings.obstacle = `kv does not have its type, ${skip(input)}`;
+    return [];
+  };
+  return { type: undefined, read };
+}
+
+/** An ID has nine digits of 6 bits, and a version of 10. */
+function moduleName(id: bigint): string {
+  return Array.from({ length: 9 }, (_, i) => MODULE_NAME_DIGITS[Number(id >> BigInt(58 - 6 * i) & 63n)]).join(
+    "",
+  );
+}
+
+/** Returns the name of the module's type. */
+export function skipModule(input: Input): string {
+  const name = moduleName(input.uint64());
+  for (let field = input.length(); field !== ModuleField.End; field = input.length()) {
+    if (field <= ModuleField.Unsigned) input.length();
+    else if (field <= ModuleField.Double) input.bytes(field === ModuleField.Float ? 4 : 8);
+    else if (field === ModuleField.String) input.string();
+    else damaged(`a value of the module type ${name} has an unknown field`);
+  }
+  return name;
+}
+
+function refuseOpaqueModule(input: Input): never {
+  throw new RdbError(`only its module can tell where a value of the type ${moduleName(input.uint64())} ends`);
+}
+
+function skipArray(input: Input): string {
+  const [count, hasCursor] = [input.length(), input.length() > 0];
+  if (hasCursor) input.length();
+  for (let left = count; left > 0; left--) {
+    const [_index, kind] = [input.length(), input.length()];
+    if (ARRAY_NUMBERS.includes(kind)) input.bytes(8);
+    else input.string();
+  }
+  return "array";
+}
+
+function stream(code: number): [number, Encoding] {
+  return [code, { type: "stream", read: (input, { differences }) => readStream(input, code, differences) }];
+}
+
+const COMMON: readonly [number, Encoding][] = [
+  [ValueType.List, members("list", counted((input) => [input.word()]))],
+  [ValueType.ListZiplist, members("list", packed(ziplist))],
+  [ValueType.ListOfZiplists, members("list", counted(packed(ziplist)))],
+  [
+    ValueType.ListOfListpacks,
+    members(
+      "list",
+      counted((input) => input.length() === PLAIN_NODE ? [input.word()] : listpack(input.string())),
+    ),
+  ],
+  [ValueType.Set, members("set", counted((input) => [input.word()]))],
+  [ValueType.Intset, members("set", packed(intset))],
+  [ValueType.SetListpack, members("set", packed(listpack))],
+  [ValueType.SortedSetOfTexts, members("zset", counted((input) => [input.word(), scoreText(input)]))],
+  [
+    ValueType.SortedSet,
+    members("zset", counted((input) => [input.word(), formatDouble(input.view(8).getFloat64(0, true))])),
+  ],
+  [ValueType.SortedSetZiplist, members("zset", packed(ziplist))],
+  [ValueType.SortedSetListpack, members("zset", packed(listpack))],
+  [ValueType.Hash, members("hash", counted((input) => [input.word(), input.word()]))],
+  [ValueType.HashZipmap, members("hash", packed(zipmap))],
+  [ValueType.HashZiplist, members("hash", packed(ziplist))],
+  [ValueType.HashListpack, members("hash", packed(listpack))],
+  ...[ValueType.Stream, ValueType.StreamWithCounters, ValueType.StreamWithActiveTimes].map(stream),
+  [ValueType.Module, foreign(skipModule)],
+  [ValueType.OpaqueModule, foreign(refuseOpaqueModule)],
+];
+
+/** All types but strings, by the file's signature. */
+export const ENCODINGS: Readonly<Record<string, ReadonlyMap<number, Encoding>>> = {
+  REDIS: new Map([
+    ...COMMON,
+    [ValueType.HashWithTtls, members("hash", hashWithTtls)],
+    [ValueType.HashListpackWithTtls, members("hash", listpackWithTtls)],
+    ...[ValueType.StreamWithProducers, ValueType.StreamWithReleases].map(stream),
+    [ValueType.Array, foreign(skipArray)],
+  ]),
+  VALKEY: new Map([
+    ...COMMON,
+    [
+      ValueType.ValkeyHashWithTtls,
+      members(
+        "hash",
+        counted((input, findings) => fieldOf(findings, input.word(), input.word(), input.signed(8) !== "-1")),
+      ),
+    ],
+  ]),
+};

@@ -1,0 +1,168 @@
+/** Reads an RDB file of Redis or Valkey as a stream of keys. */
+
+import { type Encoding, ENCODINGS, type Findings, skipModule } from "./read_values.ts";
+import { inRuns } from "../collections/parts.ts";
+import { type Entry, NO_VALUE } from "../entry.ts";
+import { keyName } from "../key_list.ts";
+import { AOF_ADVICE, RDB_SIGNATURE } from "../redis_files.ts";
+import { ALL_LIBRARIES_BYTES_MAX } from "../../keyspace/redis/scripting/libraries.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import { Checksum, CHECKSUM_BYTES } from "../../rdb/checksum.ts";
+import { damaged, Opcode, RdbError, ValueType } from "../../rdb/format.ts";
+import { Input, type ReadAt } from "../../rdb/input.ts";
+
+const HEADER_BYTES = 9;
+const FIRST_VERSION_WITH_CHECKSUM = 5;
+/** Written with `rdbchecksum no`. */
+const NO_CHECKSUM = "\0".repeat(CHECKSUM_BYTES);
+const CHECKED_BYTES = 1 << 20;
+const NEWER = "It is damaged, or of a newer server: kv import redis://HOST reads that server itself";
+
+export interface RdbFile {
+  /** For messages. */
+  readonly name: string;
+  readonly size: number;
+  readonly readAt: ReadAt;
+}
+
+/** A string, or a part of a collection. After an obstacle, the key's further parts must be dropped. */
+export interface RdbKey extends Entry {
+  readonly obstacle?: string | undefined;
+  /** Only with the last part. */
+  readonly difference?: string | undefined;
+}
+
+export interface Warnings {
+  warn(text: string): void;
+  /** The server that wrote the file may have had more keys. */
+  warnOfMissedKeys(text: string): void;
+}
+
+/** One pass over the file. */
+export class RdbReader {
+  /** The code of the function libraries that it has passed. */
+  readonly libraries: string[] = [];
+  readonly #input: Input;
+  #libraryBytes = 0;
+  #space = 0;
+  /** Of the next key. */
+  #expiresMs: number | undefined;
+  /** While its value is read. */
+  #key: Uint8Array | undefined;
+
+  constructor(private readonly file: RdbFile, private readonly warnings: Warnings) {
+    this.#input = new Input(file.readAt, file.size);
+  }
+
+  /**
+   * Expired keys are among them. The checksum is verified only after the last one.
+   *
+   * @throws KvError `invalid`
+   */
+  *keys(): Generator<RdbKey> {
+    const input = this.#input;
+    try {
+      const [, server, version] = RDB_SIGNATURE.exec(input.text(HEADER_BYTES)) ?? damaged("it has no header");
+      for (let code = input.byte(); code !== Opcode.End; code = input.byte()) {
+        const encoding = ENCODINGS[server!]!.get(code);
+        if (encoding === undefined && code !== ValueType.String) {
+          this.#obey(code);
+          continue;
+        }
+        const [space, expiresMs, key] = [this.#space, this.#expiresMs, this.#key = input.string()];
+        if (encoding === undefined) yield { space, key, expiresMs, value: input.string() };
+        else yield* this.#parts({ space, key, expiresMs, value: NO_VALUE }, encoding);
+        this.#key = this.#expiresMs = undefined;
+      }
+      if (Number(version) >= FIRST_VERSION_WITH_CHECKSUM) this.#verify();
+      this.#checkEnd();
+    } catch (cause) {
+      if (!(cause instanceof RdbError)) throw cause;
+      const key = this.#key === undefined ? "" : `, in the key ${keyName(this.#key, this.#space)}`;
+      const where = `${this.file.name} cannot be read at byte ${input.position}${key}`;
+      throw new KvError("invalid", `${where}: ${cause.message}`, {}, { cause });
+    }
+  }
+
+  /** An empty collection, which old servers could write, has no part. Redis passes over it too. */
+  *#parts(entry: Entry, { type, read }: Encoding): Generator<RdbKey> {
+    const findings: Findings = { obstacle: undefined, differences: new Set() };
+    const runs = inRuns(read(this.#input, findings));
+    if (type === undefined) return yield { ...entry, obstacle: findings.obstacle };
+    for (let [run, isFirst] = [runs.next(), true]; !run.done; isFirst = false) {
+      const items = run.value;
+      run = runs.next();
+      const isLast = run.done === true;
+      const difference = isLast && [...findings.differences].join("; ") || undefined;
+      yield { ...entry, part: { type, items, isFirst, isLast }, obstacle: findings.obstacle, difference };
+    }
+  }
+
+  #obey(opcode: number): void {
+    const input = this.#input;
+    switch (opcode) {
+      case Opcode.Database:
+        this.#space = input.length();
+        return;
+      case Opcode.ExpiryMs:
+        this.#expiresMs = Number(input.signed(8));
+        return;
+      case Opcode.ExpirySeconds:
+        this.#expiresMs = 1000 * input.unsigned(4);
+        return;
+      case Opcode.Library:
+        this.libraries.push(readBinary(input.string(ALL_LIBRARIES_BYTES_MAX - this.#libraryBytes)));
+        this.#libraryBytes += this.libraries.at(-1)!.length;
+        return;
+      case Opcode.ModuleState:
+        return this.warnings.warn(`the state of the module ${skipModule(input)} is left out`);
+      case Opcode.Property:
+        return this.#note(input.word(), input.word());
+      case Opcode.SlotSizes:
+        this.#note("slot-info", "");
+        return this.#skipLengths(3);
+      case Opcode.DatabaseSizes:
+        return this.#skipLengths(2);
+      case Opcode.IdleTime:
+        return this.#skipLengths(1);
+      case Opcode.Frequency:
+        return void input.byte();
+      default:
+        throw new RdbError(`it has the unknown type ${opcode}. ${NEWER}`);
+    }
+  }
+
+  #skipLengths(count: number): void {
+    for (let left = count; left > 0; left--) this.#input.length();
+  }
+
+  #note(property: string, value: string): void {
+    const { file: { name }, warnings } = this;
+    if (property === "slot-info") {
+      warnings.warnOfMissedKeys(`${name} has the keys of only one shard of a cluster`);
+    }
+    if (property === "aof-base" && value === "1") {
+      warnings.warnOfMissedKeys(
+        `${name} is the base of an append-only log, and lacks the writes in the files beside it`,
+      );
+    }
+  }
+
+  #verify(): void {
+    const [checksum, end] = [new Checksum(), this.#input.position];
+    const stored = this.#input.text(CHECKSUM_BYTES);
+    if (stored === NO_CHECKSUM) return;
+    for (let at = 0; at < end; at += CHECKED_BYTES) {
+      checksum.add(this.file.readAt(at, Math.min(CHECKED_BYTES, end - at)));
+    }
+    if (checksum.text !== stored) damaged("its checksum does not match");
+  }
+
+  #checkEnd(): void {
+    const { left } = this.#input;
+    if (left === 0) return;
+    if (/[*#]/.test(this.#input.text(1))) throw new RdbError(`it is ${AOF_ADVICE}`);
+    this.warnings.warnOfMissedKeys(`${left} bytes after the end of ${this.file.name} are ignored`);
+  }
+}

@@ -1,0 +1,36 @@
+/** CRC-64/Jones, which ends RDB files and payloads. */
+
+export const CHECKSUM_BYTES = 8;
+
+/** Reflected. */
+const POLYNOMIAL = 0x95ac9329ac4bc9b5n;
+/** For each byte, the low and the high half of its remainder. */
+let remainders: Int32Array | undefined;
+
+export class Checksum {
+  #low = 0;
+  #high = 0;
+
+  add(bytes: Uint8Array): this {
+    const table = remainders ??= Int32Array.from({ length: 512 }, (_, i) => {
+      let remainder = BigInt(i >> 1);
+      for (let bit = 0; bit < 8; bit++) remainder = remainder >> 1n ^ (remainder & 1n) * POLYNOMIAL;
+      return Number(BigInt.asIntN(32, i % 2 === 0 ? remainder : remainder >> 32n));
+    });
+    let [low, high] = [this.#low, this.#high];
+    for (let i = 0; i < bytes.length; i++) {
+      const entry = 2 * ((low ^ bytes[i]!) & 0xff);
+      low = (low >>> 8 | high << 24) ^ table[entry]!;
+      high = high >>> 8 ^ table[entry + 1]!;
+    }
+    [this.#low, this.#high] = [low, high];
+    return this;
+  }
+
+  /** As a binary string, little-endian. */
+  get text(): string {
+    return String.fromCharCode(
+      ...[this.#low, this.#high].flatMap((half) => [0, 8, 16, 24].map((shift) => half >>> shift & 0xff)),
+    );
+  }
+}

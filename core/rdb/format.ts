@@ -1,0 +1,74 @@
+/** The constants of RDB, the format of Redis' snapshots. */
+
+/** The version that kv writes: that of Redis 7.0. */
+export const RDB_VERSION = 10;
+
+/** The byte before a key. Redis and Valkey give different meanings to those from 22 on. */
+export const ValueType = {
+  String: 0,
+  List: 1,
+  Set: 2,
+  SortedSetOfTexts: 3,
+  Hash: 4,
+  SortedSet: 5,
+  OpaqueModule: 6,
+  Module: 7,
+  HashZipmap: 9,
+  ListZiplist: 10,
+  Intset: 11,
+  SortedSetZiplist: 12,
+  HashZiplist: 13,
+  ListOfZiplists: 14,
+  Stream: 15,
+  HashListpack: 16,
+  SortedSetListpack: 17,
+  ListOfListpacks: 18,
+  StreamWithCounters: 19,
+  SetListpack: 20,
+  StreamWithActiveTimes: 21,
+  ValkeyHashWithTtls: 22,
+  HashWithTtls: 24,
+  HashListpackWithTtls: 25,
+  StreamWithProducers: 26,
+  StreamWithReleases: 27,
+  Array: 28,
+} as const;
+
+/** In place of a type. */
+export const Opcode = {
+  SlotSizes: 0xf4,
+  Library: 0xf5,
+  ModuleState: 0xf7,
+  IdleTime: 0xf8,
+  Frequency: 0xf9,
+  Property: 0xfa,
+  DatabaseSizes: 0xfb,
+  ExpiryMs: 0xfc,
+  ExpirySeconds: 0xfd,
+  Database: 0xfe,
+  End: 0xff,
+} as const;
+
+/** The first byte of a length or a string. Below `Bits14` it is the length itself. */
+export const Prefix = {
+  Bits14: 0x40,
+  Bits32: 0x80,
+  Bits64: 0x81,
+  Int8: 0xc0,
+  Int32: 0xc2,
+  Compressed: 0xc3,
+} as const;
+
+/** The flags of a stream's entry. */
+export const EntryFlag = { Deleted: 1, SameFields: 2 } as const;
+/** In place of the number of entries that a group has read. */
+export const UNKNOWN_COUNT = 2n ** 64n - 1n;
+
+/** The input is damaged, or has something that kv cannot read. */
+export class RdbError extends Error {
+  override name = "RdbError";
+}
+
+export function damaged(how: string): never {
+  throw new RdbError(`it is damaged: ${how}`);
+}

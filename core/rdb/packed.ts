@@ -1,0 +1,116 @@
+/** The compact encodings in which Redis keeps small collections. Each is one string of RDB, and holds a list of words. */
+
+import { damaged } from "./format.ts";
+import { Input } from "./input.ts";
+import { bigEndian, encodeByte, littleEndian } from "./output.ts";
+
+export type Words = Generator<string, undefined>;
+
+const END = 0xff;
+/** In ziplists and zipmaps: a length of four bytes follows. */
+const LONG = 0xfe;
+/** In place of a count that does not fit. */
+const MANY = 0xffff;
+const LISTPACK_HEAD_BYTES = 6;
+/** The widths of integers, by their first byte. */
+const LISTPACK_INTEGERS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8 };
+const ZIPLIST_INTEGERS: Readonly<Record<number, number>> = { 0xfe: 1, 0xc0: 2, 0xf0: 3, 0xd0: 4, 0xe0: 8 };
+
+/** From Redis 5 on for streams, and from 7 on for all types. */
+export function* listpack(bytes: Uint8Array): Words {
+  const input = Input.of(bytes);
+  const [size, count] = [input.unsigned(4), input.unsigned(2)];
+  let found = 0;
+  for (let first = input.byte(); first !== END; first = input.byte(), found++) {
+    const start = input.position - 1;
+    yield listpackWord(input, first);
+    input.position += trailerBytes(input.position - start);
+  }
+  if (size !== input.position || count !== MANY && count !== found) {
+    damaged("a listpack contradicts its header");
+  }
+}
+
+function listpackWord(input: Input, first: number): string {
+  if (first < 0x80) return `${first}`;
+  if (first < 0xc0) return input.text(first & 0x3f);
+  if (first < 0xe0) return `${(first << 8 | input.byte()) << 19 >> 19}`;
+  if (first < 0xf0) return input.text((first & 0x0f) << 8 | input.byte());
+  if (first === 0xf0) return input.text(input.unsigned(4));
+  return input.signed(LISTPACK_INTEGERS[first] ?? damaged("a listpack has an unknown encoding"));
+}
+
+/** An entry ends with its own length, in digits of 7 bits. From two digits on, Redis takes a further one a number early. */
+function trailerBytes(length: number): number {
+  return length < 2 ** 7
+    ? 1
+    : length < 2 ** 14 - 1
+    ? 2
+    : length < 2 ** 21 - 1
+    ? 3
+    : length < 2 ** 28 - 1
+    ? 4
+    : 5;
+}
+
+/** Numbers are stored as integers, which Redis requires of a stream's counts, flags and IDs. */
+export function encodeListpack(words: readonly (string | number | bigint)[]): string {
+  let body = "";
+  for (const word of words) {
+    const entry = listpackEntry(word), digits = trailerBytes(entry.length);
+    body += entry;
+    for (let i = 1; i <= digits; i++) {
+      body += encodeByte(entry.length >>> 7 * (digits - i) & 0x7f | (i > 1 ? 0x80 : 0));
+    }
+  }
+  const head = littleEndian(LISTPACK_HEAD_BYTES + body.length + 1, 4) +
+    littleEndian(Math.min(words.length, MANY), 2);
+  return head + body + encodeByte(END);
+}
+
+function listpackEntry(word: string | number | bigint): string {
+  if (typeof word !== "string") {
+    return word >= 0 && word < 0x80 ? encodeByte(Number(word)) : `\xf4${littleEndian(word, 8)}`;
+  }
+  const { length } = word;
+  if (length < 2 ** 6) return encodeByte(0x80 | length) + word;
+  return (length < 2 ** 12 ? bigEndian(0xe000 | length, 2) : `\xf0${littleEndian(length, 4)}`) + word;
+}
+
+/** Up to Redis 6. */
+export function* ziplist(bytes: Uint8Array): Words {
+  const input = Input.of(bytes);
+  const [size, _tail, count] = [input.unsigned(4), input.unsigned(4), input.unsigned(2)];
+  let found = 0;
+  for (let previous = input.byte(); previous !== END; previous = input.byte(), found++) {
+    if (previous === LONG) input.position += 4;
+    const first = input.byte();
+    if (first <= 0x80) yield input.text(input.length(first));
+    else if (first > 0xf0 && first < 0xfe) yield `${first - 0xf1}`;
+    else yield input.signed(ZIPLIST_INTEGERS[first] ?? damaged("a ziplist has an unknown encoding"));
+  }
+  if (size !== input.position || count !== MANY && count !== found) {
+    damaged("a ziplist contradicts its header");
+  }
+}
+
+/** The hashes of Redis up to 2.4. */
+export function* zipmap(bytes: Uint8Array): Words {
+  const input = Input.of(bytes);
+  const length = (first: number) => first < LONG ? first : input.unsigned(4);
+  input.position = 1;
+  for (let first = input.byte(); first !== END; first = input.byte()) {
+    yield input.text(length(first));
+    const [valueBytes, freeBytes] = [length(input.byte()), input.byte()];
+    yield input.text(valueBytes);
+    input.position += freeBytes;
+  }
+  if (input.left > 0) damaged("a zipmap ends early");
+}
+
+export function* intset(bytes: Uint8Array): Words {
+  const input = Input.of(bytes);
+  const [width, count] = [input.unsigned(4), input.unsigned(4)];
+  if (![2, 4, 8].includes(width) || width * count !== input.left) damaged("an intset contradicts its header");
+  while (input.left > 0) yield input.signed(width);
+}

@@ -1,0 +1,184 @@
+/** RDB files in and out, against the installed Redis and an in-memory cluster. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { MemoryCluster, tempDirectory } from "./bulk_world.ts";
+import { contentOf, drawKeys, readsOf, type TypedKey } from "./typed_keys.ts";
+import { fuzz } from "../fuzz.ts";
+import { freePort } from "../../e2e/harness/ports.ts";
+import { KvProcess } from "../../e2e/harness/process.ts";
+import { Connection } from "../../releases/connection.ts";
+import { needs } from "../../runner/tools.ts";
+import { RdbReader } from "../../../core/bulk/rdb/reader.ts";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { encodeString } from "../../../core/rdb/output.ts";
+
+const LIBRARY = "#!lua name=answers\nredis.register_function('answer', function() return 42 end)";
+
+async function startRedis(stack: AsyncDisposableStack, cwd: string): Promise<Connection> {
+  const port = freePort();
+  const flags = ["--bind", "127.0.0.1", "--port", `${port}`, "--save", "", "--sanitize-dump-payload", "yes"];
+  await stack.use(new KvProcess(flags, { program: "redis-server", cwd })).line(/Ready to accept/);
+  return stack.use(new Connection(`127.0.0.1:${port}`));
+}
+
+async function contentIn(redis: Connection, key: TypedKey): Promise<string> {
+  await redis.send("SELECT", `${key.db}`);
+  return contentOf(key, await Promise.all(readsOf(key).map((words) => redis.send(...words))));
+}
+
+Deno.test(
+  "RDB: any keys of Redis come in, and go out to another Redis",
+  needs("redis-7.0"),
+  () =>
+    fuzz(2, async (random) => {
+      await resetScripting();
+      await using stack = new AsyncDisposableStack();
+      const { path } = stack.use(await tempDirectory());
+      const [keys, source, cluster] = [
+        drawKeys(random, 60),
+        await startRedis(stack, path),
+        new MemoryCluster(),
+      ];
+      // Integers of each width, and entries on either side of each length that changes their encoding.
+      const edges = [6, 7, 12, 15, 23, 31, 63].flatMap((bits) =>
+        [-1n, 0n].map((by) => 2n ** BigInt(bits) + by)
+      )
+        .flatMap((number) => [`${number}`, `-${number}`]);
+      const texts = [63, 64, 125, 126, 4095, 4096, 16_377, 16_378, 16_379].map((length) =>
+        "x".repeat(length)
+      );
+      keys.push(
+        { db: 0, key: "list", type: "list", commands: [["RPUSH", "list", ...edges, ...texts]] },
+        { db: 0, key: "intset", type: "set", commands: [["SADD", "intset", ...edges.slice(0, -2)]] },
+        {
+          db: 0,
+          key: "stream",
+          type: "stream",
+          commands: texts.map((text, i) => ["XADD", "stream", `1-${i}`, "f", text]),
+        },
+        ...edges.map((key): TypedKey => ({ db: 1, key, type: "string", commands: [["SET", key, key]] })),
+      );
+      const commands = keys.flatMap(({ db, commands }) => [["SELECT", `${db}`], ...commands]);
+      await Promise.all(
+        [...commands, ["FUNCTION", "LOAD", LIBRARY], ["SAVE"]].map((words) => source.send(...words)),
+      );
+
+      const { err } = await cluster.kv(["import", `${path}/dump.rdb`]);
+      assertEquals(err, `the function library answers was loaded\n${keys.length} keys were put\n`);
+      const { out } = await cluster.kv(["export", "--format", "rdb"], "", readBinary);
+      await Deno.writeFile(`${path}/dump.rdb`, bytesFromBinary(out));
+      const target = await startRedis(stack, path);
+      for (const key of keys) {
+        const [expected, name] = [await contentIn(source, key), `the ${key.type} ${key.key.slice(0, 6)}`];
+        assert(
+          contentOf(key, readsOf(key).map((words) => cluster.redis(key.db, ...words))) === expected,
+          `${name} in kv`,
+        );
+        assert(await contentIn(target, key) === expected, `${name} in the second Redis`);
+      }
+      assertEquals(await target.send("FCALL", "answer", "0"), 42);
+    }),
+);
+
+const saved = (name: string) => Deno.readFileSync(`${import.meta.dirname}/rdb/${name}.rdb`);
+
+async function imported(file: Uint8Array, ...flags: string[]) {
+  await using directory = await tempDirectory();
+  const cluster = new MemoryCluster();
+  await Deno.writeFile(`${directory.path}/dump`, file);
+  return { cluster, ...await cluster.kv(["import", `${directory.path}/dump`, ...flags]) };
+}
+
+/** Each has run rdb/commands.txt, and refused what it does not have. */
+const SERVERS = ["redis-8.8", "valkey-9.1"];
+
+for (const server of SERVERS) {
+  Deno.test(`RDB: what only ${server} can store is named before anything is put`, async () => {
+    const refused = await imported(saved(server));
+    assertEquals([refused.code, refused.cluster.keyspace.keys.size], [2, 0]);
+    const { cluster, code, err } = await imported(saved(server), "--skip");
+    for (const key of ["packed", "table"]) {
+      assertMatch(err, new RegExp(`^${key}: its field b has a TTL`, "m"));
+    }
+    if (server === "redis-8.8") {
+      for (
+        const line of [
+          /^array: .* type, array/m,
+          /^vectors: .* type, vectorset/m,
+          /^stream: .*XNACK/m,
+          /^once: .*IDMP/m,
+        ]
+      ) assertMatch(err, line);
+    }
+    assertEquals([code, cluster.texts()], [0, { string: "a".repeat(30) }]);
+    assertEquals(cluster.redis(0, "SMEMBERS", "set"), ["a"]);
+    assertEquals(cluster.redis(0, "HGETALL", "persisted"), ["a", "1"]);
+    assertEquals(cluster.redis(0, "XRANGE", "stream", "-", "+"), [["1-1", ["f", "v"]], ["2-0", ["g", "w"]]]);
+    assertEquals((cluster.redis(0, "XPENDING", "stream", "group") as unknown[])[0], 2);
+  });
+}
+
+const ZIPLIST = "\x15\0\0\0\x11\0\0\0\x04\0" + "\0\x01a" + "\x03\xf8" + "\x02\0" + "\x02\xfe\xfb" + "\xff";
+const OLD_FILE = bytesFromBinary(
+  `REDIS0003\xfe\x02\x09\x01m${encodeString("\x01\x01f\x01\x02v..\xff")}\x0c\x01z${encodeString(ZIPLIST)}` +
+    `\x0e\x01l\x02${encodeString(ZIPLIST).repeat(2)}\x03\x01t\x02\x01a\x031.5\x01b\xff` +
+    "\xfd\x01\0\0\0\0\x04gone\x01v\xff",
+);
+
+Deno.test("RDB: the encodings of old servers, and expired keys", async () => {
+  const { cluster, err } = await imported(OLD_FILE);
+  assertEquals(err, "warning: 1 keys have expired, and are left out\n4 keys were put\n");
+  assertEquals(cluster.redis(2, "HGETALL", "m"), ["f", "v"]);
+  assertEquals(cluster.redis(2, "ZRANGE", "z", "0", "-1", "WITHSCORES"), ["", "-5", "a", "7"]);
+  assertEquals(cluster.redis(2, "LRANGE", "l", "3", "5"), ["-5", "a", "7"]);
+  assertEquals(cluster.redis(2, "ZRANGE", "t", "0", "-1", "WITHSCORES"), ["b", "-inf", "a", "1.5"]);
+});
+
+Deno.test("RDB: nothing is put of a file that is changed, cut off, or continued by commands", async () => {
+  const text = readBinary(saved("valkey-9.1"));
+  for (
+    const [file, problem] of [
+      [text.replace("persisted", "Persisted"), /its checksum does not match/],
+      [text.slice(0, -3), /cut off/],
+      [`${text}*1\r\n$8\r\nFLUSHALL\r\n`, /append-only/],
+      ["REDIS0010\0\x01k\xc3\x01\x80\x1f\0\0\0\0", /in the key k: .* does not expand/],
+    ] as const
+  ) {
+    const { cluster, code, err } = await imported(bytesFromBinary(file), "--skip");
+    assertMatch(err, problem);
+    assertEquals([code, cluster.stored.size, cluster.keyspace.keys.size], [2, 0, 0]);
+  }
+});
+
+Deno.test("RDB: any damage is an error of the input, and no read goes beyond the file", () => {
+  const files = [OLD_FILE, ...SERVERS.map(saved)];
+  return fuzz(3000, (random) => {
+    const bytes = random.pick(files).slice();
+    for (let i = random.below(4); i >= 0; i--) {
+      bytes[random.below(bytes.length)] = random.pick([
+        random.below(256),
+        random.below(30),
+        0x80,
+        0x81,
+        0xc3,
+        0xff,
+      ]);
+    }
+    const readAt = (position: number, length: number) => {
+      assert(position + length <= bytes.length);
+      return bytes.subarray(position, position + length);
+    };
+    try {
+      for (
+        const _ of new RdbReader({ name: "file", size: bytes.length, readAt }, {
+          warn() {},
+          warnOfMissedKeys() {},
+        }).keys()
+      );
+    } catch (error) {
+      if (!(error instanceof KvError && error.code === "invalid")) throw error;
+    }
+  });
+});
