@@ -135,16 +135,20 @@ function ownerOfCorrupt(view: ClusterView, slot: number): Member {
       }, does not answer: start it on its data directory first`,
     );
   }
-  if (view.reportOn(slot)?.damaged === true) return owner;
+  const { damaged, lostValues = 0 } = view.reportOn(slot) ?? {};
+  if (damaged || lostValues > 0) return owner;
   const what = `the replica of slot ${slot} on ${owner.address} is not known to be corrupt`;
   throw new KvError("refused", what);
 }
 
 function salvageExplanation(
-  { ring }: ClusterView,
+  view: ClusterView,
   { address, ref }: Member,
   copies: readonly CopyState[],
 ): string {
+  const { ring } = view;
+  const stateOf = (slot: number) =>
+    view.reportOn(slot)?.lostValues ? "it has corrupt values" : "its replica is intact";
   const slots = copies.map(({ slot }) => slot);
   const others = new Set(
     slots.flatMap((slot) => ring.slots[slot]!.isr.filter((each) => !sameRef(each, ref)))
@@ -152,7 +156,7 @@ function salvageExplanation(
   );
   return [
     `${slotsName(slots)}: ${address} will serve everything that can still be read from its replicas:`,
-    ...copies.map(({ slot, unusable }) => `  slot ${slot}: ${unusable || "its replica is intact"}`),
+    ...copies.map(({ slot, unusable }) => `  slot ${slot}: ${unusable || stateOf(slot)}`),
     "The rest is lost for good. kv prints the lost keys that it knows of. Writes in corrupt parts of the log are lost",
     "without a trace.",
     ...(others.size === 0 ? [] : [

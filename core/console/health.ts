@@ -56,6 +56,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...oldRing(view),
     ...bySlots(view, whyUnserved),
     ...bySlots(view, whyReadOnly),
+    ...bySlots(view, whyUnreadable),
     ...waitingKeys(view),
     ...refusedWrites(view),
     ...quarantinedReplicas(view),
@@ -151,6 +152,17 @@ function whyReadOnly(view: ClusterView, slot: number): Cause | undefined {
       countOf(isr.length, "replica is", "replicas are")
     } in sync, minInSync is ${least}`,
     todo: "wait until more replicas have caught up, or start one with kv standby --data DIR",
+  };
+}
+
+function whyUnreadable(view: ClusterView, slot: number): Cause | undefined {
+  const { lostValues = 0, damaged } = view.reportOn(slot) ?? {};
+  if (lostValues === 0 || damaged) return undefined;
+  return {
+    what: `${countOf(lostValues, "value is", "values are")} corrupt, and no other replica has sent a copy`,
+    todo:
+      "start a server that has a replica. If there is none, overwrite or delete the strings that the owner's " +
+      "log names, or let kv admin salvage SLOTS delete all corrupt values. Until then the slot gets no new replica",
   };
 }
 

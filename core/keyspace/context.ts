@@ -123,7 +123,10 @@ export function checkReplyBytes(bytes: number): void {
 export class Refusal extends Abort {
   override name = "Refusal";
   /** @param message names the limit or the right */
-  constructor(readonly code: "too-large" | "forbidden" | "invalid" | "internal", message: string) {
+  constructor(
+    readonly code: "too-large" | "forbidden" | "invalid" | "damaged" | "internal",
+    message: string,
+  ) {
     super(message);
   }
 }

@@ -10,6 +10,7 @@ import { Watches } from "./watches.ts";
 import type { Config } from "../platform/config.ts";
 import { counter, eventLoopDelay, gauge, histogram, type Metric } from "../platform/metrics.ts";
 import type { Services, World } from "../platform/ports.ts";
+import { Mender } from "../replication/mender.ts";
 import { Orphans } from "../replication/orphans.ts";
 import { Ownership, whyUnusable } from "../replication/ownership.ts";
 import { Uncommitted } from "../replication/pending.ts";
@@ -41,6 +42,7 @@ export class NodeSlots {
   readonly uncommitted: Uncommitted;
   readonly senders = new Senders();
   readonly #collector: Collector;
+  readonly #mender: Mender;
   /** When the disk was last known to have everything, by the time in which this process ran. */
   #syncedMs = -Infinity;
 
@@ -74,6 +76,7 @@ export class NodeSlots {
     this.replicator = new Replicator({ ...common, ownership, propose });
     const suspect = (owner: NodeRef) => master.suspect(owner);
     const replica = this.replica = new Replica({ ...common, recent, ownership, suspect });
+    this.#mender = new Mender({ ...common, ownership });
     this.orphans = new Orphans({ ...common, ownership, replica });
     this.transactions = new Transactions({
       ...world,
@@ -140,6 +143,7 @@ export class NodeSlots {
     services.stream(cluster.replicate, (replies) => this.replica.open(replies));
     this.transactions.bind(services);
     this.redis.bind(services);
+    services.unary(cluster.fetchRow, (request) => this.#mender.answer(request));
     services.unary(cluster.mayDelete, (request) => this.orphans.answer(request));
   }
 
@@ -160,6 +164,7 @@ export class NodeSlots {
     this.transactions.stop();
     this.#collector.stop();
     this.orphans.stop();
+    this.#mender.stop();
     this.ownership.salvages.stop();
     this.replica.stop();
     this.replicator.stop();
@@ -176,7 +181,8 @@ export class NodeSlots {
         view.rowsIn(Space.System) || undefined,
       ];
       const reason = this.ownership.why(slot);
-      const state = { serving: reason === "", reason, damaged: damage !== undefined };
+      const lostValues = [...view.corruptRows.values()].filter(({ isLost }) => isLost).length || undefined;
+      const state = { serving: reason === "", reason, damaged: damage !== undefined, lostValues };
       return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
     });
   }

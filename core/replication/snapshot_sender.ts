@@ -308,6 +308,7 @@ export class SnapshotSender {
         const next = sending.snapshot.records.next();
         if (next.done) return { sending, last: true };
         sending.part.bytes(next.value);
+        if (next.value.length === 0 && this.clock.monotonicMs() >= untilMs) return undefined;
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
         this.#leave(sending.progress);

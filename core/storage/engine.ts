@@ -27,9 +27,11 @@ import { GroupCommit } from "./log/group_commit.ts";
 import { encoded, type EncodedRecord, type LogRecord } from "./log/record.ts";
 import type { Damage } from "./log/slot_log.ts";
 import { Spool } from "./log/spool.ts";
+import { Mending } from "./mending.ts";
 import { DEFAULT_LIMITS, type EngineLimits, type EngineOptions } from "./options.ts";
 import { openIdentity, recover, type Recovered } from "./recovery.ts";
 import { Rescue } from "./rescue.ts";
+import { inTurns } from "./turns.ts";
 export type { EngineLimits } from "./options.ts";
 export { type LogRecord, RecordKind } from "./log/record.ts";
 export type { SlotView } from "./entries/slot_state.ts";
@@ -53,6 +55,7 @@ export interface RowAddress {
 export class Engine {
   /** Salvages and quarantines replicas. */
   readonly rescue: Rescue;
+  readonly mending: Mending;
   readonly spool: Spool;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
   /**
@@ -133,6 +136,7 @@ export class Engine {
       owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };
+    this.mending = new Mending(this.#replacing, (slot) => this.#slot(slot));
     this.rescue = new Rescue(this.#replacing, `${directory}/aside`, (slot) => this.#slot(slot));
   }
 
@@ -161,7 +165,7 @@ export class Engine {
       const incarnation = nextIncarnation(saved.incarnation, options.clock, options.random);
       const identity = { ...saved, clusterId, incarnation };
       if (saved.incarnation > 0) writeIdentity(disk, directory, identity);
-      const recovered = recover({ ...options, ...limits }, saved, manifest);
+      const recovered = await inTurns(options.clock, recover({ ...options, ...limits }, saved, manifest));
       const engine = new Engine(options, limits, recovered, identity, release);
       await engine.#start(saved.incarnation === 0);
       return engine;

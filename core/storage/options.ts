@@ -18,6 +18,8 @@ export interface EngineLimits extends GroupLimits {
   readonly compactStepBytes: number;
   /** How fast the scrub reads the data files; 0 disables it. */
   readonly scrubBytesPerSecond: number;
+  /** A replica with more corrupt values than this counts as corrupt as a whole. */
+  readonly corruptRowsMax: number;
   /** The number of entries that are listed in one turn of the event loop. */
   readonly listedMax: number;
   /** Size of the node's buffer of recent records, from which followers and watches catch up. */
@@ -37,6 +39,7 @@ export const DEFAULT_LIMITS: EngineLimits = {
   compactBytesMin: 32 << 20,
   compactStepBytes: 256 << 10,
   scrubBytesPerSecond: 1 << 20,
+  corruptRowsMax: 4096,
   listedMax: 256,
   recentBytesMax: 16 << 20,
   spoolBytesMax: 32 * 2 ** 30,

@@ -2,6 +2,7 @@
  * Recovery at startup: loads the last checkpoint, replays the log, and works out which slots any corruption affects.
  */
 
+import type { Steps } from "../keyspace/steps.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Disk, Log } from "../platform/ports.ts";
 import { recordsBetween } from "../ring/ring.ts";
@@ -27,6 +28,9 @@ import { type Damage, follows } from "./log/slot_log.ts";
 import type { EngineLimits, EngineOptions } from "./options.ts";
 import { OR_START_EMPTY, readWithBackup } from "./twins.ts";
 
+/** Recovery pauses after reading this much, so that the process answers probes and keeps its session. */
+const STEP_BYTES = 2 << 20;
+
 /** The recovered state of a data directory. */
 export interface Recovered {
   readonly slots: SlotState[];
@@ -39,26 +43,26 @@ export interface Recovered {
 }
 
 /** Loads the checkpoint, replays the log after it, and starts a new segment. */
-export function recover(
-  options: EngineOptions & Pick<EngineLimits, "cacheBytesMax" | "segmentBytes">,
+export function* recover(
+  options: EngineOptions & Pick<EngineLimits, "cacheBytesMax" | "segmentBytes" | "corruptRowsMax">,
   identity: Identity,
   manifest: Manifest,
-): Recovered {
+): Steps<Recovered> {
   const { disk, directory, log, segmentBytes } = options;
   const { salt, settings } = identity;
   const places = new Places();
   const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places));
   const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels, options.cacheBytesMax);
-  const entries = new Entries(files, places, log);
-  const suspects = loadCheckpoint(manifest, entries, slots, log);
+  const entries = new Entries(files, places, log, options.corruptRowsMax);
+  const suspects = yield* loadCheckpoint(manifest, entries, slots, log);
   files.removeAllBut(new Set());
   const logDirectory = makeLogDirectory(disk, directory, identity);
   const read = readLog(disk, logDirectory, salt, manifest.segment, manifest.position, manifest.synced);
-  const tornAt = replay(read, manifest, entries, slots, log);
-  judgeSuspects(suspects, entries, slots, log);
+  const tornAt = yield* replay(read, manifest, entries, slots, log);
   for (const { slot, damage } of slots) {
     if (damage !== undefined) log("error", `slot ${slot} is corrupt: ${damage.reason}`, { ...damage });
   }
+  judgeSuspects(suspects, entries, slots, log);
   // Starting the new segment at the torn tail's position cuts that tail off: see `readLog`.
   const segment = Math.max(manifest.segment, ...listSegments(disk, logDirectory)) + 1;
   const begin = tornAt ?? read.end;
@@ -120,16 +124,16 @@ interface Suspect {
  * Rebuilds the checkpoint's state from the data files. A slot is corrupt if its key count or digest differs from the
  * manifest's.
  */
-function loadCheckpoint(
+function* loadCheckpoint(
   manifest: Manifest,
   entries: Entries,
   slots: readonly SlotState[],
   log: Log,
-): Suspect[] {
+): Steps<Suspect[]> {
   const suspects: Suspect[] = [];
   const broken: Damage[] = [];
   for (const { index, generation, size } of manifest.files) {
-    loadFile(entries.files.restore(index, generation, size), entries, slots, suspects, broken);
+    yield* loadFile(entries.files.restore(index, generation, size), entries, slots, suspects, broken);
   }
   for (const { file, offset, reason } of broken) {
     log("warn", `corrupt data file: ${reason}`, { file, offset });
@@ -150,19 +154,20 @@ function judgeSuspects(
       const damage = { file: file.path, offset: record.offset, reason: "the value of a record is corrupt" };
       log("warn", "corrupt data file", damage);
       const row = entries.liveRow(slot, file, record);
-      if (row >= 0 && !superseded.has(row)) slot.damage ??= damage;
+      if (row >= 0 && !superseded.has(row)) entries.corrupt(slot, row, damage.reason);
     }
   }
 }
 
-function loadFile(
+function* loadFile(
   file: DataFile,
   entries: Entries,
   slots: readonly SlotState[],
   suspects: Suspect[],
   broken: Damage[],
-): void {
+): Steps<void> {
   const scan = new DataScan(file);
+  let [records, pausedAt] = [0, 0];
   for (let record = scan.next(); record !== undefined; record = scan.next()) {
     const slot = slots[record.slot];
     if (slot === undefined) {
@@ -174,6 +179,10 @@ function loadFile(
     else if (kind === CLEAR) entries.removeIn(slot, file.index);
     else entries.remove(slot, spaceIn(tag), key);
     if (!isIntact(file, record)) suspects.push({ record, file });
+    // Long values are skipped, so their bytes take no time.
+    if (++records % 64 !== 0 || scan.offset - pausedAt < STEP_BYTES) continue;
+    pausedAt = scan.offset;
+    yield;
   }
   for (const range of scan.broken) {
     broken.push({ file: file.path, offset: range.offset, reason: whyBroken(range) });
@@ -214,18 +223,18 @@ interface Track {
  * Gaps in the LSNs identify the corrupt slots. If the gaps add up to the number of lost records, all other slots are
  * intact. Otherwise any slot may be affected.
  */
-function replay(
+function* replay(
   read: ReadLog,
   manifest: Manifest,
   entries: Entries,
   slots: readonly SlotState[],
   log: Log,
-): number | undefined {
+): Steps<number | undefined> {
   const torn = read.broken.find(({ position }) => position >= read.synced);
   const damage = read.broken.filter(({ position }) => position < read.synced);
   const cutAt = torn?.position ?? Infinity;
   const run = new Replay(manifest, entries, slots);
-  run.records(merged(read.records(), damage), cutAt);
+  yield* run.records(merged(read.records(), damage), cutAt);
   if (torn !== undefined) {
     log("info", "truncating the torn tail of the log", { file: torn.file, offset: torn.offset });
   }
@@ -252,12 +261,16 @@ class Replay {
     }));
   }
 
-  records(scanned: Iterable<ReplayedRecord>, cutAt: number): void {
+  *records(scanned: Iterable<ReplayedRecord>, cutAt: number): Steps<void> {
+    let pausedAt = this.manifest.position;
     for (const { record, position, broken } of scanned) {
       if (position >= cutAt) break;
       if (!this.#vouched && position >= this.manifest.synced) this.#checkVouched();
       const slot = this.slots[record.slot];
       if (slot !== undefined) this.#take(slot, this.#tracks[record.slot]!, record, broken);
+      if (position - pausedAt < STEP_BYTES) continue;
+      pausedAt = position;
+      yield;
     }
     if (!this.#vouched) this.#checkVouched();
   }

@@ -9,13 +9,15 @@ import { replaceFile } from "../platform/replace_file.ts";
 import { jsonField } from "../platform/text.ts";
 import { SKIPPED_LSNS } from "../ring/ring.ts";
 import type { ReplacingParts } from "./snapshot.ts";
-import type { Entries } from "./entries/entries.ts";
+import { type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { effectsOf, spaceIn, typeIn } from "./log/effects.ts";
 
 /** Yield to the event loop after reading or writing this much. */
 const STEP_BYTES = 256 << 10;
 const PAUSE_MS = 1;
+/** A row counts as this many bytes more than it has. */
+const ROW_BYTES = STEP_BYTES / STEP_ROWS;
 
 type ToWallMs = (slotMs: number) => number;
 
@@ -50,13 +52,16 @@ export class Rescue {
     await this.parts.replace(slot, "it is being salvaged", async () => {
       const { entries } = this.parts;
       for (const record of slot.take(slot.durableLsn)) entries.apply(slot, record);
-      for (const row of await this.#unreadable(slot)) {
+      await this.#forEachRow(slot, function* (row) {
+        yield entries.places.valueBytes(row);
+        if (entries.isIntact(row)) return;
         const space = spaceIn(entries.places.tag(row));
         if (isKeySpace(space)) lost.push(rowName(space, entries.places.key(row)));
         // A lost page is reported by its collection. Other internal rows have no name that a user knows.
         else if (space !== Space.Pages) lost.push(rowName(0, `(an internal row of space ${space})`));
         entries.drop(slot, row);
-      }
+      });
+      slot.corruptRows.clear();
       damaged = await this.#damagedCollections(slot);
       const { committedLsn, committedEpoch } = slot;
       slot.damage = undefined;
@@ -68,52 +73,43 @@ export class Rescue {
 
   /** Pages may also have been lost with corrupt log records, so every collection is checked. */
   async #damagedCollections(slot: SlotState): Promise<RowName[]> {
-    const { entries, clock } = this.parts;
+    const { entries } = this.parts;
     const { places } = entries;
-    const rows = [...slot.allRows()].filter((row) => typeIn(places.tag(row)) !== RowType.String);
     const readPage = (name: string) => entries.read(slot, Space.Pages, name)?.value;
     const damaged: RowName[] = [];
-    let bytes = 0;
-    const took = async (more: number) => {
-      if ((bytes += more) < STEP_BYTES) return;
-      bytes = 0;
-      await clock.sleep(PAUSE_MS);
-    };
-    for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
+    await this.#forEachRow(slot, function* (row) {
+      if (typeIn(places.tag(row)) === RowType.String) return;
       const [space, key] = [spaceIn(places.tag(row)), places.key(row)];
       try {
         const { value } = entries.read(slot, space, key)!;
-        await took(value.length);
-        for (const pageBytes of walkPages(value, readPage)) await took(pageBytes);
+        yield value.length;
+        yield* walkPages(value, readPage);
       } catch (error) {
-        if (error instanceof DamagedCollection) damaged.push(rowName(space, key));
-        else if (!isRefusal(error)) throw error;
-        else await took(STEP_BYTES).then(() => rows.push(row));
+        if (!(error instanceof DamagedCollection)) throw error;
+        damaged.push(rowName(space, key));
       }
-    }
+    });
     return damaged;
   }
 
-  async #unreadable(slot: SlotState): Promise<number[]> {
-    const { entries, clock } = this.parts;
-    const { places } = entries;
-    const found: number[] = [];
+  /** `visit` yields the bytes that it reads. It is repeated if the disk refuses it. */
+  async #forEachRow(slot: SlotState, visit: (row: number) => Iterable<number>): Promise<void> {
     let bytes = 0;
-    const rows = [...slot.allRows()].reverse();
-    for (let row = rows.pop(); row !== undefined; row = rows.pop()) {
-      try {
-        if (!entries.isIntact(row)) found.push(row);
-        bytes += places.keyBytes(row) + places.valueBytes(row);
-      } catch (error) {
-        if (!isRefusal(error)) throw error;
-        rows.push(row);
-        bytes = STEP_BYTES;
-      }
-      if (bytes < STEP_BYTES) continue;
+    const pause = () => {
       bytes = 0;
-      await clock.sleep(PAUSE_MS);
+      return this.parts.clock.sleep(PAUSE_MS);
+    };
+    for (const row of rowsOf(slot)) {
+      for (let isDone = false; !isDone;) {
+        try {
+          for (const more of visit(row)) if ((bytes += more) >= STEP_BYTES) await pause();
+          isDone = true;
+        } catch (error) {
+          if (!isRefusal(error) && !isRefusal((error as Error).cause)) throw error;
+        }
+        if (!isDone || (bytes += ROW_BYTES) >= STEP_BYTES) await pause();
+      }
     }
-    return found;
   }
 
   /** Whether {@link quarantine} has quarantined the replica in its current state. */
@@ -150,6 +146,11 @@ export class Rescue {
   }
 }
 
+/** The rows of a busy slot. Those of a small one come in the order in which they were added. */
+function* rowsOf(slot: SlotState): Generator<number> {
+  for (const rows of slot.walkRows(STEP_ROWS)) yield* Uint32Array.from(rows).sort();
+}
+
 /** The name of the quarantine file for the replica's current state. */
 function quarantineName({ slot, lastEpoch, lastLsn }: SlotState): string {
   return `slot-${slot}-epoch-${lastEpoch}-lsn-${lastLsn}.jsonl`;
@@ -178,7 +179,7 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
       : { type: TYPE_NAMES[type], ...jsonField("root", value) },
     ...expiresAtMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(expiresAtMs)) },
   });
-  for (const row of slot.allRows()) {
+  for (const row of rowsOf(slot)) {
     const space = spaceIn(places.tag(row));
     const key = places.key(row);
     const found = entries.isIntact(row) ? entries.read(slot, space, key) : undefined;

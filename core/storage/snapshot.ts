@@ -15,11 +15,13 @@ import {
   readDataHead,
   RESULTS,
 } from "./entries/data_record.ts";
-import { type Entries, STEP_ROWS } from "./entries/entries.ts";
+import { STRETCH_BYTES } from "./entries/data_files.ts";
+import { aside, type Entries, STEP_ROWS } from "./entries/entries.ts";
 import type { SlotState } from "./entries/slot_state.ts";
 import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { spaceIn } from "./log/effects.ts";
 import { bufferOf } from "./log/record.ts";
+import { inTurns } from "./turns.ts";
 
 /*
  * Sends and receives snapshots: a slot's committed state, in parts. A part holds records in the format of the data
@@ -64,7 +66,7 @@ export class OutgoingSnapshot {
     this.lsn = slot.committedLsn;
     this.epoch = slot.committedEpoch;
     this.#bytes = slot.bytes;
-    this.#ordering = entries.inOrder(slot);
+    this.#ordering = inOrder(entries, slot);
     this.#orderMore();
     this.records = this.#encode(since, sessionsToBytes(slot.sessions));
   }
@@ -96,6 +98,10 @@ export class OutgoingSnapshot {
     const encoder = new DataRecordEncoder();
     const encode = (kind: number, version: number, key: string, value: Uint8Array, tag = 0) =>
       encoder.encode(kind, slot.slot, version, 0, key, value, ...NO_PLACE, tag);
+    // Fails before gigabytes are sent in vain.
+    for (const [row, { version }] of slot.corruptRows) {
+      if (version > since) entries.recordAt(slot, row, aside);
+    }
     for (let at = 0; at < results.length; at += RESULTS_BYTES) {
       yield encode(RESULTS, 0, "", results.subarray(at, at + RESULTS_BYTES));
     }
@@ -110,6 +116,50 @@ export class OutgoingSnapshot {
         ? encode(KEEP, version, places.key(row), NOTHING, places.tag(row))
         : entries.recordAt(slot, row, files.stretches.read);
     }
+  }
+}
+
+/**
+ * Returns pairs of a row and the stretch in which its record starts, sorted by stretch. Rows that are added meanwhile may
+ * be missing: the log has them.
+ */
+function* inOrder({ places }: Entries, slot: SlotState): Steps<Uint32Array> {
+  const byStretch = new Map<number, number[]>();
+  let count = 0;
+  for (const rows of slot.walkRows(STEP_ROWS)) {
+    for (const row of rows) {
+      const stretch = (2 ** 20 * places.file(row) + places.offset(row) / STRETCH_BYTES) >>> 0;
+      if (byStretch.get(stretch)?.push(row) === undefined) byStretch.set(stretch, [row]);
+    }
+    if ((count += rows.length) >= STEP_ROWS) yield;
+  }
+  const pairs = new Uint32Array(2 * count);
+  let i = 0;
+  for (const stretch of Uint32Array.from(byStretch.keys()).sort()) {
+    for (const row of Uint32Array.from(byStretch.get(stretch)!).sort()) {
+      pairs[i++] = row;
+      pairs[i++] = stretch;
+      if (i % (2 * STEP_ROWS) === 0) yield;
+    }
+  }
+  return pairs;
+}
+
+/** A set of rows, with one bit for each. */
+class RowSet {
+  #bits = new Uint8Array(0);
+
+  add(row: number): void {
+    if (row >> 3 >= this.#bits.length) {
+      const grown = new Uint8Array(2 * (row >> 3) + 1);
+      grown.set(this.#bits);
+      this.#bits = grown;
+    }
+    this.#bits[row >> 3]! |= 1 << (row & 7);
+  }
+
+  has(row: number): boolean {
+    return ((this.#bits[row >> 3] ?? 0) & 1 << (row & 7)) !== 0;
   }
 }
 
@@ -225,17 +275,15 @@ export class IncomingSnapshot {
 
   async #replaceEntries({ lsn, epoch, newestLsn }: SnapshotOf): Promise<void> {
     const { slot, parts: { entries, clock, owe } } = this;
-    for (const _ of this.since === 0 ? entries.clear(slot) : []) await clock.sleep(0);
-    const oldRows = slot.allRows();
-    /** Indexed by row. Higher rows were added by this snapshot. */
-    const stays = new Uint8Array((oldRows.at(-1) ?? -1) + 1);
+    if (this.since === 0) await inTurns(clock, entries.clear(slot));
+    const sent = new RowSet();
     const results: Uint8Array[] = [];
     const take = (head: DataHead, record: Uint8Array) => {
       const keyEnd = DATA_HEAD_BYTES + head.keyBytes;
       const key = readBinary(record, DATA_HEAD_BYTES, keyEnd);
       if (head.kind === RESULTS) return void results.push(record.subarray(keyEnd));
-      const isKept = head.kind === KEEP;
-      stays[isKept ? this.#keep(key, head) : entries.addSent(slot, record, key, head)] = 1;
+      const row = head.kind === KEEP ? this.#keep(key, head) : entries.addSent(slot, record, key, head);
+      if (row >= 0) sent.add(row);
     };
     for (const { length, checksum } of this.#spooled) {
       const part = this.#read(this.#installed, { length, checksum });
@@ -246,18 +294,26 @@ export class IncomingSnapshot {
       // Yield to the event loop between parts. The sender keeps them small while clients write.
       if (this.#installed < this.#bytes) await clock.sleep(0);
     }
-    let dropped = 0;
-    for (const row of oldRows) {
-      if (stays[row] === 1) continue;
-      entries.drop(slot, row);
-      if (++dropped % (STEP_ROWS / 4) === 0) await clock.sleep(0);
-    }
+    if (this.since > 0) await inTurns(clock, this.#dropAllBut(sent));
     slot.sessions.replace(sessionsFromBytes(Buffer.concat(results)));
     slot.fuzzyThroughLsn = newestLsn;
     slot.resetTo(lsn, epoch);
     // The checkpoint may need the spool file's disk space.
     this.#isInstalling = false;
     this.discard();
+  }
+
+  *#dropAllBut(sent: RowSet): Steps<void> {
+    const { slot, parts: { entries } } = this;
+    let [seen, dropped] = [0, 0];
+    for (const rows of slot.walkRows(STEP_ROWS)) {
+      for (const row of rows) {
+        if (++seen % (16 * STEP_ROWS) === 0) yield;
+        if (sent.has(row)) continue;
+        entries.drop(slot, row);
+        if (++dropped % (STEP_ROWS / 4) === 0) yield;
+      }
+    }
   }
 
   /** Reads a part back. If the spool file is corrupt, marks the slot as corrupt and returns an empty part. */

@@ -10,6 +10,7 @@ import { KvError, messageOf } from "../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { rangeOf } from "../ring/keys.ts";
 import { errorToDetail } from "../rpc/errors.ts";
+import { LostValue } from "../storage/entries/corrupt_row.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import type { Batch, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
@@ -279,6 +280,7 @@ export class Run implements RunHooks {
   }
 
   #abortOf(error: unknown): Abort {
+    if (error instanceof LostValue) return new Refusal("damaged", error.message);
     // The storage has failed, which concerns the whole batch.
     if (error instanceof KvError) throw error;
     // A trial has read wrong values, so it may fail in any way.

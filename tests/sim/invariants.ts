@@ -127,15 +127,19 @@ export class Invariants {
     return others.length > 0 && others.every((ref) => this.#copies[slot]!.get(ref.id)?.unusable === false);
   }
 
-  /** Whether the node's replica of the slot was unusable when last observed. */
+  /** Whether the node's replica of the slot was unusable when last observed, or has corrupt values. */
   isDamaged(slot: number, nodeId: string): boolean {
-    return this.#copies[slot]!.get(nodeId)?.unusable ?? false;
+    return this.#copies[slot]!.get(nodeId)?.unusable || this.#hasCorruptValues(slot, nodeId);
+  }
+
+  #hasCorruptValues(slot: number, nodeId: string): boolean {
+    return (this.liveNode(nodeId)?.node.replica(slot)?.log.corruptRows?.size ?? 0) > 0;
   }
 
   /** Whether the slot has an in-sync replica other than `without` that is not known to be bad. */
   hasCopy(slot: number, without?: string): boolean {
     const isr = this.rings.ring?.slots[slot]?.isr ?? [];
-    return isr.some(({ id }) => id !== without && this.#copies[slot]!.get(id)?.unusable === false);
+    return isr.some(({ id }) => id !== without && this.#copies[slot]!.has(id) && !this.isDamaged(slot, id));
   }
 
   /** A client has received this version. `written`: as the result of its own write. */

@@ -75,7 +75,8 @@ export interface Plan {
   /** The settings, and the storage limits that only tests can change. */
   readonly config:
     & Config
-    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "spoolMemoryBytesMax">;
+    & Pick<EngineLimits, "syncNowBytesMax" | "listedMax" | "recentBytesMax" | "spoolMemoryBytesMax">
+    & Partial<Pick<EngineLimits, "corruptRowsMax">>;
   readonly masters: number;
   readonly dataNodes: number;
   readonly standbys: number;
@@ -434,6 +435,7 @@ function drawConfig(random: SeededRandom): Plan["config"] {
     recentBytesMax: random.pick([4, 16, 64, 1024]) << 10,
     spoolMemoryBytesMax: random.pick([16, 64, 1024]) << 10,
     spoolBytesMax: random.pick([0, 16, 1024, 1024]) << 10,
+    corruptRowsMax: random.pick([0, 2, 4096, 4096]),
   };
 }
 

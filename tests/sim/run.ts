@@ -343,6 +343,7 @@ function differencesOf(cluster: Cluster, slot: number, members: readonly string[
     }
     const { lastLsn, durableLsn, committedLsn, digest } = log;
     if (log.damage !== undefined) found.push(`slot ${slot}: the replica of ${id} is corrupt`);
+    if (commits && log.corruptRows?.size) found.push(`slot ${slot}: ${id} has values that are not mended`);
     const state = `last ${lastLsn}, durable ${durableLsn}, committed ${committedLsn}, digest ${digest}`;
     first ??= state;
     if (state !== first || (commits && committedLsn !== lastLsn)) {

@@ -98,9 +98,12 @@ export class Compaction {
     return isUrgent ? Infinity : isDue ? file.garbageBytes : 0;
   }
 
-  /** A corrupt file is kept while any slot is corrupt. After that its corrupt part is garbage, and it is rewritten. */
+  /** A corrupt file is kept while any slot, or a row in it, is corrupt. After that its corrupt part is garbage, and it is rewritten. */
   #isEvidence(file: DataFile): boolean {
-    return file.damaged && this.parts.slots.some(({ damage }) => damage !== undefined);
+    return file.damaged &&
+      this.parts.slots.some(({ damage, corruptRows }) =>
+        damage !== undefined || corruptRows.values().some((row) => row.file === file.path)
+      );
   }
 
   async #run(): Promise<void> {

@@ -1,12 +1,13 @@
 /** The committed state of the slots: keys in memory, values in the data files. */
 
-import { DATABASES, RowType, Space } from "../../keyspace/rows.ts";
+import { DATABASES, isKeySpace, RowType, Space } from "../../keyspace/rows.ts";
 import type { Steps } from "../../keyspace/steps.ts";
 import { KvError } from "../../platform/errors.ts";
 import { DiskError, isRefusal, type Log } from "../../platform/ports.ts";
 import { fnv1a32Binary } from "../../ring/keys.ts";
+import { errorOf, nameOf } from "./corrupt_row.ts";
 import type { DataFile } from "./data_file.ts";
-import { type DataFiles, STRETCH_BYTES } from "./data_files.ts";
+import type { DataFiles } from "./data_files.ts";
 import {
   CLEAR,
   DATA_HEAD_BYTES,
@@ -40,9 +41,16 @@ export class Entries {
 
   /** Fires once for each slot that is found to be corrupt. */
   readonly damages = new Listeners<[slot: number, damage: Damage]>();
+  /** Fires once for each row that {@link corrupt} sets apart. */
+  readonly corruptions = new Listeners<[]>();
   readonly replyRows = new Listeners<[slot: number, key: string, lsn: number, value: Uint8Array]>();
 
-  constructor(readonly files: DataFiles, readonly places: Places, readonly log: Log) {}
+  constructor(
+    readonly files: DataFiles,
+    readonly places: Places,
+    readonly log: Log,
+    private readonly corruptRowsMax = 0,
+  ) {}
 
   /** Marks the slot as corrupt. Listeners run in a microtask, so that the current operation finishes first. */
   damaged(slot: SlotState, damage: Damage): void {
@@ -52,7 +60,26 @@ export class Entries {
     queueMicrotask(() => this.damages.emit(slot.slot, damage));
   }
 
-  /** Marks as corrupt every slot that needs a record which starts in this range of the file. */
+  /**
+   * Marks the row as corrupt. The whole slot is marked instead if it has too many such rows, or if the row is internal:
+   * the slot cannot work without those.
+   */
+  corrupt(slot: SlotState, row: number, reason: string): void {
+    const { places } = this;
+    const file = this.files.byId(places.file(row));
+    file.damaged = true;
+    if (slot.corruptRows.has(row)) return;
+    const damage = { file: file.path, offset: places.offset(row), reason };
+    const space = spaceIn(places.tag(row));
+    const isInternal = !isKeySpace(space) && space !== Space.Pages;
+    if (isInternal || slot.corruptRows.size >= this.corruptRowsMax) return this.damaged(slot, damage);
+    const found = { ...damage, space, key: places.key(row), version: places.version(row), isLost: false };
+    slot.corruptRows.set(row, found);
+    this.log("error", `a value in slot ${slot.slot} is corrupt: ${nameOf(found)}`, damage);
+    queueMicrotask(() => this.corruptions.emit());
+  }
+
+  /** Marks as corrupt every row whose record starts in this range of the file. */
   damagedIn(slots: readonly SlotState[], file: DataFile, from = 0, end = Infinity): void {
     const { places } = this;
     file.damaged = true;
@@ -60,9 +87,9 @@ export class Entries {
       places.file(row) === file.id && places.offset(row) >= from && places.offset(row) < end;
     for (const slot of slots) {
       const superseded = this.supersededRows(slot);
-      const row = slot.allRows().find((each) => isLost(each) && !superseded.has(each));
-      if (row === undefined) continue;
-      this.damaged(slot, { file: file.path, offset: places.offset(row), reason: "a record cannot be read" });
+      for (const row of slot.allRows()) {
+        if (isLost(row) && !superseded.has(row)) this.corrupt(slot, row, "a record cannot be read");
+      }
     }
   }
 
@@ -197,28 +224,6 @@ export class Entries {
     return isLive ? row : -1;
   }
 
-  /** Returns pairs of a row and the stretch in which its record starts, sorted by stretch. The rows are those of the first step. */
-  *inOrder(slot: SlotState): Steps<Uint32Array> {
-    const rows = slot.allRows();
-    const byStretch = new Map<number, number[]>();
-    let steps = 0;
-    for (const row of rows) {
-      const stretch = (2 ** 20 * this.places.file(row) + this.places.offset(row) / STRETCH_BYTES) >>> 0;
-      if (byStretch.get(stretch)?.push(row) === undefined) byStretch.set(stretch, [row]);
-      if (++steps % STEP_ROWS === 0) yield;
-    }
-    const pairs = new Uint32Array(2 * rows.length);
-    let i = 0;
-    for (const stretch of Uint32Array.from(byStretch.keys()).sort()) {
-      for (const row of byStretch.get(stretch)!) {
-        pairs[i++] = row;
-        pairs[i++] = stretch;
-        if (i % (2 * STEP_ROWS) === 0) yield;
-      }
-    }
-    return pairs;
-  }
-
   /**
    * Points the index to a put record, and returns the key's row. Puts of one key must arrive in order, also in
    * recovery.
@@ -266,6 +271,7 @@ export class Entries {
 
   #discount(slot: SlotState, keyBytes: number, row: number): void {
     this.leaving(slot, row);
+    if (slot.corruptRows.size > 0) slot.corruptRows.delete(row);
     const valueBytes = this.places.valueBytes(row);
     this.files.byId(this.places.file(row)).addLive(-dataRecordBytes(keyBytes, valueBytes));
     const tag = this.places.tag(row);
@@ -320,8 +326,9 @@ export class Entries {
       if (isRefusal(error)) throw new KvError("unavailable", error.message, {}, { cause: error });
       reason = `a record cannot be read (${error.message})`;
     }
-    file.damaged = true;
-    this.damaged(slot, { file: file.path, offset, reason });
+    this.corrupt(slot, row, reason);
+    const found = slot.corruptRows.get(row);
+    if (found !== undefined) throw errorOf(slot.slot, found);
     throw new KvError("damaged", `slot ${slot.slot} is corrupt: ${reason} (${file.path}, byte ${offset})`, {
       slot: slot.slot,
     });

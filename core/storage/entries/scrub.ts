@@ -155,11 +155,10 @@ export class Scrub {
     if (intact) return this.#markSeen(slot, row);
     file.damaged = true;
     if (entries.supersededRows(slot).has(row)) return;
-    const reason = "the checksum of a record does not match";
-    entries.damaged(slot, { file: file.path, offset: record.offset, reason });
+    entries.corrupt(slot, row, "the checksum of a record does not match");
   }
 
-  /** Reports a corrupt range, and marks the slots that have live records in it. */
+  /** Reports a corrupt range, and marks the live records in it. */
   #broken(file: DataFile, range: BrokenData): void {
     const { entries, slots, log } = this.parts;
     const { offset, end } = range;

@@ -4,6 +4,7 @@ import { DATABASES, isKeySpace } from "../../keyspace/rows.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { EncodedRecord } from "../log/record.ts";
 import { type Damage, SlotLog } from "../log/slot_log.ts";
+import type { CorruptRow } from "./corrupt_row.ts";
 import { KeyIndex, mixedHash, type Places } from "./key_index.ts";
 import { KeyOrder } from "./key_order.ts";
 import { ClientSessions } from "./sessions.ts";
@@ -25,6 +26,7 @@ export class SlotState extends SlotLog implements SlotView {
   readonly expiring: number[] = new Array(DATABASES).fill(0);
   bytes = 0;
   digest = 0;
+  readonly corruptRows = new Map<number, CorruptRow>();
   readonly sessions = new ClientSessions();
   fuzzyThroughLsn = 0;
   /** The LSN of the last delete in each bucket. Allocated with the first delete. */
@@ -69,6 +71,11 @@ export class SlotState extends SlotLog implements SlotView {
   /** A copy of the rows of all spaces, in ascending order. */
   allRows(): Uint32Array {
     return KeyIndex.rowsOf(this.#indexes.filter((index) => index !== undefined));
+  }
+
+  /** The rows of all spaces, in batches of at most `max`. Writes may go on in between: see {@link KeyIndex.walk}. */
+  *walkRows(max: number): Generator<number[]> {
+    for (const index of this.#indexes) if (index !== undefined) yield* index.walk(max);
   }
 
   /** Empties the indexes. The caller has released their rows. */
@@ -142,6 +149,8 @@ export interface SlotView {
   readonly committedLsn: number;
   readonly committedEpoch: number;
   readonly damage: Damage | undefined;
+  /** By row. Each stays until it is mended, overwritten or deleted. */
+  readonly corruptRows: ReadonlyMap<number, CorruptRow>;
   /** Set while the replica is being replaced or quarantined. It can be neither read nor appended to. */
   readonly busy: string | undefined;
   /** The number of committed rows in the databases, which are spaces 0 to 15. */

@@ -135,6 +135,7 @@ export interface LogView {
   readonly committedEpoch?: number;
   readonly digest: number;
   readonly fuzzyThroughLsn: number;
+  readonly corruptRows?: { readonly size: number };
   readonly damage: { readonly reason: string } | undefined;
   /** Names an operation in progress on the replica as a whole. */
   readonly busy?: string | undefined;

@@ -72,7 +72,10 @@ export function diskBound(
   { ready, program }: Machine<DataNode>,
 ): number {
   const views = ready ? slots.map((slot) => program!.storage.slot(slot)) : undefined;
-  if (views === undefined || views.some(({ damage }) => damage !== undefined)) return Infinity;
+  if (
+    views === undefined ||
+    views.some(({ damage, corruptRows }) => damage !== undefined || corruptRows.size > 0)
+  ) return Infinity;
   const liveBytes = views.reduce((sum, { bytes, rows }) => sum + bytes + rows * ROW_HEADER_BYTES, 0);
   return 2 * liveBytes + 4 * config.checkpointBytes + config.compactBytesMin + config.segmentBytes;
 }

@@ -91,6 +91,7 @@ const LIMITS: Partial<EngineLimits> = {
   compactStepBytes: 1,
   cacheBytesMax: 16 << 10,
   scrubBytesPerSecond: 0,
+  corruptRowsMax: 0,
 };
 
 export interface LogLine {

@@ -500,7 +500,11 @@ export interface SlotStatus {
     | number
     | undefined;
   /** Rows of function libraries, which `keys` does not count. */
-  functionRows?: number | undefined;
+  functionRows?:
+    | number
+    | undefined;
+  /** Values that are corrupt here, and that no other replica has sent. The rest of the slot is served. */
+  lostValues?: number | undefined;
 }
 
 /** Snapshots being sent to another node. */
@@ -3258,6 +3262,7 @@ function createBaseSlotStatus(): SlotStatus {
     damaged: false,
     otherKeys: undefined,
     functionRows: undefined,
+    lostValues: undefined,
   };
 }
 
@@ -3295,6 +3300,9 @@ export const SlotStatus = {
     }
     if (message.functionRows !== undefined) {
       writer.uint32(112).uint64(message.functionRows);
+    }
+    if (message.lostValues !== undefined) {
+      writer.uint32(120).uint64(message.lostValues);
     }
     return writer;
   },
@@ -3382,6 +3390,13 @@ export const SlotStatus = {
           }
 
           message.functionRows = reader.uint64();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+
+          message.lostValues = reader.uint64();
           continue;
       }
       reader.skip(tag);
