@@ -72,7 +72,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
     (await redis(`EVAL "return redis.call('keys', '*')" 0`))[0]!,
     /does not allow KEYS in a script/,
   );
-  assertMatch((await kv("export")).err, /function libraries. Only kv backup saves those/);
+  assertMatch((await kv("export")).err, /function libraries. Only kv backup and/);
   const saved = await kv("backup", file);
   assertEquals(saved.code, 0, saved.err);
 
