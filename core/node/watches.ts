@@ -103,6 +103,8 @@ interface SlotWatch {
   below: string | undefined;
   /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
   unlisted: RowScan | undefined;
+  /** For a backup: the owner keeps the records after `lsn` until this is cancelled. */
+  retention: { readonly owner: SlotOwner; readonly cancel: Cancel } | undefined;
   /** Whether the delegated keys have come home once since the watch began, or why they have not. */
   settled: "no" | "waiting" | "yes" | KvError;
 }
@@ -184,6 +186,7 @@ class WatchStream implements Incoming<WatchRequest> {
       unlisted: cursor === undefined
         ? undefined
         : new RowScan(this.watches.engine, slot, this.#spaces, cursor),
+      retention: undefined,
       settled,
     };
     this.#slots.set(slot, watch);
@@ -195,6 +198,7 @@ class WatchStream implements Incoming<WatchRequest> {
     this.#slots.delete(watch.slot);
     this.#awake.delete(watch);
     this.watches.remove(watch);
+    watch.retention?.cancel();
   }
 
   drained(): void {
@@ -301,6 +305,12 @@ class WatchStream implements Incoming<WatchRequest> {
         return undefined;
       }
       const changes = this.#changes(watch, owner, budget);
+      if (this.#pages && watch.retention?.owner !== owner) {
+        watch.retention = {
+          owner,
+          cancel: owner.retain(() => watch.lsn),
+        };
+      }
       // A stretch shows the current state, so all changes must precede it. And it brings at least one entry, for which
       // a reply full of changes has no space.
       const isUpToDate = watch.lsn === owner.committedLsn;

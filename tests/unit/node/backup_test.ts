@@ -167,6 +167,33 @@ Deno.test("a backup continues its listing at the next owner", async () => {
   assertEquals([listings, victim.program, stage.cluster.violations], [1, undefined, []]);
 });
 
+Deno.test("a backup that falls behind the recent records reads the spool, and lists nothing again", async () => {
+  const { stage, client, run, transport, ownerAddress } = await cluster({
+    recentBytesMax: 4096,
+    spoolMemoryBytesMax: 4096,
+  });
+  const all = { ...rangeOf(bytesOf("")), anyOrder: true, rows: true, pages: true };
+  const replies: WatchReply[] = [];
+  await run(client.put("a", ""));
+  const stream = transport.stream(ownerAddress("a"), kv.watch, {
+    message: (reply) => replies.push(reply),
+    closed() {},
+  });
+  stream.send({
+    ...all,
+    places: [{ slot: stage.cluster.slotOf("a"), lsn: 0, below: bytesOf(""), asking: 1 }],
+    taken: 0,
+  });
+  await stage.until("the slot is listed", () => replies.length > 0);
+  for (let i = 0; i < 200; i++) await run(client.put("a", new Uint8Array(1000)));
+  const news = () => replies.flatMap(({ news }) => news),
+    changes = () => news().flatMap(({ changes }) => changes).length;
+  assert(changes() < 150, "the watch waits for its client");
+  stream.send({ ...all, places: [], taken: replies.length });
+  await stage.pass(500);
+  assertEquals([changes(), news().filter(({ stretch }) => stretch).length], [200, 1]);
+});
+
 Deno.test("a backup of older servers takes all events of a reply, and says that it is not of one moment", async () => {
   const { stage, client, run } = await cluster();
   const present = await run(client.ring());
