@@ -207,6 +207,10 @@
 # One of keys, strict. Default strict. For redis, data, standby, up.
 #redisOrder: strict
 
+# The name of the master that clients in Sentinel mode ask for.
+# Word of up to 200 ASCII characters. Default mymaster. For redis, data, standby, up.
+#sentinelName: mymaster
+
 # --- Logging to standard error ---
 
 # The lowest level of log messages that is written.

@@ -107,7 +107,12 @@ async function runNode(context: Context, role: NodeRole): Promise<number> {
   const redis = await redisPortOf(context);
   const options = await serverOptions(context, role);
   const { world } = options;
-  const node = new DataNode({ ...options, directory, role, redisAddress: () => redis?.address });
+  const node = new DataNode({
+    ...options,
+    directory,
+    role,
+    redisAddress: () => redis?.isOpen ? redis.address : undefined,
+  });
   const io = ignoringOutputErrors(context.io);
   announceNode(node, io);
   return await serve(redis === undefined ? node : withRedis(node, redis), context, world, async () => {
@@ -126,7 +131,11 @@ async function redisPortOf({ flags, config }: Context): Promise<RedisPort | unde
   const text = flags.text("redis");
   if (text === undefined) return undefined;
   const address = redisAddress(text, flags, config.tls !== "off");
-  return new (await import("./redis/port.ts")).RedisPort({ address, config });
+  return new (await import("./redis/port.ts")).RedisPort({
+    address,
+    config,
+    sentinel: { greetsAnybody: true },
+  });
 }
 
 /** A node and its front end as one server. The front end stops first, while the node still answers it. */

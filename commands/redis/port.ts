@@ -11,8 +11,10 @@ import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address, Transport } from "../../core/platform/ports.ts";
 import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { DEFAULT_USER } from "../../core/frontend/accounts.ts";
+import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
+import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
 import { startFrontEnd } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
@@ -32,6 +34,7 @@ export interface PortOptions {
   readonly isPlain?: boolean;
   /** If the port is taken, use the next free one. */
   readonly mayMove?: boolean;
+  readonly sentinel?: Omit<SentinelOptions, "name" | "discover">;
 }
 
 /** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
@@ -98,7 +101,7 @@ export class RedisPort {
       get redis() {
         return { address: address(), hasTls };
       },
-      isReady: async () => this.isOpen && await this.#readiness?.check() === true,
+      isReady: () => this.#isReady(),
       admits: async (token) =>
         await accounts()?.login(DEFAULT_USER, token).then(
           (account) => account !== undefined,
@@ -115,12 +118,22 @@ export class RedisPort {
     this.certificates?.close();
   }
 
+  async #isReady(): Promise<boolean> {
+    return this.isOpen && await this.#readiness?.check() === true;
+  }
+
+  #discovery([node]: LocalNodes): Discover {
+    return node === undefined
+      ? discoverSelf(() => this.#isReady())
+      : discoverNodes(...node, this.#world.clock);
+  }
+
   #transportOf(token: string | undefined): Transport {
     return clientTransport({ ...this.#world, certificates: this.certificates?.withoutIdentity(), token });
   }
 
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
-    const { config: { timeoutMs, pingPeriodMs, redisOrder }, mayMove } = this.options;
+    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, mayMove, sentinel } = this.options;
     const { certificates } = this, world = this.#world, sockets = this.#sockets;
     const { host, port: first } = splitAddress(this.address);
     const listen: typeof sockets.listen = async (_, accept) => {
@@ -141,6 +154,7 @@ export class RedisPort {
       timeoutMs,
       pingPeriodMs,
       order: redisOrder,
+      sentinel: { name: sentinelName, discover: this.#discovery(local), ...sentinel },
       hasUsers: certificates !== undefined,
       password: this.#password,
       transportOf: (token) => withShortcut(this.#transportOf(token), local, token),

@@ -5,7 +5,7 @@ import type { Past } from "./past.ts";
 import { healthOf } from "./health.ts";
 import type { ClusterStatus, ServerStatus } from "../client/api.ts";
 import { VERSION } from "../platform/version.ts";
-import { joinAddress, splitAddress } from "../platform/address.ts";
+import { splitAddress, withHost } from "../platform/address.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, type Ring, sameRef, zoneOf } from "../ring/ring.ts";
@@ -180,12 +180,6 @@ function connectLines(
       }${options});`,
     },
   ];
-}
-
-/** Nobody can connect to a wildcard. */
-function withHost(address: Address, host: string): Address {
-  const own = splitAddress(address);
-  return /^[0:.]+$/.test(own.host) ? joinAddress({ host, port: own.port }) : address;
 }
 
 function redisCliLine({ address, hasTls }: RedisEndpoint): string {

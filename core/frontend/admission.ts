@@ -36,7 +36,9 @@ export function refusalOf(
   if (!hasArity(row.command, args)) return wrongArity(name).message;
   const own = row.command.refusal?.(args);
   if (own !== undefined) return own;
-  if (!session.isAuthenticated && !flags.includes("no_auth")) return "NOAUTH Authentication required.";
+  if (!session.isAuthenticated && !flags.includes("no_auth") && !row.command.isDiscovery?.(session, args)) {
+    return "NOAUTH Authentication required.";
+  }
   if (session.protocol === 2 && session.isSubscribed && !row.command.isAllowedWhileSubscribed) {
     const title = row.command.hasSubcommands ? args.slice(0, 2).join("|").toLowerCase() : name;
     return `ERR Can't execute '${title}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET ` +

@@ -7,6 +7,7 @@ import { DATABASE_COMMANDS } from "./commands/databases.ts";
 import { INFO_COMMAND } from "./commands/info.ts";
 import { COMMAND_COMMAND } from "./commands/introspection.ts";
 import { FUNCTION_COMMAND, INVOKING_ROWS, SCRIPT_COMMAND } from "./commands/scripting.ts";
+import { SENTINEL_COMMAND } from "./commands/sentinel.ts";
 import { SERVER_COMMANDS } from "./commands/server.ts";
 import { PUBSUB_COMMAND } from "./commands/pubsub.ts";
 import { SUBSCRIPTION_COMMANDS } from "./commands/subscriptions.ts";
@@ -21,6 +22,7 @@ const LOCAL_COMMANDS = [
   ...SUBSCRIPTION_COMMANDS,
   PUBSUB_COMMAND,
   ...SERVER_COMMANDS,
+  SENTINEL_COMMAND,
   CLIENT_COMMAND,
   COMMAND_COMMAND,
   CONFIG_COMMAND,

@@ -78,7 +78,9 @@ export class Connection implements ByteReceiver, ClientConnection {
     const { authenticationMs } = server.limits;
     this.#cancelLoginTimer = this.session.isAuthenticated ? undefined : server.world.clock.after(
       authenticationMs,
-      () => this.session.isAuthenticated || this.#evict(`no AUTH within ${authenticationMs / 1000} s`),
+      () =>
+        this.session.isAuthenticated || this.session.isSubscribed ||
+        this.#evict(`no AUTH within ${authenticationMs / 1000} s`),
     );
   }
 

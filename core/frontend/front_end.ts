@@ -3,11 +3,14 @@
 import type { Accounts } from "./accounts.ts";
 import { ALL_COMMANDS } from "./catalog.ts";
 import { Connection } from "./connection.ts";
+import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
 import { LIMITS, type Limits } from "./limits.ts";
+import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
 import { Stats } from "./stats.ts";
 import { known } from "../platform/assert.ts";
+import { defaultConfig } from "../platform/config.ts";
 import type { Metric } from "../platform/metrics.ts";
 import type { Address, Cancel, Listener, World } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
@@ -34,6 +37,8 @@ export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log">
   readonly keyspaceEvents: EventSetting;
   readonly limits?: Partial<Limits>;
   readonly process?: ProcessFacts;
+  /** By default it names itself. */
+  readonly sentinel?: SentinelOptions;
 }
 
 /** To its clients it is a standalone Redis. To the cluster it is a client. */
@@ -45,6 +50,7 @@ export class FrontEnd implements Server {
   readonly accounts: Accounts;
   readonly process: ProcessFacts;
   readonly keyspaceEvents: EventSetting;
+  readonly sentinel: Sentinel;
   readonly startedMs: number;
   stats = new Stats();
   paused: Server["paused"] = "none";
@@ -61,6 +67,8 @@ export class FrontEnd implements Server {
     this.process = world.process ??
       { id: 0, version: "", memoryBytes: () => 0, cpuMicroseconds: () => ({ user: 0, system: 0 }) };
     this.startedMs = world.clock.monotonicMs();
+    const alone = { name: defaultConfig().sentinelName, discover: discoverSelf(() => Promise.resolve(true)) };
+    this.sentinel = new Sentinel(world.sentinel ?? alone, world, this.sessions);
     this.accounts.onRevoked((account) => {
       for (const session of this.sessions.values()) if (session.uses(account)) session.link.kill();
     });
@@ -78,6 +86,7 @@ export class FrontEnd implements Server {
       options.accounts.close();
       throw error;
     }
+    if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
     return frontEnd;
   }
 
@@ -122,6 +131,7 @@ export class FrontEnd implements Server {
 
   async #drain(): Promise<void> {
     const { clock } = this.world, startMs = clock.monotonicMs();
+    this.sentinel.close();
     for (const { link } of this.sessions.values()) link.quit();
     while (clock.monotonicMs() - startMs < this.#drainMs) await clock.sleep(DRAIN_POLL_MS);
     for (const { link } of this.sessions.values()) link.kill();

@@ -4,6 +4,7 @@ import type { Accounts } from "./accounts.ts";
 import type { Lane, LaneListener, Topic, Unit } from "../router/backend.ts";
 import type { Account, CommandContext, RunsAtOwner } from "./command.ts";
 import type { Limits } from "./limits.ts";
+import type { Sentinel } from "./sentinel.ts";
 import type { Stats } from "./stats.ts";
 import type { Args, CommandSpec, RedisCommand } from "../keyspace/redis/command.ts";
 import { CommandError, type Protocol, type Reply } from "../keyspace/redis/reply.ts";
@@ -29,6 +30,8 @@ export interface ConnectionRules {
   readonly subscriptions?: "adds" | "removes";
   /** It runs the queued commands. Refusing it discards them. */
   readonly runsTransaction?: true;
+  /** Whether the call runs without a login, because Sentinel clients send it. */
+  readonly isDiscovery?: (session: ClientSession, args: Args) => boolean;
   /** Whether the call runs during CLIENT PAUSE. */
   readonly ignoresPause?: (args: Args) => boolean;
 }
@@ -62,6 +65,7 @@ export interface Server {
   readonly address: Address;
   readonly process: ProcessFacts;
   readonly keyspaceEvents: EventSetting;
+  readonly sentinel: Sentinel;
   readonly startedMs: number;
   stats: Stats;
   /** CLIENT PAUSE: the commands that wait. */

@@ -165,3 +165,9 @@ function parsePort(text: string, port: string): number {
 function invalid(text: string, what: string): KvError {
   return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
 }
+
+/** Nobody can connect to a wildcard. */
+export function withHost(address: Address, host: string): Address {
+  const own = splitAddress(address);
+  return /^[0:.]+$/.test(own.host) ? joinAddress({ host, port: own.port }) : address;
+}

@@ -259,6 +259,11 @@ export const SETTINGS = {
       "Which commands of a pipeline keep their order. With strict, all do, as in Redis. With keys, commands on " +
       "different keys run in parallel: that is faster, but others may see a later write without an earlier one.",
   }, { default: "strict", choices: ["keys", "strict"] }),
+  sentinelName: text({
+    section: "Redis front ends",
+    commands: ["redis", ...NODES],
+    about: "The name of the master that clients in Sentinel mode ask for.",
+  }, { default: "mymaster", pattern: /^[!-~]{1,200}$/, form: "word of up to 200 ASCII characters" }),
 
   logLevel: choice({
     section: "Logging to standard error",

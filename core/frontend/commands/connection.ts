@@ -54,7 +54,7 @@ async function hello(session: ClientSession, args: Args): Promise<Reply> {
     else throw new CommandError(`ERR Syntax error in HELLO option '${quotable(args[i]!)}'`);
   }
   if (credentials !== undefined) await login(session, credentials[0]!, credentials[1]!);
-  if (!session.isAuthenticated) {
+  if (!session.isAuthenticated && !(protocol === 3 && session.server.sentinel.options.greetsAnybody)) {
     throw new CommandError(
       "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> " +
         "option can be used to authenticate the client and select the RESP protocol version at the same time",
@@ -115,6 +115,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     flags: ["fast"],
     group,
     isAllowedWhileSubscribed: true,
+    isDiscovery: ({ isSubscribed }) => isSubscribed,
     run: ping,
     isPipelined: always,
   },

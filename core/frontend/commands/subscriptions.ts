@@ -3,6 +3,7 @@
 import type { Topic } from "../../router/backend.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../output.ts";
+import { isSentinelEvent } from "../sentinel.ts";
 import { type ClientSession, completed, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { CommandError, encodeReply } from "../../keyspace/redis/reply.ts";
@@ -35,8 +36,10 @@ async function add(session: ClientSession, topic: Topic, names: readonly string[
   // A message may follow the lane's confirmation at once, so the session must know the names before.
   for (const name of names) session.subscriptions[topic].add(name);
   session.subscriptionBytes += bytesOf(names);
+  const routed = names.filter((name) => !isSentinelEvent(topic, name));
+  if (routed.length < names.length) session.server.sentinel.follow();
   try {
-    await completed((done) => session.lane.subscribe(topic, names, done));
+    if (routed.length > 0) await completed((done) => session.lane.subscribe(topic, routed, done));
   } catch (error) {
     for (const name of names) forget(session, topic, name);
     throw error;
@@ -63,7 +66,7 @@ function unsubscribe(session: ClientSession, topic: Topic, given: Args): Encoded
   const names = given.length > 0 ? given : [...session.subscriptions[topic]];
   const removed: string[] = [];
   const replies = (names.length > 0 ? names : [null]).map((name) => {
-    if (name !== null && forget(session, topic, name)) removed.push(name);
+    if (name !== null && forget(session, topic, name) && !isSentinelEvent(topic, name)) removed.push(name);
     return confirmation(session, `${PREFIXES[topic]}unsubscribe`, name, countOf(session, topic));
   });
   if (removed.length > 0) session.lane.unsubscribe(topic, removed);
@@ -91,6 +94,7 @@ export const SUBSCRIPTION_COMMANDS: readonly SessionCommand[] = TOPICS.flatMap((
       name: `${prefix}subscribe`,
       arity: -2,
       subscriptions: "adds",
+      isDiscovery: (_, args) => args.slice(1).every((name) => isSentinelEvent(topic, name)),
       run: (s, args) => subscribe(s, topic, args.slice(1)),
     },
     {
@@ -98,6 +102,7 @@ export const SUBSCRIPTION_COMMANDS: readonly SessionCommand[] = TOPICS.flatMap((
       name: `${prefix}unsubscribe`,
       arity: -1,
       subscriptions: "removes",
+      isDiscovery: ({ isSubscribed }) => isSubscribed,
       run: (s, args) => unsubscribe(s, topic, args.slice(1)),
     },
   ];

@@ -1,0 +1,108 @@
+/**
+ * Finds the _primary_: the front end that Sentinel clients are sent to. Any front end serves all keys, so two that
+ * disagree do no harm. That of slot 0's owner is the fastest, and it changes only when the master says so.
+ */
+
+import { splitAddress, withHost } from "../platform/address.ts";
+import type { Address, Clock, Transport } from "../platform/ports.ts";
+import { ringFromMessage } from "../ring/document.ts";
+import { membersOf, ownerAddress } from "../ring/ring.ts";
+import { routing } from "../rpc/messages.ts";
+
+const CALL_TIMEOUT_MS = 3000;
+/** A lookup waits so long for an owner, which outlasts a failover. */
+const OWNER_WAIT_MS = 3000;
+const ROUND_MS = 100;
+
+/** What a front end knows of the others. */
+export interface Topology {
+  /** "self": this one, at the address by which the client has reached it. Undefined: none can serve now. */
+  readonly primary: Address | "self" | undefined;
+  /** The other front ends that have answered. */
+  readonly others: readonly Address[];
+  /** The cluster has other nodes, but none answers, and its own node serves nothing. */
+  readonly isCutOff: boolean;
+}
+
+export type Discover = () => Promise<Topology>;
+
+/** For a front end outside a node. It does not send clients to a node's port, which may have another password. */
+export function discoverSelf(isReady: () => Promise<boolean>): Discover {
+  return async () => ({ primary: await isReady() ? "self" : undefined, others: [], isCutOff: false });
+}
+
+interface Answer {
+  readonly node: Address;
+  readonly frontEnd: Address | undefined;
+  readonly isServing: boolean;
+}
+
+/** For the front end of `node`, whose transport it uses. Concurrent lookups are one, because they need no login. */
+export function discoverNodes(node: Address, transport: Transport, clock: Clock): Discover {
+  let running: Promise<Topology> | undefined;
+  return () => running ??= new Lookup(node, transport, clock).run().finally(() => running = undefined);
+}
+
+class Lookup {
+  readonly #answers = new Map<Address, Answer>();
+  readonly #asking = new Map<Address, Promise<void>>();
+  #members: readonly Address[] = [];
+  #owner: Address | undefined;
+
+  constructor(
+    private readonly node: Address,
+    private readonly transport: Transport,
+    private readonly clock: Clock,
+  ) {}
+
+  async run(): Promise<Topology> {
+    const { clock, node } = this, untilMs = clock.monotonicMs() + OWNER_WAIT_MS;
+    do {
+      await this.#readRing();
+      const round = clock.sleep(ROUND_MS);
+      await Promise.race([round, Promise.all(this.#members.map((member) => this.#ask(member)))]);
+      if (this.#answers.get(this.#owner ?? "")?.isServing) break;
+      await round;
+    } while (clock.monotonicMs() < untilMs);
+    const answers = this.#members.flatMap((member) => this.#answers.get(member) ?? []);
+    const [others, serving] = [
+      answers.filter((each) => each.node !== node),
+      answers.filter((each) => each.isServing),
+    ];
+    const preferred = [...serving.filter((each) => each.node === this.#owner), ...serving, ...answers];
+    return {
+      primary: serving.length === 0
+        ? undefined
+        : preferred.find(({ frontEnd }) => frontEnd)?.frontEnd ?? "self",
+      others: others.flatMap(({ frontEnd }) => frontEnd ?? []),
+      isCutOff: serving.length === 0 && others.length === 0 && this.#members.length > 1,
+    };
+  }
+
+  async #readRing(): Promise<void> {
+    const message = await this.transport.call(this.node, routing.getRing, {}, CALL_TIMEOUT_MS).catch(() =>
+      undefined
+    );
+    if (message === undefined) return;
+    const ring = ringFromMessage(message);
+    [this.#members, this.#owner] = [membersOf(ring).map(({ address }) => address), ownerAddress(ring, 0)];
+  }
+
+  /** A node that is silent has one call in flight, and holds up no round. */
+  #ask(node: Address): Promise<void> {
+    const asking = this.#asking.get(node) ??
+      this.transport.call(node, routing.status, {}, CALL_TIMEOUT_MS).then(
+        ({ redis, slots }) => {
+          const isServing = slots.some(({ serving }) => serving);
+          this.#answers.set(node, {
+            node,
+            frontEnd: redis && withHost(redis, splitAddress(node).host),
+            isServing,
+          });
+        },
+        () => void this.#answers.delete(node),
+      ).finally(() => this.#asking.delete(node));
+    this.#asking.set(node, asking);
+    return asking;
+  }
+}
