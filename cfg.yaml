@@ -6,8 +6,8 @@
 # The directory with this process's certificates, as kv cert writes them. With it, all connections
 # use TLS, also those to ZooKeeper, and every client needs a certificate or a token.
 # Directory, or off. Default off. For master, data, standby, shell, bench, get, put, del, add, txn,
-# list, count, watch, export, import, dump, status, explain, plan, admin, user, backup, restore,
-# redis.
+# list, count, watch, export, compare, import, dump, status, explain, plan, admin, user, backup,
+# restore, redis.
 #tls: off
 
 # --- Coordinator ---
@@ -189,14 +189,14 @@
 # While operations wait for a new owner, a client pings its master this often, and moves to the next
 # address if there is no reply. If it is not set, it is at most half of timeoutMs.
 # Number of milliseconds from 10 to 60000, or a duration with a unit, such as 1.5s. Default 300. For
-# shell, bench, up, get, put, del, add, txn, list, count, watch, export, import, dump, status,
-# explain, plan, admin, user, backup, restore, redis.
+# shell, bench, up, get, put, del, add, txn, list, count, watch, export, compare, import, dump,
+# status, explain, plan, admin, user, backup, restore, redis.
 #pingPeriodMs: 300
 
 # The timeout of an operation, including its retries.
 # Number of milliseconds from 100 to 3600000, or a duration with a unit, such as 1.5s. Default 5000.
-# For shell, bench, up, get, put, del, add, txn, list, count, watch, export, import, dump, status,
-# explain, plan, admin, user, backup, restore, redis.
+# For shell, bench, up, get, put, del, add, txn, list, count, watch, export, compare, import, dump,
+# status, explain, plan, admin, user, backup, restore, redis.
 #timeoutMs: 5000
 
 # --- Redis front ends ---
@@ -215,6 +215,6 @@
 
 # The lowest level of log messages that is written.
 # One of debug, info, warn, error. Default info. For master, data, standby, up, shell, bench, get,
-# put, del, add, txn, list, count, watch, export, import, dump, status, explain, plan, admin, user,
-# backup, restore, redis.
+# put, del, add, txn, list, count, watch, export, compare, import, dump, status, explain, plan,
+# admin, user, backup, restore, redis.
 #logLevel: info

@@ -1,13 +1,9 @@
 /** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. */
 
 import { partToJson } from "../core/bulk/collections/json.ts";
-import { inTurn, readLive } from "../core/bulk/collections/live.ts";
-import { isCollectionType } from "../core/bulk/collections/parts.ts";
-import { type Entry, ttlOf } from "../core/bulk/entry.ts";
+import { ttlOf } from "../core/bulk/entry.ts";
 import { keyFields } from "../core/bulk/json.ts";
-import { keyName } from "../core/bulk/key_list.ts";
-import { keysIn, type ListedKey, type Scope } from "../core/bulk/listing.ts";
-import { RedisCalls } from "../core/router/calls.ts";
+import { entriesIn } from "../core/bulk/live_entries.ts";
 import { verboseFlag } from "./bulk/options.ts";
 import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
@@ -17,14 +13,10 @@ import { isDatabaseUrl } from "./import/endpoint.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./listing.ts";
 import type { Client } from "../core/client/api.ts";
-import { readBinary } from "../core/platform/bytes.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
 import { jsonField } from "../core/platform/text.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";
-
-/** So many keys are read at once. */
-const KEYS_AT_ONCE = 32;
 
 export const exportCommand: Command = {
   summary: "print keys as JSON lines, or as an RDB file for Redis",
@@ -59,7 +51,9 @@ Redis 7.0 and later load. It needs the right to read all keys, and room for them
     const bar = new Bar(io, io.progress === undefined || (db ?? 0) > 0 ? 0 : await client.count(prefix));
     let [lines, keys, expiring, capped] = [0, 0, 0, 0];
     try {
-      for await (const { space = 0, key, value, part, expiresMs } of entries(client, { prefix, db })) {
+      for await (
+        const { space = 0, key, value, part, expiresMs } of entriesIn(client, systemClock, { prefix, db })
+      ) {
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
         if ((expiresMs ?? 0) - systemClock.wallMs() > TTL_MS_MAX) capped++;
@@ -97,40 +91,6 @@ Redis 7.0 and later load. It needs the right to read all keys, and room for them
     return ExitCode.done;
   },
 };
-
-/** Sorted by database, then by key. Several collections are read at once. */
-async function* entries(client: Client, scope: Scope): AsyncGenerator<Entry> {
-  const [redis, waiting] = [new RedisCalls(client), [] as ListedKey[]];
-  async function* flush(): AsyncGenerator<Entry> {
-    for await (const group of inTurn(waiting.splice(0).map((listed) => entriesOf(redis, listed)))) {
-      yield* group;
-    }
-  }
-  for await (const listed of keysIn({ client, clock: systemClock }, scope)) {
-    if (listed.type === "string" && waiting.length === 0) yield listed;
-    else if (waiting.push(listed) === KEYS_AT_ONCE) yield* flush();
-  }
-  yield* flush();
-}
-
-async function* entriesOf(redis: RedisCalls, listed: ListedKey): AsyncGenerator<Entry> {
-  const { space, key, value, type } = listed;
-  if (type === "string") return yield listed;
-  try {
-    if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");
-    const reading = {
-      call: redis.callIn(space),
-      key: readBinary(key),
-      type,
-      nowMs: () => systemClock.wallMs(),
-    };
-    // A key that has gone meanwhile still needs its last line, and then expires at once.
-    for await (const live of readLive(reading)) yield { space, key, value, ...live };
-  } catch (cause) {
-    if (!(cause instanceof KvError)) throw cause;
-    throw new KvError(cause.code, `${keyName(key, space)}: ${cause.message}`, {}, { cause });
-  }
-}
 
 /** Whether any node that replies has function libraries. */
 async function hasFunctions(client: Client): Promise<boolean> {

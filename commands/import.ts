@@ -33,8 +33,8 @@ A collection appears whole or not at all. Keys that only this cluster has are na
 or else in all databases. For etcd and for a URL with /NUMBER, the default is database 0.
 
 FILE, or standard input, has the lines of kv export. At a wrong line kv names it and exits with 2. The
-lines before it have been put, and no later one. FILE may also be an RDB file of Redis or Valkey. It is
-checked whole before anything is put, and its function libraries come along.
+lines before it have been put, and no later one. FILE may also be an RDB file of Redis or Valkey.
+It is checked whole before anything is put, and its function libraries come along.
 
 URL is redis[s]://, valkey[s]:// or etcd[s]:// (the s means TLS), then [USER:PASSWORD@]HOST[:PORT].
 kv reads every shard of a Redis Cluster, and every database. If the URL ends in /NUMBER, it reads

@@ -53,6 +53,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["bench", async () => (await import("./bench.ts")).benchCommand],
   ["export", async () => (await import("./export.ts")).exportCommand],
   ["import", async () => (await import("./import.ts")).importCommand],
+  ["compare", async () => (await import("./compare.ts")).compareCommand],
   ["backup", async () => (await import("./backup.ts")).backupCommand],
   ["restore", async () => (await import("./restore.ts")).restoreCommand],
   ["master", async () => (await import("./servers.ts")).masterCommand],

@@ -222,6 +222,8 @@ export const ExitCode = {
   notFound: 1,
   /** `kv bench check` found a violation. */
   violated: 1,
+  /** `kv compare` found a difference. */
+  differs: 1,
   /** The command line, the configuration, a key or a value is wrong. */
   usage: 2,
   /** Unavailable, or timed out: nothing was done, so a retry is safe. */

@@ -31,6 +31,7 @@ const CLIENTS = [
   "count",
   "watch",
   "export",
+  "compare",
   "import",
   "dump",
   "status",

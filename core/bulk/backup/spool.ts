@@ -1,6 +1,6 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
-import { mergeRuns, RunIndex, type RunRecord, writeRun } from "./runs.ts";
+import { mergeRuns, RunIndex, type RunRecord, writeRun } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
 import { type RowName, rowName, Space, TYPE_NAMES } from "../../keyspace/rows.ts";

@@ -1,9 +1,9 @@
 /** Sorted runs of named records in a temporary file: the parts of an external merge sort, and an index over its result. */
 
-import type { Extent, ScratchFile } from "../scratch_file.ts";
-import { readBinary, writeBinary } from "../../platform/bytes.ts";
-import { LruCache } from "../../platform/lru_cache.ts";
-import { firstWhere } from "../../platform/search.ts";
+import type { Extent, ScratchFile } from "./scratch_file.ts";
+import { readBinary, writeBinary } from "../platform/bytes.ts";
+import { LruCache } from "../platform/lru_cache.ts";
+import { firstWhere } from "../platform/search.ts";
 
 /** A record is the lengths of its name (u16) and of its content (u32), and then those two. */
 const HEAD_BYTES = 6;

@@ -1,0 +1,140 @@
+/** `kv compare`: names the keys in which this cluster differs from a server of Redis' protocol, or from an RDB file. */
+
+import { verboseFlag } from "./bulk/options.ts";
+import { Bar } from "./framework/bar.ts";
+import { clientFlags, type Command, type Context, ExitCode, flag, UsageError } from "./framework/command.ts";
+import { endpointFlags, endpointOf, isUrl } from "./import/endpoint.ts";
+import { openRdb } from "./import/rdb.ts";
+import type { Source } from "./import/source.ts";
+import { databaseOf } from "./keyspace/stored.ts";
+import { NO_VALUE, Sieve } from "../core/bulk/entry.ts";
+import { type Fingerprint, Fingerprints } from "../core/bulk/fingerprints.ts";
+import { KeyList, keyName } from "../core/bulk/key_list.ts";
+import { entriesIn } from "../core/bulk/live_entries.ts";
+import { ScratchFile } from "../core/bulk/scratch_file.ts";
+import { bytesFromBinary } from "../core/platform/bytes.ts";
+import { openNameless } from "../core/platform/disk.ts";
+import { systemClock } from "../core/platform/system.ts";
+
+/** Both sides report TTLs, which age on their way here. */
+const SAME_EXPIRY_MS = 2000;
+/** A row's name has one byte for it. */
+const DATABASE_MAX = 255;
+
+export const compareCommand: Command = {
+  summary: "name the keys that differ from those of Redis",
+  usage: "compare URL | FILE [flags]",
+  description:
+    `Compares all keys of this cluster with those of a Redis, a Valkey, another kv's Redis port, or an RDB
+file: their types, contents and expiry times. URL is as for kv import. It changes nothing. Exit code 1
+means that keys differ, and 4 that the other side may hide some.
+Stop the writers first: the two sides are read at different moments.`,
+  examples: [
+    "kv compare redis://127.0.0.1:6380",
+    "kv compare redis://127.0.0.1:6380/2 --db 2",
+    "kv compare dump.rdb",
+  ],
+  arity: [1, 1],
+  flags: [
+    ...clientFlags,
+    flag("db NUMBER", "for a URL with /NUMBER: the database of this cluster (default: 0)"),
+    ...endpointFlags,
+    verboseFlag,
+  ],
+  async run(context) {
+    const { io, flags } = context;
+    const doubts = new Set<string>();
+    const { source, db } = await open(context, (text) => void doubts.add(text));
+    using _ = source, scratch = new ScratchFile(openNameless);
+    const [here, there] = await readBoth(context, source, db, scratch);
+    const [differing, nowMs] = [
+      new KeyList((line) => io.out(`${line}\n`), flags.boolean("verbose")),
+      systemClock.wallMs(),
+    ];
+    let keys = 0;
+    for (const [name, own, other] of here.beside(there)) {
+      const how = difference(own, other, nowMs);
+      if (how !== undefined) differing.add(keyName(bytesFromBinary(name.slice(1)), name.charCodeAt(0)), how);
+      keys++;
+    }
+    differing.print();
+    for (const text of doubts) io.err(`warning: ${text}`);
+    io.out(
+      differing.count === 0 ? `all ${keys} keys are equal\n` : `${differing.count} of ${keys} keys differ\n`,
+    );
+    return differing.count > 0 ? ExitCode.differs : doubts.size > 0 ? ExitCode.unfinished : ExitCode.done;
+  },
+};
+
+/** `db` is the only database of this cluster that counts. */
+async function open({ args: [word], flags, config }: Context, warnOfMissedKeys: (text: string) => void) {
+  // The other warnings are about what an import would leave behind.
+  const options = { timeoutMs: config.timeoutMs, warn: () => {}, warnOfMissedKeys };
+  const [endpoint, db] = [isUrl(word!) ? endpointOf(word!, flags) : undefined, databaseOf(flags)];
+  const isOneDatabase = endpoint?.database !== undefined;
+  if (db !== undefined && !isOneDatabase) {
+    throw new UsageError("--db is for one database: end the URL with /NUMBER");
+  }
+  const source = endpoint?.kind === "redis"
+    ? await (await import("./import/redis.ts")).openRedis(endpoint, options)
+    : openRdb(word!, options);
+  if (source === undefined) {
+    throw new UsageError("the argument is neither redis://HOST:PORT nor a readable RDB file");
+  }
+  return { source, db: isOneDatabase ? db ?? 0 : undefined };
+}
+
+async function readBoth(
+  { io, connect }: Context,
+  source: Source,
+  db: number | undefined,
+  scratch: ScratchFile,
+) {
+  const [here, there, sieve, bar] = [
+    new Fingerprints(scratch),
+    new Fingerprints(scratch),
+    new Sieve(),
+    new Bar(io, 0),
+  ];
+  let read = 0;
+  try {
+    for await (const entry of entriesIn(await connect(), systemClock, { prefix: NO_VALUE, db })) {
+      here.add(entry);
+      bar.show(++read, read);
+    }
+    for await (const keys of source.read(({ obstacle }) => obstacle === undefined)) {
+      for (const found of keys) {
+        if (!sieve.isOpenFor(found)) continue;
+        if (found.obstacle !== undefined) sieve.drop();
+        const space = db ?? Math.min(found.space ?? 0, DATABASE_MAX);
+        there.add({ ...found, space, value: found.value ?? NO_VALUE }, found.obstacle);
+      }
+      bar.show(read += keys.length, read);
+    }
+  } finally {
+    bar.end();
+  }
+  return [here, there] as const;
+}
+
+/** It never shows a value. A key that has expired by now may rightly be missing on one side. */
+function difference(
+  here: Fingerprint | undefined,
+  there: Fingerprint | undefined,
+  nowMs: number,
+): string | undefined {
+  if (here === undefined || there === undefined) {
+    if (((here ?? there)?.expiresMs ?? Infinity) <= nowMs + SAME_EXPIRY_MS) return undefined;
+    return here === undefined ? "it is missing here" : "it is only here";
+  }
+  if (there.obstacle !== undefined) return `it cannot be compared: ${there.obstacle}`;
+  if (here.type !== there.type) return `it is a ${here.type} here, and a ${there.type} there`;
+  if (here.size !== there.size) {
+    return `the ${here.type} has the length ${here.size} here, and ${there.size} there`;
+  }
+  if (here.digest !== there.digest) return `the content of the ${here.type} differs`;
+  if (Math.abs((here.expiresMs ?? 0) - (there.expiresMs ?? 0)) <= SAME_EXPIRY_MS) return undefined;
+  const ttl = ({ expiresMs }: Fingerprint) =>
+    expiresMs === undefined ? "none" : `${Math.round((expiresMs - nowMs) / 1000)} s`;
+  return `its TTL is ${ttl(here)} here, and ${ttl(there)} there`;
+}
