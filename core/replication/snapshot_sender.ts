@@ -19,12 +19,14 @@ interface Pace {
   readonly partsMax: number;
 }
 
-/** While no client writes. */
+/** While no client writes, or while clients write so much that the snapshot must hurry. */
 const SWIFT: Pace = { partBytes: 256 << 10, partMs: 4, partsMax: 12 };
 /** While clients write: a part delays them, at either end, by no more than a write takes. */
 const GENTLE: Pace = { partBytes: 64 << 10, partMs: 1, partsMax: 3 };
 /** Clients count as writing for this long after a write, so ten per second are no load yet. */
 const WRITING_MS = 100;
+/** The sender hurries while the spool exceeds this share of what was sent: the follower must replay all of it. */
+const SPOOL_SHARE = 0.25;
 const RECORDS_PER_LOOK = 16;
 const REST_MS_MAX = 100;
 
@@ -234,6 +236,8 @@ export class SnapshotSender {
   }
 
   get #pace(): Pace {
+    const { spool, limits } = this.engine;
+    if (spool.bytes > SPOOL_SHARE * Math.max(limits.checkpointBytes, this.#bytesSent)) return SWIFT;
     return this.clock.monotonicMs() - this.#writtenMs >= WRITING_MS ? SWIFT : GENTLE;
   }
 

@@ -15,6 +15,7 @@
  * - A list omits the slots that have no owner in a stale ring.
  */
 
+import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import type { Mutant } from "./mutant.ts";
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...CATCH_UP_MUTANTS,
   ...CLOCK_MUTANTS,
   {
     name: "an in-sync replica is discarded",

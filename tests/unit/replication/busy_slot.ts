@@ -14,7 +14,7 @@ const SMALL = {
   recentBytesMax: 16 << 10,
   spoolMemoryBytesMax: 0,
   segmentBytes: 256 << 10,
-  checkpointBytes: 1 << 20,
+  checkpointBytes: 4 << 20,
   reserveBytes: 8 << 20,
   transferBytesPerSecond: 400_000,
 };

@@ -34,7 +34,7 @@ async function sending(bytesPerSecond: number, values = 10) {
   const clock = new TestClock();
   // Syncs in the background move the clock of the disk, so the sender has another.
   const disk = new SimDisk(new TestClock(), seeded(7));
-  const engine = await openOn(disk, { cacheBytesMax: 1 << 20 });
+  const engine = await openOn(disk, { cacheBytesMax: 1 << 20, checkpointBytes: 15 << 20 });
   await written(engine, () => {
     for (const slot of [1, 2]) for (let i = 0; i < values; i++) put(engine, slot, `${i}`, "v".repeat(79_999));
   });
@@ -137,6 +137,18 @@ Deno.test("snapshot sender: while clients write, parts are small, and three are 
   for (let ms = 0; ms < 20; ms++) clock.advance(1);
   // Twelve parts of four values are in flight.
   assertEquals(sent(), [17, 56]);
+  await engine.close();
+});
+
+Deno.test("snapshot sender: it hurries when the writes that must follow it pile up", async () => {
+  const world = await sending(2e9, 80);
+  const { engine, sender, seen } = world;
+  write(world, 20);
+  assertEquals(seen.sent, 3);
+  engine.spool.store(new Uint8Array(4 << 20));
+  sender.acked(3);
+  write(world, 20);
+  assertEquals(seen.sent, 15);
   await engine.close();
 });
 
