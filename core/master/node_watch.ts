@@ -232,7 +232,15 @@ export class NodeWatch {
       const { stuck, ringVersion: version, ringNonce: nonce, clusterId } = reply;
       const ring = clusterId === "" ? {} : { ring: { clusterId, version, nonce } };
       const unusable = new Set(reply.unusable);
-      const answer = { ref, stuck, unusable, unconfirmed: new Set(reply.unconfirmed), ...ring };
+      const { withLostValues } = reply;
+      const answer = {
+        ref,
+        stuck,
+        unusable,
+        withLostValues,
+        unconfirmed: new Set(reply.unconfirmed),
+        ...ring,
+      };
       if (!seen.metAlive) this.#arrived();
       seen.replied(answer, startMs, this.#time.nowMs());
       return answer;

@@ -83,7 +83,7 @@ export function forceRefusal(
       ? `slot ${slot} never had an owner: there is nothing to recover`
       : entry.epoch !== epoch || entry.isrSeq !== isrSeq
       ? `slot ${slot} has changed meanwhile (epoch ${epoch}, now ${entry.epoch}): check it and try again`
-      : liveReplica(view, answers, slot, entry);
+      : liveReplica(view, answers, slot, entry, node);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -95,6 +95,7 @@ function liveReplica(
   answers: Inspections,
   slot: number,
   { owner, isr }: SlotEntry,
+  successor: NodeRef,
 ): string | undefined {
   const newest = newestById(view.registered);
   for (const ref of isr) {
@@ -104,6 +105,8 @@ function liveReplica(
       return `slot ${slot}: ${name} has restarted and is about to rejoin: wait for that`;
     }
     if (isLost(view, answers, ref) || answer?.unusable.has(slot)) continue;
+    // Lost values justify a salvage, which keeps all else, but not another owner.
+    if (sameRef(successor, owner) && answer?.withLostValues?.includes(slot)) continue;
     if (answer === undefined) return `slot ${slot}: ${name} is not known to be lost yet: wait a few seconds`;
     return sameRef(ref, owner)
       ? `slot ${slot} has its owner, ${name}, which is alive and has an intact replica`

@@ -39,6 +39,8 @@ export interface Inspection {
   readonly stuck: boolean;
   /** The slots whose replica is corrupt. */
   readonly unusable: ReadonlySet<number>;
+  /** Slots that it can serve, except for corrupt values that no other replica has sent. */
+  readonly withLostValues?: readonly number[];
   /**
    * The slots whose replica may lack acknowledged writes: the node has restarted, and no owner has confirmed it
    * since.

@@ -345,6 +345,7 @@ export class DataNode {
     return {
       stuck: engine.failure !== undefined || this.#slots.isDiskStuck(),
       unusable: slots.filter((slot) => whyUnusable(engine.slot(slot)) !== ""),
+      withLostValues: slots.filter((slot) => engine.mending.lostValues(slot) > 0),
       unconfirmed: slots.filter((slot) =>
         !ownership.isConfirmed(slot) && entries[slot]!.isr.some(({ id }) => id === engine.nodeId)
       ),

@@ -181,7 +181,7 @@ export class NodeSlots {
         view.rowsIn(Space.System) || undefined,
       ];
       const reason = this.ownership.why(slot);
-      const lostValues = [...view.corruptRows.values()].filter(({ isLost }) => isLost).length || undefined;
+      const lostValues = this.engine.mending.lostValues(slot) || undefined;
       const state = { serving: reason === "", reason, damaged: damage !== undefined, lostValues };
       return [{ slot, epoch, lastLsn, committedLsn, keys, bytes, otherKeys, functionRows, ...state }];
     });

@@ -29,6 +29,11 @@ export class Mending {
     this.parts.entries.corruptions.add(listener);
   }
 
+  /** See `CorruptRow.isLost`. */
+  lostValues(slot: number): number {
+    return [...this.slot(slot).corruptRows.values()].filter(({ isLost }) => isLost).length;
+  }
+
   /** The row as the data files store it; undefined unless this replica has that version intact. */
   record(number: number, wanted: RowVersion): Uint8Array | undefined {
     const slot = this.slot(number);

@@ -71,7 +71,8 @@ Deno.test("a single slot under steady writes", needs("zookeeper"), async (t) => 
     assertStringIncludes(owner.process.err, 'key "lost"');
     await client.put("other", "value");
     const { code, out, err } = await kv("admin", "salvage", "0", "--yes");
-    assertEquals([code, await client.get("lost") ?? null], [0, null], out + err);
+    assertEquals(code, 0, out + err);
+    assertEquals(await client.get("lost"), undefined);
   });
 
   const standby = await cluster.addStandby();

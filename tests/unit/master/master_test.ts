@@ -419,7 +419,15 @@ Deno.test("master: a process repairs its registration if an older one overwrote 
 
 /** The failure detector: which nodes count as lost, and that the master's own stalls are not blamed on them. */
 
-const WELL = { stuck: false, unusable: [], unconfirmed: [], ringVersion: 1, ringNonce: "", clusterId: "" };
+const WELL = {
+  stuck: false,
+  unusable: [],
+  unconfirmed: [],
+  withLostValues: [],
+  ringVersion: 1,
+  ringNonce: "",
+  clusterId: "",
+};
 
 const NODES = ["d1", "d2"].map((id, i) => ({
   ref: { id, incarnation: 1 },

@@ -73,7 +73,15 @@ export class FakeNode implements Program {
         if (!sameRef(node, this.ref)) throw new KvError("refused", "another process");
         const { version: ringVersion, ring } = this.rings;
         const { nonce: ringNonce = "", clusterId = "" } = ring ?? {};
-        return { stuck: this.stuck, unusable: [], unconfirmed: [], ringVersion, ringNonce, clusterId };
+        return {
+          stuck: this.stuck,
+          unusable: [],
+          unconfirmed: [],
+          withLostValues: [],
+          ringVersion,
+          ringNonce,
+          clusterId,
+        };
       });
       services.unary(routing.getRing, () => ringToMessage(this.rings.ring!));
     });

@@ -54,6 +54,8 @@ export interface InspectReply {
   ringNonce: string;
   /** The cluster of that ring. */
   clusterId: string;
+  /** Slots that are usable, but have corrupt values that no other replica has sent. */
+  withLostValues: number[];
 }
 
 export interface GiveUpRequest {
@@ -399,7 +401,15 @@ export const InspectRequest = {
 };
 
 function createBaseInspectReply(): InspectReply {
-  return { stuck: false, unusable: [], unconfirmed: [], ringVersion: 0, ringNonce: "", clusterId: "" };
+  return {
+    stuck: false,
+    unusable: [],
+    unconfirmed: [],
+    ringVersion: 0,
+    ringNonce: "",
+    clusterId: "",
+    withLostValues: [],
+  };
 }
 
 export const InspectReply = {
@@ -426,6 +436,11 @@ export const InspectReply = {
     if (message.clusterId !== "") {
       writer.uint32(90).string(message.clusterId);
     }
+    writer.uint32(98).fork();
+    for (const v of message.withLostValues) {
+      writer.uint32(v);
+    }
+    writer.ldelim();
     return writer;
   },
 
@@ -504,6 +519,26 @@ export const InspectReply = {
 
           message.clusterId = reader.string();
           continue;
+        case 12:
+          if (tag === 96) {
+            reader.countElement();
+            message.withLostValues.push(reader.uint32());
+
+            continue;
+          }
+
+          if (tag === 98) {
+            const end2 = reader.uint32() + reader.pos;
+            while (reader.pos < end2) {
+              reader.countElement();
+              message.withLostValues.push(reader.uint32());
+            }
+            reader.expectEnd(end2);
+
+            continue;
+          }
+
+          break;
       }
       reader.skip(tag);
     }
