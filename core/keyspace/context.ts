@@ -35,7 +35,14 @@ export interface Rows {
     page: string,
     upcoming?: () => Iterable<string>,
   ): Uint8Array | undefined;
-  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void;
+  /** @param hasNewId this run has drawn the ID in the page's name, so no stored row leads to the page */
+  writePage(
+    space: number,
+    key: string,
+    page: string,
+    value: Uint8Array | undefined,
+    hasNewId?: boolean,
+  ): void;
   writeGarbage(space: number, key: string, garbage: Garbage): void;
   /** Whether two keys lie in one slot, so that pages can pass from one to the other without being copied. */
   shareSlot(a: string, b: string): boolean;
@@ -65,7 +72,12 @@ export const NO_SKEW: ClockReading["skew"] = { leastMs: 0, mostMs: 0 };
 
 export interface Context {
   readonly rows: Rows;
-  readonly limits: { readonly keyBytesMax: number; readonly valueBytesMax: number };
+  readonly limits: {
+    readonly keyBytesMax: number;
+    readonly valueBytesMax: number;
+    /** See `thresholds.ts`. Undefined while the cluster has nodes that know neither paged strings nor stubs. */
+    readonly pieceBytes?: number | undefined;
+  };
   /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
   readonly nowMs: number;
   /** Uniform in [0, 1). A run repeats the numbers of the trial before it, so that it needs the same pages. */

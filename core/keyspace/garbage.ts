@@ -4,9 +4,13 @@ import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { type Garbage, type Row, RowType } from "./rows.ts";
 import { decodeHead } from "./tree/collection.ts";
 import { type Child, DamagedCollection, decodeUint, encodeUint, NUMBER_BYTES, Page } from "./tree/page.ts";
-import { ID_BYTES, pageName } from "./tree/pages.ts";
+import { ID_BYTES, pageName } from "./tree/names.ts";
+import { joinPieces, pieceNames, STUB_BYTES, stubIn } from "./tree/stub.ts";
 
 export type Subtree = Pick<Child, "number" | "height">;
+
+/** As the height of a subtree: just this row, whatever it holds. */
+export const OPAQUE = 255;
 
 const SUBTREE_BYTES = 1 + NUMBER_BYTES;
 
@@ -53,9 +57,14 @@ export interface SweptPages {
   /** Whether the page can be read and deleted in this turn. If not, the step ends before it. */
   isFree(name: string): boolean;
   read(name: string): Uint8Array | undefined;
+  /** The length of its row, which is cheaper than reading it. */
+  sizeOf(name: string): number | undefined;
 }
 
-/** Takes up to `pagesMax` pages off a garbage row, depth first. Only inner pages are read; a missing or malformed one has no children. */
+/**
+ * Takes `pagesMax` pages off a garbage row, depth first, or a few more: a stub goes with its pieces. Only inner pages and stubs
+ * are read; a missing or malformed one has no children.
+ */
 export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Sweep {
   const [id, stack] = [garbage.name.slice(0, ID_BYTES), subtreesOf(garbage)];
   const pages: string[] = [];
@@ -63,12 +72,15 @@ export function sweep(garbage: Garbage, pagesMax: number, from: SweptPages): Swe
     const { number, height } = stack.at(-1)!;
     const name = pageName(id, number);
     if (!from.isFree(name)) break;
+    const leadsOn = height === 0 ? from.sizeOf(name) === STUB_BYTES : height !== OPAQUE;
+    const row = leadsOn ? from.read(name) : undefined, stub = row && stubIn(row);
+    const pieces = stub === undefined ? [] : pieceNames(stub);
+    if (!pieces.every(from.isFree)) break;
     stack.pop();
-    pages.push(name);
-    const bytes = height > 0 ? from.read(name) : undefined;
-    if (bytes !== undefined) {
-      stack.push(...unlessDamaged(() => Page.decode(bytes, height).children()) ?? []);
-    }
+    pages.push(name, ...pieces);
+    if (row === undefined || height === 0) continue;
+    const children = () => Page.decode(stub ? joinPieces(stub, from.read) : row, height).children();
+    stack.push(...unlessDamaged(children) ?? []);
   }
   return { pages, rest: stack.length === 0 ? undefined : encodeSubtrees(stack) };
 }

@@ -20,11 +20,27 @@ export const Space = {
 } as const;
 
 /** The numbers are stored. Rows outside the databases are strings. */
-export const RowType = { String: 0, Hash: 1, List: 2, Set: 3, SortedSet: 4, Stream: 5 } as const;
+export const RowType = {
+  String: 0,
+  Hash: 1,
+  List: 2,
+  Set: 3,
+  SortedSet: 4,
+  Stream: 5,
+  PagedString: 6,
+} as const;
 export type RowType = typeof RowType[keyof typeof RowType];
 
 /** By {@link RowType}, as Redis' `TYPE` names them. */
-export const TYPE_NAMES = ["string", "hash", "list", "set", "zset", "stream"] as const;
+export const TYPE_NAMES = ["string", "hash", "list", "set", "zset", "stream", "string"] as const;
+
+/** The type that native calls give a paged string whose value they do not carry. */
+export const LONG_STRING = "long-string";
+
+/** Whether users see a string. */
+export function isString(type: RowType): boolean {
+  return type === RowType.String || type === RowType.PagedString;
+}
 
 /** What is known of a row without reading its value. */
 export interface RowHead {

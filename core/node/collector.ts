@@ -7,6 +7,7 @@ import { throttleAfter } from "../platform/own_time.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
+import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 import { isFileFree } from "../txn/slot.ts";
 
@@ -102,7 +103,11 @@ export class Collector {
   /** The deletes of one step; undefined if locked files allow none. */
   #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
     const isFree = (name: string) => isFileFree(this.engine, name, "write");
-    const from: SweptPages = { isFree, read: (name) => appender.row(Space.Pages, name).row?.value };
+    const sizeOf = (name: string) => {
+      const { row, unreadBytes } = appender.head(Space.Pages, name, fnv1a32Binary(name));
+      return unreadBytes ?? row?.value.length;
+    };
+    const from: SweptPages = { isFree, sizeOf, read: (name) => appender.row(Space.Pages, name).row?.value };
     const { rows, next } = this.engine.scanRows(slot, Space.Garbage, this.#cursors[slot] ?? 0, pagesMax >> 1);
     const effects: Effect[] = [];
     for (const { key: name } of rows) {

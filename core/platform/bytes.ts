@@ -33,17 +33,29 @@ export function byteAt(text: string, at: number): number {
 
 /** Writes a binary string to `into`, beginning at `at`. */
 export function writeBinary(text: string, into: Uint8Array, at: number): void {
-  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
+  const { length } = text;
+  if (length < VIEWED_BYTES_MIN || !writeAscii(text, into.subarray(at, at + length))) {
+    writeEach(text, into, at);
+  }
 }
 
 /** The bytes of a binary string. Deno's `Buffer.from` is slower at any length. */
 export function bytesFromBinary(text: string): Uint8Array {
   const { length } = text, bytes = newBytes(length);
-  // ASCII is the same in UTF-8, which the runtime encodes several times as fast.
-  if (length <= BYTE_BY_BYTE_MAX || encoder.encodeInto(text, bytes).read < length) {
-    writeBinary(text, bytes, 0);
-  }
+  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
   return bytes;
+}
+
+/** Writing this much pays for a view. */
+const VIEWED_BYTES_MIN = 1024;
+
+/** ASCII is the same in UTF-8, which the runtime encodes several times as fast. False for any other text. */
+function writeAscii(text: string, ofItsLength: Uint8Array): boolean {
+  return encoder.encodeInto(text, ofItsLength).read === text.length;
+}
+
+function writeEach(text: string, into: Uint8Array, at: number): void {
+  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
 }
 
 const SLAB_BYTES = 16 * 1024;

@@ -15,7 +15,9 @@ export const COORDINATOR_BYTES_MAX = 1_000_000;
 export const LEVELS_MAX = 4;
 /** Bytes of the longest key that a cluster can be set to take. */
 export const KEY_BYTES_MAX = 2 ** 12;
-/** Bytes of the longest value that a cluster can be set to take. */
+/** Bytes of the longest string that Redis commands can make. */
+export const STRING_BYTES_MAX = 2 ** 29;
+/** Bytes of the longest value that native calls can read, and can be set to write. */
 export const VALUE_BYTES_MAX = 2 ** 21;
 /** The most conditions of a native transaction, and also the most writes and the most reads. */
 export const TRANSACTION_KEYS_MAX = 10_000;

@@ -194,12 +194,21 @@ export const SETTINGS = {
     max: KEY_BYTES_MAX,
     unit: "bytes",
   }),
-  valueBytesMax: integer({ ...storage, about: "Puts of longer values are refused." }, {
+  valueBytesMax: integer({
+    ...storage,
+    about: "Puts of longer values are refused. Redis commands store them in pages.",
+  }, {
     default: MIB,
     min: 1,
     max: VALUE_BYTES_MAX,
     unit: "bytes",
   }),
+  pieceBytes: integer({
+    ...storage,
+    about:
+      "Long Redis values are stored in pieces of up to this size, and what counts as long follows from it. " +
+      "Lower it only for tests, so that short values take the paths of long ones.",
+  }, { default: 256 * KIB, min: 1, max: 256 * KIB, unit: "bytes" }),
   pendingBytesMax: integer({
     ...storage,
     about:

@@ -4,7 +4,8 @@ import { Refusal } from "../keyspace/context.ts";
 import { RowType, Space } from "../keyspace/rows.ts";
 import { decodeHead } from "../keyspace/tree/collection.ts";
 import { type Child, Page, PAGE_BYTES } from "../keyspace/tree/page.ts";
-import { pageName } from "../keyspace/tree/pages.ts";
+import { pageName } from "../keyspace/tree/names.ts";
+import { stubIn } from "../keyspace/tree/stub.ts";
 import type { KeyClaim } from "./claims.ts";
 import { type ForeignRows, type HeldRow, type Need, UPCOMING_MAX } from "./foreign_rows.ts";
 
@@ -114,7 +115,9 @@ export class Fetches {
         if (page?.row === undefined || page.unreadBytes !== undefined) return lacking.push(name), [];
         here++;
         this.#guessedBytes += page.row.value.length;
-        return height === 0 ? [] : endsFirst(Page.decode(page.row.value, height).children());
+        return height === 0 || stubIn(page.row.value)
+          ? []
+          : endsFirst(Page.decode(page.row.value, height).children());
       });
     }
     const pages = lacking.slice(0, Math.min(FEW_PAGES + 3 * here, UPCOMING_MAX));

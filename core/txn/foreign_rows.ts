@@ -2,7 +2,7 @@
 
 import { type Effect, type RowName, rowName, Space } from "../keyspace/rows.ts";
 import { decodeUint, NUMBER_BYTES } from "../keyspace/tree/page.ts";
-import { ID_BYTES, pageName } from "../keyspace/tree/pages.ts";
+import { ID_BYTES, pageName } from "../keyspace/tree/names.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { bytesOf, committedRow, fromForeignRow, isFileFree, type SlotParts } from "./slot.ts";

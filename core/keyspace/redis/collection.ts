@@ -10,8 +10,12 @@ import type { Session } from "./command.ts";
 
 export type CollectionType = Exclude<RowType, typeof RowType.String>;
 
-/** So that an element can be moved and returned in one record. */
-export const ELEMENT_BYTES_MAX = 1 << 20;
+/** The longest element, or member with its value. */
+export const ELEMENT_BYTES_MAX = 64 << 20;
+/** The limit in a cluster that cannot store pieces yet: such an element can be moved and returned in one record. */
+const WHOLE_ELEMENT_BYTES_MAX = 1 << 20;
+/** So that a value of the full length still has room for the name of its field. */
+const NAME_BYTES = 4096;
 
 /** Redis' classes of keyspace notifications. */
 const EVENT_KINDS = {
@@ -20,6 +24,7 @@ const EVENT_KINDS = {
   [RowType.Set]: "s",
   [RowType.SortedSet]: "z",
   [RowType.Stream]: "t",
+  [RowType.PagedString]: "$",
 } as const;
 
 /** The collection at a key; an empty one if the key does not exist. Throws WRONGTYPE. Open a key only once at a time. */
@@ -33,11 +38,13 @@ export function newCollection(session: Session, key: string, type: CollectionTyp
 }
 
 /** Refuses an element, or a member with its value, of more than the limit. */
-export function checkElementBytes({ limits }: Session, bytes: number): void {
-  const limit = Math.min(limits.valueBytesMax, ELEMENT_BYTES_MAX);
-  if (bytes > limit) {
+export function checkElementBytes(session: Session, bytes: number): void {
+  const { pieceBytes, valueBytesMax } = session.limits, isWhole = pieceBytes === undefined;
+  const limit = isWhole ? Math.min(valueBytesMax, WHOLE_ELEMENT_BYTES_MAX) : ELEMENT_BYTES_MAX;
+  if (bytes > limit + (isWhole ? 0 : NAME_BYTES)) {
     throw new Refusal("too-large", `the element has ${bytes} bytes, over the limit of ${limit}`);
   }
+  if (bytes > WHOLE_ELEMENT_BYTES_MAX) session.spend(bytes >> 8);
 }
 
 /** The pages of the collection at a key. */
@@ -45,6 +52,7 @@ export function pageSourceOf(session: Session, key: string): PageSource {
   const { rows, db } = session;
   return {
     read: (name, upcoming) => rows.readPage(db, key, name, upcoming),
+    pieceBytes: session.limits.pieceBytes,
     spend: (fuel) => session.spend(fuel),
     random: () => session.random(),
   };
@@ -54,12 +62,16 @@ export function pageSourceOf(session: Session, key: string): PageSource {
 export class StoredCollection extends Collection {
   #row: Row | undefined;
 
-  /** @param row the key's row, of this type; undefined for a new collection */
+  /**
+   * @param row the key's row, of this type; undefined for a new collection
+   * @param expiresAtMs of a new collection
+   */
   constructor(
     readonly session: Session,
     readonly key: string,
     readonly type: CollectionType,
     row: Row | undefined,
+    private readonly expiresAtMs = 0,
   ) {
     super(pageSourceOf(session, key), row?.value);
     this.#row = row;
@@ -87,7 +99,7 @@ export class StoredCollection extends Collection {
     this.#row = isGone ? undefined : {
       type,
       value: encodeHead({ id, nextNumber, header, roots: [tree.root, index.root] }),
-      expiresAtMs: former?.expiresAtMs ?? 0,
+      expiresAtMs: former?.expiresAtMs ?? this.expiresAtMs,
     };
     if (former !== undefined) rows.write(db, key, this.#row);
     else if (this.#row !== undefined) replaceKey(session, key, this.#row);
@@ -98,7 +110,7 @@ export class StoredCollection extends Collection {
 
   #savePages(): void {
     const { session: { rows, db }, key, pages } = this;
-    const dropped = pages.save((name, bytes) => rows.writePage(db, key, name, bytes));
+    const dropped = pages.save((name, bytes, hasNewId) => rows.writePage(db, key, name, bytes, hasNewId));
     if (dropped !== undefined) rows.writeGarbage(db, key, garbageFor(pages.id, dropped));
   }
 }

@@ -14,6 +14,7 @@ import { MemberMap } from "./members/collection.ts";
 import { isIntegerSet } from "./sets.ts";
 import { int64Of, parseInteger } from "./numbers.ts";
 import { CommandError, type Reply } from "./reply.ts";
+import { StringValue } from "./strings/value.ts";
 import { SortedSet } from "./zsets/sorted_set.ts";
 import { OptionCursor } from "./options.ts";
 
@@ -32,8 +33,11 @@ const isShort = (text: string) => text.length <= PACKED_BYTES_MAX;
 function encodingOf(row: Row, session: Session, key: string): string {
   switch (row.type) {
     case RowType.String:
-      if (row.value.length > EMBEDDED_BYTES_MAX) return "raw";
-      return int64Of(readBinary(row.value)) === undefined ? "embstr" : "int";
+    case RowType.PagedString: {
+      const value = new StringValue(session, key, row);
+      if (value.length > EMBEDDED_BYTES_MAX) return "raw";
+      return int64Of(readBinary(value.read())) === undefined ? "embstr" : "int";
+    }
     case RowType.Hash: {
       const hash = MemberMap.of(session, key, row);
       const isPacked = hash.size <= PACKED_FIELDS_MAX &&

@@ -23,7 +23,7 @@ function expiryAt({ rows, db }: Session, row: Row, from: string, to: string, toD
 
 /** Stores a copy of the row of `from`, and of its pages, under another key. */
 function duplicate(session: Session, row: Row, from: string, to: string, toDb: number): void {
-  const write = (name: string, page: Uint8Array) => session.rows.writePage(toDb, to, name, page);
+  const write = (name: string, page?: Uint8Array) => session.rows.writePage(toDb, to, name, page, true);
   const { type } = row;
   const value = type === RowType.String
     ? row.value

@@ -2,9 +2,10 @@
 
 import { readBinary } from "../../platform/bytes.ts";
 import { unlessPageMissing } from "../context.ts";
-import { RowType } from "../rows.ts";
+import { isString, RowType } from "../rows.ts";
 import { collected, finished, type Steps } from "../steps.ts";
 import type { Entry } from "../tree/page.ts";
+import { stringIn } from "./strings/value.ts";
 import { checkElementBytes, newCollection, StoredCollection } from "./collection.ts";
 import type { Args, RedisCommand, Session } from "./command.ts";
 import { syntaxError, wrongType } from "./errors.ts";
@@ -68,10 +69,12 @@ function lookUp(session: Session, pattern: string, element: string): string | nu
   const field = arrow < 0 ? "" : pattern.slice(arrow + 2);
   const key = pattern.slice(0, star) + element + pattern.slice(star + 1, field === "" ? undefined : arrow);
   const row = session.rows.read(session.db, key);
-  if (row?.type !== (field === "" ? RowType.String : RowType.Hash)) return null;
-  const value = field === ""
-    ? readBinary(row.value)
-    : finished(unlessPageMissing(() => MemberMap.of(session, key, row).get(field)));
+  if (row === undefined || !(field === "" ? isString(row.type) : row.type === RowType.Hash)) return null;
+  const value = finished(
+    unlessPageMissing(() =>
+      field === "" ? readBinary(stringIn(session, key, row)) : MemberMap.of(session, key, row).get(field)
+    ),
+  );
   return spendOnRepeat(session, value ?? null);
 }
 

@@ -1,10 +1,11 @@
 /** Checks that the pages of a slot are whole trees, and that none has leaked. For tests and the simulation. */
 
-import { type Subtree, subtreesOf } from "../garbage.ts";
+import { OPAQUE, type Subtree, subtreesOf } from "../garbage.ts";
 import { type Garbage, type Row, RowType } from "../rows.ts";
 import { decodeHead } from "./collection.ts";
 import { DamagedCollection, Page } from "./page.ts";
-import { ID_BYTES, pageName } from "./pages.ts";
+import { ID_BYTES, pageName } from "./names.ts";
+import { readWholePage } from "./stub.ts";
 
 /** The rows of one slot, at rest: no key is delegated. */
 export interface SlotRows {
@@ -18,12 +19,16 @@ export interface SlotRows {
 export function auditPages({ keys, pages, garbage }: SlotRows): string[] {
   const problems: string[] = [];
   const reached = new Set<string>();
+  const reach = (name: string) => {
+    if (reached.has(name)) throw new DamagedCollection("a page is reached twice");
+    if (pages.has(name)) reached.add(name);
+    return pages.get(name);
+  };
   const visit = (id: string, { number, height, count }: Subtree & { readonly count?: number }): void => {
     const name = pageName(id, number);
-    const bytes = pages.get(name);
+    const bytes = height === OPAQUE ? reach(name) : readWholePage(name, reach);
     if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
-    if (reached.has(name)) throw new DamagedCollection(`page ${number} is reached twice`);
-    reached.add(name);
+    if (height === OPAQUE) return;
     const page = Page.decode(bytes, height);
     if (page.length === 0 || page.count !== (count ?? page.count)) {
       throw new DamagedCollection(`page ${number} has ${page.count} entries, and its parent counts ${count}`);
@@ -76,6 +81,7 @@ function checkOrder(
     }
     if (page.height === 0) continue;
     const { number, height } = page.childAt(index);
-    checkOrder(Page.decode(pages.get(pageName(id, number))!, height), id, pages, key, next);
+    const bytes = readWholePage(pageName(id, number), (name) => pages.get(name))!;
+    checkOrder(Page.decode(bytes, height), id, pages, key, next);
   }
 }

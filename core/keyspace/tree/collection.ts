@@ -10,7 +10,8 @@ import {
   Page,
   writeEntryHead,
 } from "./page.ts";
-import { ID_BYTES, pageName, Pages, type PageSource } from "./pages.ts";
+import { ID_BYTES, pageName } from "./names.ts";
+import { Pages, type PageSource } from "./pages.ts";
 import { Tree } from "./tree.ts";
 
 /** The content of a key's row. */

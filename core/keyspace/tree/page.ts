@@ -1,5 +1,6 @@
 /** The format of a page of a tree: see ../README.md. Pages are bytes; keys and values are binary strings. */
 
+import { assert } from "../../platform/assert.ts";
 import { byteAt, newBytes, readBinary, writeBinary } from "../../platform/bytes.ts";
 import { Refusal } from "../context.ts";
 
@@ -143,6 +144,8 @@ export class Page {
   #knownLayout: Layout | undefined;
   /** The range as a binary string, once a scan has asked for it. */
   #text: string | undefined;
+  /** Only for an outline. */
+  #loadWhole: (() => Page) | undefined;
 
   /**
    * @param length the number of its own entries
@@ -174,6 +177,23 @@ export class Page {
     return Page.decode(NO_BYTES, height).spliced(0, 0, entries);
   }
 
+  /** Stands for a leaf of one entry, whose value is loaded only if it is asked for. Its own bytes lack that value. */
+  static outline(key: string, load: () => Page): Page {
+    const page = Page.of(0, [{ key, value: "" }]);
+    let whole: Page | undefined;
+    page.#loadWhole = () => whole ??= load();
+    return page;
+  }
+
+  get isOutline(): boolean {
+    return this.#loadWhole !== undefined;
+  }
+
+  /** The page itself, unless it is an outline. */
+  whole(): Page {
+    return this.#loadWhole?.() ?? this;
+  }
+
   /** In bytes. */
   get size(): number {
     return this.#end - this.#start;
@@ -189,6 +209,7 @@ export class Page {
   }
 
   equals(other: Page): boolean {
+    if (this === other || this.isOutline || other.isOutline) return this === other;
     if (this.size !== other.size || this.length !== other.length) return false;
     for (let i = 0; i < this.size; i++) {
       if (this.#bytes[this.#start + i] !== other.#bytes[other.#start + i]) return false;
@@ -212,7 +233,18 @@ export class Page {
     return this.#read(at, at + readVarint(this.#bytes, start));
   }
 
+  keyBytesAt(index: number): number {
+    return readVarint(this.#bytes, this.#startOf(index));
+  }
+
+  /** A view, which nobody may modify. */
+  valueBytesAt(index: number): Uint8Array {
+    const page = this.whole();
+    return page.#bytes.subarray(page.#valueStart(index), page.#startOf(index + 1));
+  }
+
   valueAt(index: number): string {
+    if (this.#loadWhole !== undefined) return this.#loadWhole().valueAt(index);
     return this.#read(this.#valueStart(index), this.#startOf(index + 1));
   }
 
@@ -275,6 +307,7 @@ export class Page {
 
   /** A page with these entries in place of those from `from` to before `to`. */
   spliced(from: number, to: number, entries: readonly Entry[]): Page {
+    assert(from < to || !this.isOutline, "the entry of an outline is never copied");
     const head = this.#startOf(from);
     const tail = this.#startOf(to);
     let size = this.size - (tail - head);

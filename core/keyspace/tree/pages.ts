@@ -1,39 +1,30 @@
 /** The pages of one collection as one command sees them: those it has read, and its changes until they are saved. */
 
-import { byteAt } from "../../platform/bytes.ts";
-import { type Child, DamagedCollection, encodeUint, NUMBER_BYTES, Page, PAGE_BYTES } from "./page.ts";
+import { assert } from "../../platform/assert.ts";
+import { wholePageBytesMax } from "../thresholds.ts";
+import { newId, pageName } from "./names.ts";
+import { type Child, DamagedCollection, Page, PAGE_BYTES } from "./page.ts";
+import {
+  joinPieces,
+  type PageReader,
+  type PageWriter,
+  pieceNames,
+  type Stub,
+  stubIn,
+  writePieces,
+} from "./stub.ts";
 
-export const ID_BYTES = 12;
+/** A command reads so many leaves only to learn whether they are stubs. It leaves further ones to the collector. */
+const PROBES_MAX = 2;
 /** A scan keeps its pages while the command has fewer than this: it often goes on to change what it has just read. */
 const SCANNED_KEPT_MAX = 8;
 
-/** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
-export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Uint8Array | undefined;
-
-/** What a collection needs of its surroundings. `spend` and `random` are those of a `Context`. */
+/** What a collection needs of its surroundings. All but `read` is that of a `Context`. */
 export interface PageSource {
   readonly read: PageReader;
+  readonly pieceBytes?: number | undefined;
   spend(fuel: number): void;
   random(): number;
-}
-
-const nameCodes = new Array<number>(ID_BYTES + NUMBER_BYTES).fill(0);
-
-/** The key of a page's row. It is made in one piece, since V8 would have to flatten a concatenation before it is hashed. */
-export function pageName(id: string, number: number): string {
-  const high = Math.floor(number / 2 ** 32);
-  for (let i = 0; i < ID_BYTES; i++) nameCodes[i] = byteAt(id, i);
-  nameCodes[ID_BYTES] = high >>> 8;
-  nameCodes[ID_BYTES + 1] = high & 255;
-  for (let i = 0; i < 4; i++) nameCodes[ID_BYTES + 2 + i] = number >>> 24 - 8 * i & 255;
-  return String.fromCharCode.apply(null, nameCodes);
-}
-
-/** A random ID, for the names of a collection's pages. */
-export function newCollectionId(source: PageSource): string {
-  let id = "";
-  while (id.length < ID_BYTES) id += encodeUint(Math.floor(source.random() * 2 ** 24), 3);
-  return id;
 }
 
 /** A page that the command has read or changed. */
@@ -52,10 +43,15 @@ export class Pages {
   #dropped: Child[] | undefined;
   /** Pages from this number on have no row yet. */
   #firstUnsaved: number;
+  /** By number: the stubs that have been read; and undefined for the other leaves of one entry. */
+  #stubs: Map<number, Stub | undefined> | undefined;
+  #probes = 0;
+  readonly #hasNewId: boolean;
 
   /** @param id empty until the first page is made */
   constructor(readonly source: PageSource, public id: string, public nextNumber: number) {
     this.#firstUnsaved = nextNumber;
+    this.#hasNewId = id === "";
   }
 
   /** A page that the command may need again. */
@@ -75,7 +71,9 @@ export class Pages {
       const names = upcoming && (() => upcoming().map((next) => pageName(this.id, next.number)));
       const bytes = this.#held?.has(number) ? undefined : this.source.read(name, names);
       if (bytes === undefined) throw new DamagedCollection(`page ${number} is missing`);
-      page = Page.decode(bytes, height);
+      const stub = stubIn(bytes);
+      if (stub !== undefined || count === 1) (this.#stubs ??= new Map()).set(number, stub);
+      page = stub === undefined ? Page.decode(bytes, height) : this.#pageOf(stub, height);
       if (keeps || (this.#held?.size ?? 0) < SCANNED_KEPT_MAX && page.size <= PAGE_BYTES) {
         (this.#held ??= new Map()).set(number, { name, page, isChanged: false });
       }
@@ -84,9 +82,30 @@ export class Pages {
     throw new DamagedCollection(`page ${number} does not have the ${count} entries that its parent counts`);
   }
 
+  #pageOf(stub: Stub, height: number): Page {
+    const load = () => {
+      this.source.spend(stub.size >> 8);
+      return Page.decode(joinPieces(stub, this.source.read), height);
+    };
+    return stub.key === undefined ? load() : Page.outline(stub.key, load);
+  }
+
+  /** Whether the page is stored in pieces, or will be. */
+  isLong(page: Page): boolean {
+    return (page.height > 0 || page.length === 1) &&
+      (page.isOutline || page.size > wholePageBytesMax(this.source.pieceBytes ?? Infinity));
+  }
+
+  /** The value of a page's row. The pieces of a long one go to `write`. */
+  rowOf(page: Page, write: PageWriter): Uint8Array {
+    assert(!page.isOutline, "a page is written whole");
+    const { source } = this;
+    return this.isLong(page) ? writePieces(page, newId(source), source.pieceBytes!, write) : page.bytes;
+  }
+
   /** Returns the new page's number. */
   add(page: Page): number {
-    this.id ||= newCollectionId(this.source);
+    this.id ||= newId(this.source);
     this.set(this.nextNumber, page);
     return this.nextNumber++;
   }
@@ -106,17 +125,31 @@ export class Pages {
     else this.set(number, undefined);
   }
 
-  /** Deletes a subtree without reading it: a leaf at once, anything higher through a garbage row. */
+  /** Deletes a subtree: a leaf at once, anything higher through a garbage row. */
   drop(child: Child): void {
-    if (child.height === 0) this.delete(child.number);
+    if (child.height === 0 && this.#knowsPiecesOf(child)) this.delete(child.number);
     else (this.#dropped ??= []).push(child);
   }
 
+  /** Only a leaf of one entry can have any. */
+  #knowsPiecesOf({ number, count }: Child): boolean {
+    if (count > 1 || this.#stubs?.has(number) || this.#held?.has(number)) return true;
+    if (this.#probes++ >= PROBES_MAX) return false;
+    const row = this.source.read(pageName(this.id, number));
+    (this.#stubs ??= new Map()).set(number, row && stubIn(row));
+    return true;
+  }
+
   /** Hands the changed pages to `write`, and forgets all pages. Returns the subtrees that have been cut off, if any. */
-  save(write: (name: string, bytes: Uint8Array | undefined) => void): readonly Child[] | undefined {
+  save(write: PageWriter): readonly Child[] | undefined {
     const dropped = this.#dropped;
-    this.#held?.forEach(({ name, page, isChanged }) => isChanged && write(name, page?.bytes));
-    this.#held = this.#dropped = undefined;
+    this.#held?.forEach(({ name, page, isChanged }, number) => {
+      if (!isChanged) return;
+      const former = this.#stubs?.get(number);
+      if (former !== undefined) pieceNames(former).forEach((piece) => write(piece, undefined, false));
+      write(name, page && this.rowOf(page, write), this.#hasNewId);
+    });
+    this.#held = this.#dropped = this.#stubs = undefined;
     this.#firstUnsaved = this.nextNumber;
     return dropped;
   }

@@ -48,8 +48,20 @@ function partOf(page: Page, from: number, to: number): Part {
       page: page.slice(from, to).spliced(0, 1, [{ key: "", value: page.valueAt(from) }]),
     };
   }
-  const last = page.keyAt(from - 1);
+  return { separator: separatorOf(page.keyAt(from - 1), first), page: page.slice(from, to) };
+}
+
+/** The parts of a long leaf and of new entries before or behind it. The leaf is neither read nor copied. */
+export function beside(long: Page, added: Page, isBefore: boolean, growth: Growth): Part[] {
+  const others = split(added, growth).map(({ page }) => page);
+  return (isBefore ? [...others, long] : [long, ...others]).map((page, i, all) => {
+    const before = all[i - 1];
+    return { separator: before ? separatorOf(before.keyAt(before.length - 1), page.keyAt(0)) : "", page };
+  });
+}
+
+function separatorOf(last: string, first: string): string {
   let shared = 0;
   while (shared < last.length && last.charCodeAt(shared) === first.charCodeAt(shared)) shared++;
-  return { separator: first.slice(0, shared + 1), page: page.slice(from, to) };
+  return first.slice(0, shared + 1);
 }

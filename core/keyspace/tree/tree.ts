@@ -8,12 +8,14 @@ import { assert } from "../../platform/assert.ts";
 import { Refusal } from "../context.ts";
 import { type Child, childEntry, EMPTY_PAGE, ENTRIES_MAX, type Entry, Page, PAGE_BYTES } from "./page.ts";
 import type { Pages } from "./pages.ts";
-import { type Growth, type Part, split } from "./split.ts";
+import { beside, type Growth, type Part, split } from "./split.ts";
 
 /** A scan looks ahead by at most this many entries. */
 const LOOKAHEAD_MAX = 1 << 16;
 /** From this many entries of a leaf on, a scan converts the whole leaf to text. */
 const SCAN_MIN = 4;
+/** Only members with a long common prefix make an inner page this long. */
+const ROOT_BYTES_MAX = 64 << 10;
 
 /** A place in a leaf, or the entry of an inner page that leads to it. */
 interface Place {
@@ -135,6 +137,17 @@ export class Tree {
     return this.#scan(Math.max(from, 0), Math.min(to, this.count), true);
   }
 
+  /** Like {@link ascending}, with the values as views of their pages. The caller accounts for their bytes. */
+  *views(from: number, to: number): Generator<{ readonly key: string; readonly value: Uint8Array }, void> {
+    const spans = from < to ? this.#leaves(from, to) : [];
+    for (const [i, span] of spans.entries()) {
+      const page = this.#root.height === 0 ? this.#root : this.pages.peek(span, () => spans.slice(i + 1));
+      for (let at = Math.max(from - span.rank, 0); at < Math.min(to - span.rank, span.count); at++) {
+        yield { key: page.keyAt(at), value: page.valueBytesAt(at) };
+      }
+    }
+  }
+
   /** The lookahead grows with what has been consumed: a scan that stops early stays cheap, and a long one needs few fetches. */
   *#scan(from: number, to: number, isReverse: boolean): Generator<Entry, void> {
     const root = this.#root;
@@ -201,14 +214,19 @@ export class Tree {
   /** Replaces `deletes` entries at a place in a leaf, and carries counts and splits up to the root. */
   #splice(leaf: Place, deletes: number, entries: readonly Entry[]): void {
     const growth = leaf.rank + deletes === this.count ? "back" : leaf.rank === 0 ? "front" : "middle";
-    let page = leaf.page.spliced(leaf.index, leaf.index + deletes, entries);
-    if (this.count + page.count - leaf.page.count > ENTRIES_MAX) {
+    const isBeside = deletes === 0 && leaf.parent !== undefined && this.pages.isLong(leaf.page);
+    let page = isBeside ? Page.of(0, entries) : leaf.page.spliced(leaf.index, leaf.index + deletes, entries);
+    if (this.count + entries.length - deletes > ENTRIES_MAX) {
       throw new Refusal("too-large", `the collection would be over the limit of ${ENTRIES_MAX} entries`);
     }
     this.pages.source.spend(2 + 2 * this.#root.height + (page.size >> 10));
     for (let place = leaf; place.parent !== undefined; place = place.parent) {
       const { page: above, index } = place.parent;
-      const parts = page.length === 0 ? [] : split(page, growth);
+      const parts = isBeside && place === leaf
+        ? beside(leaf.page, page, leaf.index === 0, growth)
+        : page.length === 0
+        ? []
+        : split(page, growth);
       if (parts.length === 1) {
         this.pages.set(above.childAt(index).number, page);
         // The pages above stay as they are.
@@ -274,17 +292,21 @@ export class Tree {
       page = Page.of(page.height + 1, children);
     }
     // A long entry stays out of the key's row, which every write logs.
-    if (page.height === 0 && page.size > PAGE_BYTES) {
-      page = Page.of(1, [childEntry("", page.count, this.pages.add(page))]);
+    if (page.height === 0 ? !this.#isShort(page) : page.size > ROOT_BYTES_MAX) {
+      page = Page.of(page.height + 1, [childEntry("", page.count, this.pages.add(page))]);
     }
     while (page.height > 0 && page.length === 1) {
       const child = page.childAt(0);
       const only = this.pages.get(child);
-      if (only.size > PAGE_BYTES) break;
+      if (!this.#isShort(only)) break;
       this.pages.delete(child.number);
       page = only;
     }
     this.#root = page.length === 0 ? EMPTY_PAGE : page;
+  }
+
+  #isShort(page: Page): boolean {
+    return page.size <= PAGE_BYTES && (page.height > 0 || !this.pages.isLong(page));
   }
 }
 

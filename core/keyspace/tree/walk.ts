@@ -2,7 +2,8 @@
 
 import { decodeHead } from "./collection.ts";
 import { DamagedCollection, Page } from "./page.ts";
-import { pageName } from "./pages.ts";
+import { pageName } from "./names.ts";
+import { readWholePage } from "./stub.ts";
 
 /**
  * Yields the size of each page, so that the caller can pause.
@@ -17,7 +18,7 @@ export function* walkPages(
   const { id, roots } = decodeHead(root);
   const stack = roots.flatMap((page) => page.children());
   for (let child = stack.pop(); child !== undefined; child = stack.pop()) {
-    const bytes = read(pageName(id, child.number));
+    const bytes = readWholePage(pageName(id, child.number), read);
     if (bytes === undefined) throw new DamagedCollection(`page ${child.number} is missing`);
     const page = Page.decode(bytes, child.height);
     if (page.count !== child.count) {

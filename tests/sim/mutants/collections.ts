@@ -41,7 +41,7 @@ const BY_SEEDS = mutantsOf("core", { profile: "collections" }, [
   [
     "a copy has the ID of its original",
     "keyspace/tree/copy.ts",
-    "newCollectionId(source)]",
+    "newId(source)]",
     "head.id]",
     "two keys of a slot share their pages",
   ],

@@ -22,7 +22,11 @@ export class MemoryKeyspace {
   clockSpreadMs = 0;
   /** By key: how far the clock of its slot is ahead. */
   readonly skewMs = new Map<string, number>();
-  readonly limits = { keyBytesMax: 4096, valueBytesMax: 1 << 20 };
+  readonly limits = {
+    keyBytesMax: 4096,
+    valueBytesMax: 1 << 20,
+    pieceBytes: (256 << 10) as number | undefined,
+  };
   /** What one command may spend. */
   budget = 300_000;
   /** What the last command has spent. */
@@ -115,7 +119,11 @@ export class MemoryKeyspace {
     for (; steps > 0 && this.garbage.size > 0; steps--) {
       const [name, value] = this.garbage.entries().next().value!;
       const read = (page: string) => this.pages.get(name[0] + page);
-      const { pages, rest } = sweep({ name: name.slice(1), value }, pagesMax, { isFree: () => true, read });
+      const { pages, rest } = sweep({ name: name.slice(1), value }, pagesMax, {
+        isFree: () => true,
+        read,
+        sizeOf: (page) => read(page)?.length,
+      });
       for (const page of pages) this.pages.delete(name[0] + page);
       if (rest === undefined) this.garbage.delete(name);
       else this.garbage.set(name, rest);

@@ -1,11 +1,12 @@
 /** BITFIELD: integers of any width at any bit offset of a string. */
 
+import { copyOf } from "../../../platform/bytes.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInt64 } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { bitAt, parseBitOffset, putBit } from "./bitmaps.ts";
-import { EMPTY, grownCopy, readString, updateString } from "./value.ts";
+import { openString, type StringValue } from "./value.ts";
 import { OptionCursor } from "../options.ts";
 
 interface Field {
@@ -64,14 +65,22 @@ function wrapped({ isSigned, bits }: Field, number: bigint): bigint {
   return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
 }
 
-function readField(value: Uint8Array, field: Field): bigint {
+/** The bytes that the field touches, as far as the string goes. */
+function bytesOf(value: StringValue, { bits, offset }: Field): Uint8Array {
+  return value.read(offset >>> 3, Math.ceil((offset + bits) / 8));
+}
+
+function readField(value: StringValue, field: Field): bigint {
+  const bytes = bytesOf(value, field);
   let number = 0n;
-  for (let i = 0; i < field.bits; i++) number = number << 1n | BigInt(bitAt(value, field.offset + i));
+  for (let i = 0; i < field.bits; i++) number = number << 1n | BigInt(bitAt(bytes, field.offset % 8 + i));
   return wrapped(field, number);
 }
 
-function writeField(value: Uint8Array, { bits, offset }: Field, number: bigint): void {
-  for (let i = bits - 1; i >= 0; i--, number >>= 1n) putBit(value, offset + i, Number(number & 1n));
+function writeField(value: StringValue, field: Field, number: bigint): void {
+  const { bits, offset } = field, bytes = copyOf(bytesOf(value, field));
+  for (let i = bits - 1; i >= 0; i--, number >>= 1n) putBit(bytes, offset % 8 + i, Number(number & 1n));
+  value.write(offset >>> 3, bytes);
 }
 
 /** What the field is to hold; undefined if the operation fails. */
@@ -93,10 +102,10 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
   if (writes.length > 0 && !mayWrite) {
     throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
   }
-  const stored = readString(session, key) ?? EMPTY;
+  const value = openString(session, key);
   const endBit = writes.reduce((end, { field }) => Math.max(end, field.offset + field.bits), 0);
-  const value = writes.length === 0 ? stored : grownCopy(session, stored, Math.ceil(endBit / 8));
-  const grew = value.length > stored.length;
+  const grew = endBit > 8 * value.length;
+  if (grew) value.write(Math.ceil(endBit / 8) - 1, "\0");
   let changed = false;
   const replies = operations.map((operation) => {
     const old = readField(value, operation.field);
@@ -108,7 +117,7 @@ function bitfield(session: Session, args: Args, mayWrite: boolean): Reply {
     return operation.verb === "set" ? old : result;
   });
   // As in Redis, the string grows even if all operations fail.
-  if (changed || grew) updateString(session, key, value);
+  if (changed || grew) value.save();
   if (changed) session.notify("$", "setbit", session.db, key);
   return replies;
 }

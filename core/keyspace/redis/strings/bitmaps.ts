@@ -1,15 +1,15 @@
 /** Strings as arrays of bits. Bit 0 is the highest bit of the first byte, and all bits behind the end are 0. */
 
-import { RowType } from "../../rows.ts";
-import { deleteKey, ofType, readAll, replaceKey } from "../access.ts";
+import type { Steps } from "../../steps.ts";
+import { deleteKey, readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInteger, parseIntegerIn } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { clampRange, EMPTY, grownCopy, readString, updateString } from "./value.ts";
+import { clampRange, openString, storeString, StringValue } from "./value.ts";
 
 const BAD_OFFSET = "ERR bit offset is not an integer or out of range";
-/** Redis' limit. A write meets kv's limit for values long before. */
+/** Redis' limit. */
 const OFFSET_MAX = 2 ** 32 - 1;
 
 /** An offset in bits, given in multiples of `unit`. */
@@ -27,22 +27,26 @@ export function putBit(value: Uint8Array, offset: number, bit: number): void {
   if (bitAt(value, offset) !== bit) value[offset >>> 3]! ^= 0x80 >> offset % 8;
 }
 
+function byteWith(value: StringValue, offset: number): number {
+  return value.read(offset >>> 3, (offset >>> 3) + 1)[0] ?? 0;
+}
+
 function getbit(session: Session, args: Args): Reply {
   const offset = parseBitOffset(args[2]!);
-  return bitAt(readString(session, args[1]!) ?? EMPTY, offset);
+  return byteWith(openString(session, args[1]!), offset) >> 7 - offset % 8 & 1;
 }
 
 function setbit(session: Session, args: Args): Reply {
   const key = args[1]!;
   const offset = parseBitOffset(args[2]!);
   const bit = parseIntegerIn(args[3]!, 0, 1, "ERR bit is not an integer or out of range");
-  const old = readString(session, key) ?? EMPTY;
-  if (offset < 8 * old.length && bitAt(old, offset) === bit) return bit;
-  const value = grownCopy(session, old, (offset >>> 3) + 1);
-  putBit(value, offset, bit);
-  updateString(session, key, value);
+  const value = openString(session, key), byte = byteWith(value, offset), mask = 0x80 >> offset % 8;
+  const old = Number((byte & mask) !== 0);
+  if (offset < 8 * value.length && old === bit) return bit;
+  value.write(offset >>> 3, String.fromCharCode(old === bit ? byte : byte ^ mask));
+  value.save();
   session.notify("$", "setbit", session.db, key);
-  return bitAt(old, offset);
+  return old;
 }
 
 /** The bits in one step of a range: the last argument of BITCOUNT and BITPOS. */
@@ -53,7 +57,7 @@ function parseUnit(word = "byte"): number {
 }
 
 /** The bounds `[from, to)`, in bits. */
-function bitRange(value: Uint8Array, start: number, end: number, unit: number): [from: number, to: number] {
+function bitRange(value: StringValue, start: number, end: number, unit: number): [from: number, to: number] {
   const [from, to] = clampRange(start, end, value.length * 8 / unit);
   return [from * unit, to * unit];
 }
@@ -63,14 +67,23 @@ const ONES_IN_BYTE = Uint8Array.from(
   (_, byte) => byte.toString(2).replaceAll("0", "").length,
 );
 
-function bitcount(session: Session, args: Args): Reply {
-  const value = readString(session, args[1]!);
-  if (value === undefined) return 0;
+function* bitcount(session: Session, args: Args): Steps<Reply> {
+  const value = openString(session, args[1]!);
+  if (!value.exists) return 0;
   if (args.length === 3 || args.length > 5) throw syntaxError();
   const [start, end] = [parseInteger(args[2] ?? "0"), parseInteger(args[3] ?? "-1")];
   if (start < 0 && start > end) return 0;
-  let [at, to] = bitRange(value, start, end, parseUnit(args[4]));
-  session.spend(to - at >> 12);
+  const [from, to] = bitRange(value, start, end, parseUnit(args[4]));
+  let count = 0;
+  for (const { at, bytes } of value.extents(from >>> 3, Math.ceil(to / 8))) {
+    session.spend(bytes.length >> 9);
+    count += countOnes(bytes, Math.max(0, from - 8 * at), Math.min(8 * bytes.length, to - 8 * at));
+    yield;
+  }
+  return count;
+}
+
+function countOnes(value: Uint8Array, at: number, to: number): number {
   let count = 0;
   while (at < to && at % 8 !== 0) count += bitAt(value, at++);
   while (at < to && to % 8 !== 0) count += bitAt(value, --to);
@@ -78,11 +91,11 @@ function bitcount(session: Session, args: Args): Reply {
   return count;
 }
 
-function bitpos(session: Session, args: Args): Reply {
+function* bitpos(session: Session, args: Args): Steps<Reply> {
   const bit = parseInteger(args[2]!);
   if (bit !== 0 && bit !== 1) throw new CommandError("ERR The bit argument must be 1 or 0.");
-  const value = readString(session, args[1]!);
-  if (value === undefined) return bit === 1 ? -1 : 0;
+  const value = openString(session, args[1]!);
+  if (!value.exists) return bit === 1 ? -1 : 0;
   if (args.length > 6) throw syntaxError();
   const [start, unit, end] = [
     parseInteger(args[3] ?? "0"),
@@ -90,14 +103,27 @@ function bitpos(session: Session, args: Args): Reply {
     parseInteger(args[4] ?? "-1"),
   ];
   const [from, to] = bitRange(value, start, end, unit);
-  session.spend(to - from >> 12);
+  let next = from;
+  for (const { at, bytes } of value.extents(from >>> 3, Math.ceil(to / 8))) {
+    if (bit === 0 && 8 * at > next) break;
+    session.spend(bytes.length >> 9);
+    const found = findBit(bytes, bit, Math.max(0, from - 8 * at), Math.min(8 * bytes.length, to - 8 * at));
+    if (found >= 0) return 8 * at + found;
+    next = Math.max(next, 8 * (at + bytes.length));
+    yield;
+  }
+  if (bit === 0 && next < to) return next;
+  // Without an end, the search goes on into the zeros behind the value.
+  return bit === 0 && from < to && args[4] === undefined ? to : -1;
+}
+
+function findBit(value: Uint8Array, bit: number, from: number, to: number): number {
   const byteWithout = bit === 1 ? 0 : 0xff;
   for (let at = from; at < to; at++) {
     if (value[at >> 3] === byteWithout) at |= 7;
     else if (bitAt(value, at) === bit) return at;
   }
-  // Without an end, the search goes on into the zeros behind the value.
-  return bit === 0 && from < to && args[4] === undefined ? to : -1;
+  return -1;
 }
 
 /** Each combines a byte of the result so far with that of the next source. */
@@ -108,25 +134,34 @@ const OPERATIONS = new Map<string, (result: number, source: number) => number>([
   ["not", (_, source) => ~source],
 ]);
 
-function bitop(session: Session, args: Args): Reply {
+function* bitop(session: Session, args: Args): Steps<Reply> {
   const [name, key] = [args[1]!.toLowerCase(), args[2]!];
   const combine = OPERATIONS.get(name);
   if (combine === undefined) throw syntaxError();
   if (name === "not" && args.length !== 4) {
     throw new CommandError("ERR BITOP NOT must be called with a single source key.");
   }
-  const sources = readAll(session, args.slice(2)).slice(1).map((row) =>
-    ofType(row, RowType.String)?.value ?? EMPTY
+  const sources = readAll(session, args.slice(2)).slice(1).map((row, i) =>
+    new StringValue(session, args[3 + i]!, row)
   );
   const length = sources.reduce((longest, source) => Math.max(longest, source.length), 0);
   if (length === 0) return (deleteKey(session, key), 0);
-  const value = grownCopy(session, EMPTY, length).fill(name === "and" ? 0xff : 0);
+  session.spend(length >> 8);
+  const value = new Uint8Array(length).fill(name === "and" || name === "not" ? 0xff : 0);
   for (const source of sources) {
-    session.spend(length >> 8);
-    for (let i = 0; i < source.length; i++) value[i] = combine(value[i]!, source[i]!);
-    if (name === "and") value.fill(0, source.length);
+    let end = 0;
+    for (const { at, bytes } of source.extents()) {
+      session.spend(bytes.length >> 8);
+      if (name === "and") value.fill(0, end, at);
+      for (let i = 0; i < bytes.length; i++) value[at + i] = combine(value[at + i]!, bytes[i]!);
+      end = at + bytes.length;
+      yield;
+    }
+    if (name !== "and") continue;
+    session.spend(length >> 11);
+    value.fill(0, end);
   }
-  replaceKey(session, key, { type: RowType.String, value, expiresAtMs: 0 });
+  storeString(session, key, value);
   session.notify("$", "set", session.db, key);
   return length;
 }

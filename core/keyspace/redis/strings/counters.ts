@@ -4,14 +4,14 @@ import { bytesFromBinary, readBinary } from "../../../platform/bytes.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { addFloats, addInt64, INT64_MIN, parseInt64, parseLongDouble } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { readString, updateString } from "./value.ts";
+import { openString, updateString } from "./value.ts";
 
 /** No number is this long, so a large value need not be decoded in full. */
 const READ_BYTES_MAX = 8192;
 
 function readNumberText(session: Session, key: string): string {
-  const value = readString(session, key);
-  return value === undefined ? "0" : readBinary(value, 0, Math.min(value.length, READ_BYTES_MAX));
+  const value = openString(session, key);
+  return value.exists ? readBinary(value.read(0, READ_BYTES_MAX)) : "0";
 }
 
 function add(session: Session, key: string, increment: bigint): Reply {

@@ -1,11 +1,10 @@
 /** PFADD, PFCOUNT and PFMERGE. Unlike in Redis, PFCOUNT never writes: a cached count is not worth a commit. */
 
-import { RowType } from "../../rows.ts";
-import { ofType, readAll } from "../access.ts";
+import { readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { addElement, encodeSketch, estimate, isSketch, mergeSketch, REGISTERS } from "./sketch.ts";
-import { readString, updateString } from "./value.ts";
+import { stringIn, updateString } from "./value.ts";
 
 /** The cost of one pass over all registers. */
 const PASS_FUEL = 30;
@@ -13,8 +12,8 @@ const PASS_FUEL = 30;
 /** The registers of the union of these keys. */
 function readUnion(session: Session, keys: Args): Uint8Array {
   const registers = new Uint8Array(REGISTERS);
-  for (const row of readAll(session, keys)) {
-    const sketch = ofType(row, RowType.String)?.value;
+  for (const [i, row] of readAll(session, keys).entries()) {
+    const sketch = row && stringIn(session, keys[i]!, row);
     if (sketch === undefined) continue;
     if (!isSketch(sketch)) throw new CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.");
     session.spend(Math.min(PASS_FUEL, sketch.length >> 7));
@@ -32,7 +31,7 @@ function store(session: Session, key: string, registers: Uint8Array): void {
 function pfadd(session: Session, args: Args): Reply {
   const key = args[1]!;
   const registers = readUnion(session, [key]);
-  let changed = readString(session, key) === undefined;
+  let changed = session.rows.head(session.db, key) === undefined;
   for (const element of args.slice(2)) {
     session.spend(1 + (element.length >> 4));
     if (addElement(registers, element)) changed = true;

@@ -1,12 +1,12 @@
 /** LCS: the longest common subsequence of two strings. */
 
-import { RowType } from "../../rows.ts";
+import { isString } from "../../rows.ts";
 import { readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError } from "../errors.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError, type Reply } from "../reply.ts";
-import { EMPTY } from "./value.ts";
+import { EMPTY, stringIn } from "./value.ts";
 import { OptionCursor } from "../options.ts";
 
 /** Of the table. With a command's budget this also bounds its memory, at one bit a cell. */
@@ -63,8 +63,8 @@ function parseOptions(args: Args): { flags: Set<string>; lengthMin: number } {
 }
 
 function lcs(session: Session, args: Args): Reply {
-  const [a = EMPTY, b = EMPTY] = readAll(session, args.slice(1, 3)).map((row) => {
-    if (row === undefined || row.type === RowType.String) return row?.value;
+  const [a = EMPTY, b = EMPTY] = readAll(session, args.slice(1, 3)).map((row, i) => {
+    if (row === undefined || isString(row.type)) return row && stringIn(session, args[1 + i]!, row);
     throw new CommandError("ERR The specified keys must contain string values");
   });
   const { flags, lengthMin } = parseOptions(args);

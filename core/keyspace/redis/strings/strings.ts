@@ -1,19 +1,24 @@
 /** Commands that get and set strings, whole or in ranges. */
 
-import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
+import { STRING_BYTES_MAX } from "../../../platform/limits.ts";
 import { checkReplyBytes } from "../../context.ts";
-import { RowType } from "../../rows.ts";
-import { deleteKey, readAll, readTyped, replaceKey } from "../access.ts";
+import { isString } from "../../rows.ts";
+import { deleteKey, readAll } from "../access.ts";
 import type { Args, RedisCommand, Session } from "../command.ts";
 import { syntaxError, wrongArity } from "../errors.ts";
 import { parseExpiry, persist, setExpiry, TIME_FORMS, type TimeForm } from "../expiry.ts";
 import { parseInteger } from "../numbers.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
-import { clampRange, EMPTY, grownCopy, readString, updateString } from "./value.ts";
+import {
+  clampRange,
+  EMPTY,
+  openString,
+  readString,
+  storeString,
+  stringIn,
+  type StringValue,
+} from "./value.ts";
 import { OptionCursor } from "../options.ts";
-
-/** Beyond Redis' own limit the error is Redis', which does not roll a transaction back as kv's lower limit does. */
-const REDIS_STRING_BYTES_MAX = 512 << 20;
 
 /** The options of SET and GETEX, in lower case. Those of one field exclude each other, but each may be repeated. */
 interface Options {
@@ -50,7 +55,7 @@ function parseOptions(args: Args, from: number, fields: OptionFields): Options {
 }
 
 function store(session: Session, key: string, text: string, expiresAtMs = 0): void {
-  replaceKey(session, key, { type: RowType.String, value: bytesFromBinary(text), expiresAtMs });
+  storeString(session, key, text, expiresAtMs);
   session.notify("$", "set", session.db, key);
 }
 
@@ -76,12 +81,13 @@ function setWithTtl(form: TimeForm): RedisCommand["run"] {
 function getex(session: Session, args: Args): Reply {
   const key = args[1]!;
   const { ttl, time } = parseOptions(args, 2, GETEX_OPTIONS);
-  const row = readTyped(session, key, RowType.String);
+  const row = session.rows.read(session.db, key);
   if (row === undefined) return null;
+  const value = stringIn(session, key, row);
   if (time !== undefined) {
     setExpiry(session, key, row, parseExpiry(session, args, time.text, time.form, true));
   } else if (ttl === "persist") persist(session, key, row);
-  return row.value;
+  return value;
 }
 
 function getdel(session: Session, args: Args): Reply {
@@ -94,9 +100,10 @@ function mget(session: Session, args: Args): Reply {
   let bytes = 0;
   return args.slice(1).map((key) => {
     const row = session.rows.read(session.db, key);
-    if (row?.type !== RowType.String) return null;
-    checkReplyBytes(bytes += row.value.length);
-    return row.value;
+    if (row === undefined || !isString(row.type)) return null;
+    const value = stringIn(session, key, row);
+    checkReplyBytes(bytes += value.length);
+    return value;
   });
 }
 
@@ -114,18 +121,19 @@ function msetnx(session: Session, args: Args): Reply {
 }
 
 /** Writes the text at this offset of the old value. Returns the new length. */
-function overwrite(session: Session, key: string, old: Uint8Array, offset: number, text: string): number {
-  const value = grownCopy(session, old, offset + text.length);
-  session.spend(text.length >> 9);
-  writeBinary(text, value, offset);
-  updateString(session, key, value);
+function overwrite(value: StringValue, offset: number, text: string): number {
+  if (offset + text.length > STRING_BYTES_MAX) {
+    throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+  }
+  value.write(offset, text);
+  value.save();
   return value.length;
 }
 
 function append(session: Session, args: Args): Reply {
   const key = args[1]!;
-  const old = readString(session, key) ?? EMPTY;
-  const length = overwrite(session, key, old, old.length, args[2]!);
+  const old = openString(session, key);
+  const length = overwrite(old, old.length, args[2]!);
   session.notify("$", "append", session.db, key);
   return length;
 }
@@ -134,20 +142,17 @@ function setrange(session: Session, args: Args): Reply {
   const key = args[1]!;
   const offset = parseInteger(args[2]!);
   if (offset < 0) throw new CommandError("ERR offset is out of range");
-  const old = readString(session, key) ?? EMPTY;
+  const old = openString(session, key);
   if (args[3] === "") return old.length;
-  if (offset + args[3]!.length > REDIS_STRING_BYTES_MAX) {
-    throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-  }
-  const length = overwrite(session, key, old, offset, args[3]!);
+  const length = overwrite(old, offset, args[3]!);
   session.notify("$", "setrange", session.db, key);
   return length;
 }
 
 function getrange(session: Session, args: Args): Reply {
   const [start, end] = [parseInteger(args[2]!), parseInteger(args[3]!)];
-  const value = readString(session, args[1]!) ?? EMPTY;
-  return start < 0 && start > end ? EMPTY : value.subarray(...clampRange(start, end, value.length));
+  const value = openString(session, args[1]!);
+  return start < 0 && start > end ? EMPTY : value.read(...clampRange(start, end, value.length));
 }
 
 const KEY = { keys: [1, 1, 1], group: "string" } as const;
@@ -162,7 +167,7 @@ export const STRING_COMMANDS: readonly RedisCommand[] = [
     name: "strlen",
     arity: 2,
     ...FAST_READ,
-    run: (session, args) => readString(session, args[1]!)?.length ?? 0,
+    run: (session, args) => openString(session, args[1]!).length,
   },
   { name: "mget", arity: -2, ...FAST_READ, keys: [1, -1, 1], run: mget },
   { name: "getrange", arity: 4, ...READ, run: getrange },

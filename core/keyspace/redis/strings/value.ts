@@ -1,39 +1,136 @@
-/** The value of a string key, for the commands that change it in place: counters, ranges, bitmaps and HyperLogLogs. */
+/** The value of a string key, whether it is flat, in the key's row, or paged. */
 
+import { bytesFromBinary, writeBinary } from "../../../platform/bytes.ts";
 import { Refusal } from "../../context.ts";
-import { RowType } from "../../rows.ts";
-import { readTyped } from "../access.ts";
+import { isString, type Row, RowType } from "../../rows.ts";
+import { chunkBytesOf, flatBytesMax } from "../../thresholds.ts";
+import { type Extent, PagedString } from "../../tree/paged_string.ts";
+import { replaceKey } from "../access.ts";
+import { StoredCollection } from "../collection.ts";
 import type { Session } from "../command.ts";
+import { wrongType } from "../errors.ts";
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
 
-/** Undefined if the key does not exist. The caller must not modify the bytes. */
+/** Undefined if the key does not exist. The caller must not modify the bytes. Throws WRONGTYPE. */
 export function readString(session: Session, key: string): Uint8Array | undefined {
-  return readTyped(session, key, RowType.String)?.value;
+  const row = session.rows.read(session.db, key);
+  return row && stringIn(session, key, row);
+}
+
+/** Like {@link readString}, for a row that has been read. */
+export function stringIn(session: Session, key: string, row: Row): Uint8Array {
+  return row.type === RowType.String ? row.value : new StringValue(session, key, row).read();
+}
+
+/** Stores a binary string or bytes in place of whatever the key holds. */
+export function storeString(session: Session, key: string, data: string | Uint8Array, expiresAtMs = 0): void {
+  const { pieceBytes, valueBytesMax } = session.limits;
+  if (pieceBytes === undefined || data.length <= Math.min(valueBytesMax, flatBytesMax(pieceBytes))) {
+    const value = typeof data === "string" ? bytesFromBinary(data) : data;
+    replaceKey(session, key, { type: RowType.String, value, expiresAtMs });
+  } else newPaged(session, key, data, expiresAtMs).stored.save();
 }
 
 /** Stores the new value of a key that is a string or absent. Its TTL stays. */
 export function updateString(session: Session, key: string, value: Uint8Array): void {
-  const { rows, db } = session;
-  const old = rows.read(db, key);
-  rows.write(db, key, { type: RowType.String, value, expiresAtMs: old?.expiresAtMs ?? 0 });
-  if (old === undefined) session.notify("n", "new", db, key);
+  storeString(session, key, value, session.rows.head(session.db, key)?.expiresAtMs);
 }
 
-/** A copy that may be modified, padded with zeros to `lengthMin`. It checks the limit before it allocates. */
-export function grownCopy(session: Session, value: Uint8Array, lengthMin: number): Uint8Array {
-  const length = Math.max(value.length, lengthMin);
-  const { valueBytesMax } = session.limits;
-  if (length > valueBytesMax) {
+/** The string at a key; an empty one if the key does not exist. Throws WRONGTYPE. */
+export function openString(session: Session, key: string): StringValue {
+  return new StringValue(session, key, session.rows.read(session.db, key));
+}
+
+interface Paged {
+  readonly stored: StoredCollection;
+  readonly string: PagedString;
+}
+
+function newPaged(session: Session, key: string, data: string | Uint8Array, expiresAtMs: number): Paged {
+  session.spend(data.length >> 8);
+  const stored = new StoredCollection(session, key, RowType.PagedString, undefined, expiresAtMs);
+  const string = new PagedString(stored, chunkBytesOf(session.limits.pieceBytes!));
+  string.write(0, data);
+  return { stored, string };
+}
+
+/** For commands on ranges. Nothing is written before {@link save}. */
+export class StringValue {
+  /** Counts only without `#paged`. It is copied before its first change. */
+  #flat = EMPTY;
+  #paged: Paged | undefined;
+
+  /** Throws WRONGTYPE. */
+  constructor(
+    private readonly session: Session,
+    private readonly key: string,
+    private readonly row: Row | undefined,
+  ) {
+    if (row === undefined) return;
+    if (!isString(row.type)) throw wrongType();
+    if (row.type === RowType.String) this.#flat = row.value;
+    else {
+      const stored = new StoredCollection(session, key, row.type, row);
+      this.#paged = { stored, string: new PagedString(stored) };
+    }
+  }
+
+  get exists(): boolean {
+    return this.row !== undefined;
+  }
+
+  get length(): number {
+    return (this.#paged?.string ?? this.#flat).length;
+  }
+
+  /** The bytes from `from` to before `to`, as far as the string goes. The caller must not modify them. */
+  read(from = 0, to: number = this.length): Uint8Array {
+    if (this.#paged === undefined) {
+      return from === 0 && to >= this.length ? this.#flat : this.#flat.subarray(from, to);
+    }
+    this.session.spend(Math.max(0, Math.min(to, this.length) - from) >> 7);
+    return this.#paged.string.read(from, to);
+  }
+
+  /** Like {@link read}, in parts that may leave out zeros. The caller accounts for their bytes. */
+  extents(from = 0, to: number = this.length): Iterable<Extent> {
+    return this.#paged?.string.extents(from, to) ?? [{ at: from, bytes: this.read(from, to) }];
+  }
+
+  /** Overwrites or extends the string, with a binary string or bytes. A gap becomes zeros. */
+  write(at: number, data: string | Uint8Array): void {
+    const { session, key, row } = this, length = Math.max(this.length, at + data.length);
+    session.spend(data.length >> 8);
+    if (this.#paged !== undefined || !this.#staysFlat(length)) {
+      this.#paged ??= newPaged(session, key, this.#flat, row?.expiresAtMs ?? 0);
+      return this.#paged.string.write(at, data);
+    }
+    if (this.#flat === row?.value || length > this.#flat.length) {
+      session.spend(length >> 11);
+      const copy = new Uint8Array(length);
+      copy.set(this.#flat);
+      this.#flat = copy;
+    }
+    if (typeof data === "string") writeBinary(data, this.#flat, at);
+    else this.#flat.set(data, at);
+  }
+
+  /** Writes the changes, and keeps the TTL. It is the last call. */
+  save(): void {
+    if (this.#paged === undefined) updateString(this.session, this.key, this.#flat);
+    else this.#paged.stored.save();
+  }
+
+  #staysFlat(length: number): boolean {
+    const { pieceBytes, valueBytesMax } = this.session.limits;
+    if (pieceBytes !== undefined) return length <= 2 * chunkBytesOf(pieceBytes);
+    if (length <= valueBytesMax) return true;
     throw new Refusal(
       "too-large",
       `string exceeds maximum allowed size (valueBytesMax, ${valueBytesMax} bytes)`,
     );
   }
-  session.spend(length >> 11);
-  const copy = new Uint8Array(length);
-  copy.set(value);
-  return copy;
 }
 
 /** The bounds `[from, to)` of an inclusive range, whose negative indexes count from the end. Both ends are clamped. */

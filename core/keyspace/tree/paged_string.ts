@@ -1,0 +1,88 @@
+/** A string in chunks, so that reading or writing a range costs only what it touches. */
+
+import { readBinary } from "../../platform/bytes.ts";
+import { Collection } from "./collection.ts";
+import { DamagedCollection, decodeUint, encodeUint, type Entry } from "./page.ts";
+import type { PageReader } from "./stub.ts";
+
+/** New chunks at the end are inserted so many at a time. */
+const APPENDED_MAX = 64;
+
+/** Bytes of a string, and their offset in it. Nobody may modify them. */
+export interface Extent {
+  readonly at: number;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * The header has the length and the size of a chunk. The tree maps a chunk's number to its bytes. A chunk may be short or
+ * absent: what it lacks is zeros. The last one ends with the string, so the tree is never empty.
+ */
+export class PagedString {
+  #length: number;
+  readonly #chunkBytes: number;
+
+  /** @param chunkBytes only for a new collection */
+  constructor(private readonly collection: Collection, chunkBytes?: number) {
+    const { header } = collection;
+    this.#length = header === "" ? 0 : decodeUint(header, 0, 4);
+    this.#chunkBytes = chunkBytes ?? decodeUint(header, 4, 4);
+    if (!(this.#chunkBytes > 0)) throw new DamagedCollection("its row is not that of a string");
+  }
+
+  /** For reading outside a command. `root` is the value of the key's row. Its methods may throw {@link DamagedCollection}. */
+  static stored(root: Uint8Array, read: PageReader): PagedString {
+    return new PagedString(new Collection({ read, spend: () => {}, random: () => 0 }, root));
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** What is stored from `from` to before `to`, in order. All other bytes are zeros. */
+  *extents(from: number, to: number): Generator<Extent, void> {
+    const { tree } = this.collection, size = this.#chunkBytes;
+    to = Math.min(to, this.#length);
+    if (from >= to) return;
+    const first = tree.rankOf(keyOf(Math.floor(from / size)));
+    const end = tree.rankOf(`${keyOf(Math.floor((to - 1) / size))}\0`);
+    for (const { key, value } of tree.views(first, end)) {
+      const start = decodeUint(key, 0, 4) * size, at = Math.max(start, from);
+      yield { at, bytes: value.subarray(at - start, to - start) };
+    }
+  }
+
+  /** The bytes from `from` to before `to`, as far as the string goes. */
+  read(from = 0, to: number = this.#length): Uint8Array {
+    const result = new Uint8Array(Math.max(0, Math.min(to, this.#length) - from));
+    for (const { at, bytes } of this.extents(from, to)) result.set(bytes, at - from);
+    return result;
+  }
+
+  /** Overwrites or extends the string, with a binary string or bytes. */
+  write(offset: number, data: string | Uint8Array): void {
+    const { tree } = this.collection, size = this.#chunkBytes, end = offset + data.length;
+    const appended: Entry[] = [];
+    for (let at = offset; at < end;) {
+      const within = at % size,
+        start = at - within,
+        key = keyOf(start / size),
+        to = Math.min(end, start + size);
+      const text = typeof data === "string"
+        ? data.slice(at - offset, to - offset)
+        : readBinary(data, at - offset, to - offset);
+      const isNew = start >= this.#length, old = isNew ? "" : tree.get(key) ?? "";
+      const value = old.slice(0, within).padEnd(within, "\0") + text + old.slice(to - start);
+      if (!isNew) tree.set(key, value);
+      else if (appended.push({ key, value }) === APPENDED_MAX) tree.insertAt(tree.count, appended.splice(0));
+      at = to;
+    }
+    tree.insertAt(tree.count, appended);
+    if (end > offset) this.#length = Math.max(this.#length, end);
+    this.collection.header = encodeUint(this.#length, 4) + encodeUint(size, 4);
+  }
+}
+
+function keyOf(chunk: number): string {
+  return encodeUint(chunk, 4);
+}

@@ -1,0 +1,83 @@
+/** A page that is too long for a row is stored in pieces. Its own row is a stub that names them. */
+
+import { assert } from "../../platform/assert.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { ID_BYTES, pageName } from "./names.ts";
+import { DamagedCollection, decodeUint, encodeUint, type Page } from "./page.ts";
+
+/** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
+export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Uint8Array | undefined;
+/** Writes or deletes such a row. `hasNewId` is as for `Rows.writePage`. */
+export type PageWriter = (name: string, bytes: Uint8Array | undefined, hasNewId: boolean) => void;
+
+/** No page begins so: it is too long for a varint. */
+const MARK = "\xff\xff\xff\xff";
+const SIZE_AT = MARK.length + ID_BYTES;
+const PIECES_AT = SIZE_AT + 4;
+const KEY_LENGTH_AT = PIECES_AT + 2;
+const KEY_AT = KEY_LENGTH_AT + 1;
+/** As the length of the key: the stub does not have it. */
+const NO_KEY = 255;
+/** All stubs have this length, so the collector need not read leaves of any other. */
+export const STUB_BYTES = KEY_AT + NO_KEY - 1;
+/** So that one record can delete them all. */
+const PIECES_MAX = 1024;
+
+export interface Stub {
+  /** Of its pieces alone, which are numbered from 0 and never change. */
+  readonly id: string;
+  /** Of the page, in bytes. */
+  readonly size: number;
+  readonly pieces: number;
+  /** Of a leaf's only entry, if it is short. Then a search needs no piece. */
+  readonly key: string | undefined;
+}
+
+/** Undefined if the row is a page itself. */
+export function stubIn(row: Uint8Array): Stub | undefined {
+  if (row.length !== STUB_BYTES || readBinary(row, 0, MARK.length) !== MARK) return undefined;
+  const text = readBinary(row), keyLength = row[KEY_LENGTH_AT]!;
+  return {
+    id: text.slice(MARK.length, SIZE_AT),
+    size: decodeUint(text, SIZE_AT, 4),
+    pieces: decodeUint(text, PIECES_AT, 2),
+    key: keyLength === NO_KEY ? undefined : text.slice(KEY_AT, KEY_AT + keyLength),
+  };
+}
+
+/** The rows of its pieces, in order. */
+export function pieceNames({ id, pieces }: Stub): string[] {
+  return Array.from({ length: pieces }, (_, number) => pageName(id, number));
+}
+
+/** Writes the page's pieces under a new ID, and returns its stub. */
+export function writePieces(page: Page, id: string, pieceBytes: number, write: PageWriter): Uint8Array {
+  assert(page.height > 0 || page.length === 1, "a leaf in pieces has one entry");
+  const { bytes, size } = page, step = Math.max(pieceBytes, Math.ceil(size / PIECES_MAX));
+  let pieces = 0;
+  for (let at = 0; at < size; at += step) write(pageName(id, pieces++), bytes.subarray(at, at + step), true);
+  const key = page.height === 0 && page.keyBytesAt(0) < NO_KEY ? page.keyAt(0) : undefined;
+  const numbers = encodeUint(size, 4) + encodeUint(pieces, 2) + encodeUint(key?.length ?? NO_KEY, 1);
+  return bytesFromBinary((MARK + id + numbers + (key ?? "")).padEnd(STUB_BYTES, "\0"));
+}
+
+/** The bytes of the stub's page. Throws {@link DamagedCollection}. */
+export function joinPieces(stub: Stub, read: PageReader): Uint8Array {
+  const pieces = pieceNames(stub).map((name, i, all) => {
+    const piece = read(name, () => all.slice(i + 1));
+    if (piece === undefined) throw new DamagedCollection(`piece ${i} of a long element is missing`);
+    return piece;
+  });
+  if (pieces.reduce((sum, { length }) => sum + length, 0) !== stub.size) {
+    throw new DamagedCollection(`the pieces of a long element do not have its ${stub.size} bytes`);
+  }
+  const bytes = new Uint8Array(stub.size);
+  pieces.reduce((at, piece) => (bytes.set(piece, at), at + piece.length), 0);
+  return bytes;
+}
+
+/** The bytes of a page, whether it is in pieces or not. Undefined if its row is missing. */
+export function readWholePage(name: string, read: PageReader): Uint8Array | undefined {
+  const row = read(name), stub = row && stubIn(row);
+  return stub === undefined ? row : joinPieces(stub, read);
+}
