@@ -134,10 +134,16 @@
 # 4096. For data, standby, up.
 #keyBytesMax: 4096
 
-# Puts of longer values are refused.
+# Puts of longer values are refused. Redis commands store them in pages.
 # Number of bytes from 1 to 2097152 (2 MiB), or a size with a unit, such as 64MiB or 64MB. Default
 # 1048576. For data, standby, up.
 #valueBytesMax: 1048576
+
+# Long Redis values are stored in pieces of up to this size, and what counts as long follows from
+# it. Lower it only for tests, so that short values take the paths of long ones.
+# Number of bytes from 1 to 262144 (256 KiB), or a size with a unit, such as 64MiB or 64MB. Default
+# 262144. For data, standby, up.
+#pieceBytes: 262144
 
 # Writes are refused while this many bytes wait to be stored, here or on the followers. Otherwise a
 # stalled disk would fill the memory.

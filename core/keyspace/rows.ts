@@ -37,6 +37,9 @@ export const TYPE_NAMES = ["string", "hash", "list", "set", "zset", "stream", "s
 /** The type that native calls give a paged string whose value they do not carry. */
 export const LONG_STRING = "long-string";
 
+/** Like {@link TYPE_NAMES}, for where a key's row comes as it is stored, or without its content. */
+export const STORED_TYPE_NAMES = [...TYPE_NAMES.slice(0, RowType.PagedString), LONG_STRING] as const;
+
 /** Whether users see a string. */
 export function isString(type: RowType): boolean {
   return type === RowType.String || type === RowType.PagedString;

@@ -100,7 +100,7 @@ export class Collector {
     }
   }
 
-  /** The deletes of one step; undefined if locked files allow none. */
+  /** The deletes of one step; undefined if locked files allow none, or uncommitted records delete the garbage rows. */
   #effects({ slot, appender }: SlotOwner, pagesMax: number): Effect[] | undefined {
     const isFree = (name: string) => isFileFree(this.engine, name, "write");
     const sizeOf = (name: string) => {
@@ -122,6 +122,6 @@ export class Collector {
       if (rest !== undefined) return effects;
     }
     this.#cursors[slot] = next;
-    return effects;
+    return effects.length === 0 && rows.length > 0 ? undefined : effects;
   }
 }

@@ -1,6 +1,9 @@
 /** The call `Dump`: streams the strings in database 0 of this node's slots, each slot as it was at one moment. */
 
+import { flattened, Superseded } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
+import { RowType } from "../keyspace/rows.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller, Incoming, Outgoing, Services } from "../platform/ports.ts";
 import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
@@ -9,6 +12,7 @@ import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import { frozenEntries, type FrozenEntry } from "../storage/entries/frozen_slot.ts";
+import { tagOf } from "../storage/log/effects.ts";
 import type { DumpEntry, DumpPage, DumpRequest } from "../../proto/gen/kv/v1/kv.ts";
 
 /** A page ends with the entry that brings the bytes read to this size. That also bounds the work of one turn. */
@@ -17,6 +21,8 @@ const PAGE_BYTES = 256 << 10;
 const ENTRY_OVERHEAD_BYTES = 32;
 /** A turn also ends after this time: reading values from the disk blocks the event loop. */
 const TURN_MS = 8;
+/** So many bytes of paged strings are read in the turn that freezes a slot. */
+const PAGED_AT_ONCE_BYTES = 8 << 20;
 const EMPTY = new Uint8Array(0);
 
 /** The part of `Ownership` that a dump needs. */
@@ -92,8 +98,9 @@ export class DumpStream implements Incoming<DumpRequest> {
     if (this.#isClosed) return [];
     const { entries, slots } = this.engine.recovered;
     const frozen = frozenEntries(entries, slots[slot]!);
+    const paged = frozenPagedStrings(this.engine, slot);
     owner().checkLease();
-    return frozen;
+    return [...paged, frozen].values().flatMap((part) => part);
   }
 
   /** Resolves when the client can take another page, or has gone. */
@@ -103,4 +110,25 @@ export class DumpStream implements Incoming<DumpRequest> {
     this.#resume = resolve;
     if (!this.pages.send({ entries })) await promise;
   }
+}
+
+/** The most recently written are read now, since they tend to change again. Iterating throws if any other has changed. */
+function frozenPagedStrings(engine: Engine, slot: number): Iterable<FrozenEntry>[] {
+  const { places } = engine.recovered.entries, { collections, index } = engine.recovered.slots[slot]!;
+  if (collections === 0) return [];
+  const rows = index.rows().filter((row) => places.tag(row) === tagOf(0, RowType.PagedString));
+  const noted = Array.from(rows, (row) => ({ key: places.key(row), version: places.version(row) }));
+  const read = ({ key, version }: typeof noted[number]): FrozenEntry[] => {
+    const row = engine.readUncached(slot, key, 0);
+    if (row?.version !== version) throw new Superseded(slot, key);
+    const { type, value } = flattened(engine, { slot, space: 0, key }, row);
+    return type === RowType.String ? [{ key: bytesFromBinary(key), value, version }] : [];
+  };
+  noted.sort((a, b) => a.version - b.version);
+  const parts: FrozenEntry[][] = [];
+  for (let bytes = 0; noted.length > 0 && bytes < PAGED_AT_ONCE_BYTES;) {
+    parts.push(read(noted.pop()!));
+    bytes += parts.at(-1)![0]?.value.length ?? 0;
+  }
+  return [...parts, noted.reverse().values().flatMap(read)];
 }

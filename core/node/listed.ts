@@ -1,6 +1,6 @@
 /** How lists and watches show a row of database 0. */
 
-import { RowType, TYPE_NAMES } from "../keyspace/rows.ts";
+import { RowType, STORED_TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Entry } from "../storage/entries/entries.ts";
 import type { ListedEntry } from "../../proto/gen/kv/v1/kv.ts";
@@ -15,5 +15,11 @@ export function listedEntry(
   isRaw = false,
 ): ListedEntry {
   if (type === RowType.String) return { key: bytesFromBinary(key), value, version, ttlMs };
-  return { key: bytesFromBinary(key), value: isRaw ? value : EMPTY, version, ttlMs, type: TYPE_NAMES[type] };
+  return {
+    key: bytesFromBinary(key),
+    value: isRaw ? value : EMPTY,
+    version,
+    ttlMs,
+    type: STORED_TYPE_NAMES[type],
+  };
 }

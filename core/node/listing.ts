@@ -3,8 +3,9 @@
 import { Browsing, checkDatabase } from "./browse.ts";
 import { KeyMerge } from "./key_merge.ts";
 import { listedEntry } from "./listed.ts";
+import { flattened, pagedLength } from "./paged_strings.ts";
 import type { Settle } from "./settle.ts";
-import { RowType, TYPE_NAMES } from "../keyspace/rows.ts";
+import { RowType, STORED_TYPE_NAMES } from "../keyspace/rows.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KEY_BYTES_MAX } from "../platform/limits.ts";
@@ -270,32 +271,35 @@ export class Lists {
     const { engine } = this;
     const info = known(engine.rowInfo(slot, db, key), "the row of a browsed key");
     const { type, version, expiresAtMs, valueBytes } = info;
-    const isString = type === RowType.String;
+    const isPaged = type === RowType.PagedString, isFlat = type === RowType.String;
+    const stored = isPaged || isFlat && withValue
+      ? known(engine.readUncached(slot, key, db), "a browsed value").value
+      : EMPTY;
+    const shown = flattened(engine, { slot, space: db, key }, { type, version, value: stored }, withValue);
     return {
       key: bytesFromBinary(key),
       keys: 0,
-      type: TYPE_NAMES[type],
+      type: STORED_TYPE_NAMES[shown.type]!,
       version,
       ttlMs: this.slots.ownerAt(slot).wireTtlMs(expiresAtMs),
-      bytes: isString ? valueBytes : 0,
-      value: isString && withValue
-        ? known(engine.readUncached(slot, key, db), "a browsed value").value
-        : EMPTY,
+      bytes: isPaged ? pagedLength(stored) : isFlat ? valueBytes : 0,
+      value: shown.type === RowType.String ? shown.value : EMPTY,
     };
   }
 
   /** Undefined for a collection that the request does not ask for. */
   #entryOf({ keysOnly, types }: ListRequest, slot: number, key: string): ListedEntry | undefined {
     const { engine } = this;
-    const isString = engine.typeOf(slot, key) === RowType.String;
-    if (!isString && !types) return undefined;
-    const row = isString && !keysOnly ? engine.read(slot, key) : engine.rowInfo(slot, 0, key);
-    const found = known(row, "the row of a listed key");
-    return listedEntry(
-      key,
-      { value: EMPTY, ...found },
-      this.slots.ownerAt(slot).wireTtlMs(found.expiresAtMs),
+    const type = engine.typeOf(slot, key);
+    const isRead = type === RowType.PagedString || type === RowType.String && !keysOnly;
+    const row = known(
+      isRead ? engine.read(slot, key) : engine.rowInfo(slot, 0, key),
+      "the row of a listed key",
     );
+    const shown = flattened(engine, { slot, space: 0, key }, { value: EMPTY, ...row }, !keysOnly);
+    const isString = shown.type === RowType.String;
+    if (!isString && !types) return undefined;
+    return listedEntry(key, shown, this.slots.ownerAt(slot).wireTtlMs(row.expiresAtMs));
   }
 }
 

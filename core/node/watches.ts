@@ -2,9 +2,11 @@
 
 import { checkDatabase } from "./browse.ts";
 import { listedEntry } from "./listed.ts";
+import { flattened, Superseded } from "./paged_strings.ts";
 import { RowScan } from "./row_scan.ts";
 import type { Settle } from "./settle.ts";
 import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
+import { stubIn } from "../keyspace/tree/stub.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
@@ -17,6 +19,7 @@ import { checkSlots } from "../ring/keys.ts";
 import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
+import type { Entry } from "../storage/entries/entries.ts";
 import { effectsOf, SPACES } from "../storage/log/effects.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
 import type {
@@ -44,6 +47,8 @@ const BACKUP_REPLY_BYTES = 256 * 1024;
 const REPLY_MS = 0.8;
 /** After a full reply, a stream yields for this multiple of the time that the reply took. */
 const THROTTLE_FACTOR = 2;
+/** If paged strings make the values of one record longer than this, no reply can hold them, and the listing starts over. */
+const CHANGES_BYTES_MAX = 3 << 20;
 
 const KEY_SPACES = Array.from({ length: SPACES }, (_, space) => space).filter(isKeySpace);
 
@@ -122,6 +127,8 @@ class WatchStream implements Incoming<WatchRequest> {
   #types = false;
   /** It gets collections as they are stored. */
   #pages = false;
+  /** It can read paged strings and stubs among them. */
+  #longValues = false;
   /** The spaces that it watches. Only an unordered watch has more than one. */
   #spaces: readonly number[] = [0];
   readonly #slots = new Map<number, SlotWatch>();
@@ -143,7 +150,9 @@ class WatchStream implements Incoming<WatchRequest> {
     private readonly caller: Caller,
   ) {}
 
-  message({ from, until, places, taken, anyOrder, types, db = 0, rows, pages }: WatchRequest): void {
+  message(
+    { from, until, places, taken, anyOrder, types, db = 0, rows, pages, longValues }: WatchRequest,
+  ): void {
     if (this.#slots.size === 0 && this.#number === 0) {
       const refusal = this.caller.refusalOfAll(from, until);
       if (refusal !== undefined) throw refusal;
@@ -159,6 +168,7 @@ class WatchStream implements Incoming<WatchRequest> {
         throw new KvError("invalid", "a watch of pages must cover all keys of all databases");
       }
       this.#pages = pages === true;
+      this.#longValues = longValues === true;
       checkDatabase(db);
       this.#spaces = !rows ? [db] : pages ? [...KEY_SPACES, Space.Pages] : KEY_SPACES;
     }
@@ -367,13 +377,20 @@ class WatchStream implements Incoming<WatchRequest> {
       if (record === undefined) break;
       watch.lsn++;
       const before = changes.length;
+      let valueBytes = 0;
       // The budget ends a reply only between records, so the effects of a transaction arrive together.
       for (const effect of effectsOf(record)) {
-        if (this.#isVisible(watch, effect.space, effect.key)) {
+        if (!isKnown || !this.#isVisible(watch, effect.space, effect.key)) continue;
+        try {
           changes.push(this.#changeOf(effect, record.lsn, owner));
+          valueBytes += effect.key.length + changes.at(-1)!.value.length;
+          isKnown = valueBytes <= Math.max(CHANGES_BYTES_MAX, record.byteLength);
+        } catch (error) {
+          // A later change of the key follows.
+          if (!(error instanceof Superseded)) throw error;
         }
       }
-      if (this.#pages || changes.length > before) budget.bytesLeft -= record.byteLength;
+      if (this.#pages || changes.length > before) budget.bytesLeft -= Math.max(record.byteLength, valueBytes);
     }
     if (isKnown) return changes;
     // An owner that does not serve yet may not know of all commits.
@@ -385,7 +402,8 @@ class WatchStream implements Incoming<WatchRequest> {
   }
 
   /** A client that knows only strings hears that a collection's key is deleted: it may have held a string before. */
-  #changeOf({ space, key, row, expired }: Effect, version: number, owner: SlotOwner): Change {
+  #changeOf({ space, key, row: stored, expired }: Effect, version: number, owner: SlotOwner): Change {
+    const row = stored && this.#shown(owner.slot, space, key, { ...stored, version });
     const where = space === 0 ? undefined : space;
     if (row === undefined || !this.#shows(row.type)) {
       return {
@@ -400,11 +418,19 @@ class WatchStream implements Incoming<WatchRequest> {
     }
     const entry = listedEntry(
       key,
-      { type: row.type, value: row.value, version },
+      row,
       owner.wireTtlMs(row.expiresAtMs),
       this.#pages,
     );
     return Object.assign(entry, { deleted: false, expired: false, space: where });
+  }
+
+  /** The row as this client gets it. */
+  #shown(slot: number, space: number, key: string, row: Entry): Entry {
+    if (!this.#pages) return flattened(this.watches.engine, { slot, space, key }, row);
+    const isLong = space === Space.Pages ? stubIn(row.value) !== undefined : row.type === RowType.PagedString;
+    if (isLong && !this.#longValues) throw unreadable(slot, "long Redis values");
+    return row;
   }
 
   #shows(type: RowType): boolean {
@@ -440,7 +466,11 @@ class WatchStream implements Incoming<WatchRequest> {
         next = key;
         break;
       }
-      const entry = known(engine.readUncached(watch.slot, key, this.#spaces[0]), "the entry of a listed key");
+      const stored = known(
+        engine.readUncached(watch.slot, key, this.#spaces[0]),
+        "the entry of a listed key",
+      );
+      const entry = this.#shown(watch.slot, this.#spaces[0]!, key, stored);
       if (this.#shows(entry.type)) entries.push(listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs)));
       budget.spend(key.length + entry.value.length);
     }
@@ -466,7 +496,8 @@ class WatchStream implements Incoming<WatchRequest> {
         budget.spend(0);
         continue;
       }
-      const entry = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
+      const stored = this.#isInRange(key) ? engine.readUncached(watch.slot, key, space) : undefined;
+      const entry = stored && this.#shown(watch.slot, space, key, stored);
       const listed = entry && listedEntry(key, entry, owner.wireTtlMs(entry.expiresAtMs), this.#pages);
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
@@ -489,11 +520,14 @@ function checkOnlyStrings(engine: Engine, slot: number): void {
   if (collections === 0 && keys === engine.rowCount(slot, 0) && engine.rowCount(slot, Space.System) === 0) {
     return;
   }
-  const message =
-    `slot ${slot} has Redis collections, databases or functions, which this client cannot read; ` +
+  throw unreadable(slot, "Redis collections, databases or functions");
+}
+
+function unreadable(slot: number, what: string): KvError {
+  const message = `slot ${slot} has ${what}, which this client cannot read; ` +
     "make the backup with a newer version of kv";
-  // Those versions retry every other code.
-  throw new KvError("forbidden", message, { slot });
+  // Older versions retry every other code.
+  return new KvError("forbidden", message, { slot });
 }
 
 /** What one reply may still take. Changes count by their bytes alone, because they come from memory. */

@@ -20,6 +20,7 @@ export class AppendedView implements WriteView {
     private readonly engine: Engine,
     private readonly clocks: SlotClocks,
     private readonly slot: number,
+    readonly page: WriteView["page"],
   ) {}
 
   /**

@@ -72,7 +72,12 @@ export class Appender {
     this.#engine = parts.engine;
     this.pending = new PendingRecords(parts.uncommitted);
     this.#retries = new Retries(parts.engine, this.pending, owner.slot, parts.clientsMax);
-    this.#view = new AppendedView(parts.engine, parts.clocks, owner.slot);
+    this.#view = new AppendedView(
+      parts.engine,
+      parts.clocks,
+      owner.slot,
+      (name) => this.row(Space.Pages, name).row?.value,
+    );
   }
 
   /** The state that writes are decided on is committed once this LSN is. */

@@ -1,6 +1,14 @@
 /** Salvages corrupt replicas, and quarantines replicas that another lineage replaces. */
 
-import { isKeySpace, type Row, type RowName, rowName, RowType, Space, TYPE_NAMES } from "../keyspace/rows.ts";
+import {
+  isKeySpace,
+  type Row,
+  type RowName,
+  rowName,
+  RowType,
+  Space,
+  STORED_TYPE_NAMES,
+} from "../keyspace/rows.ts";
 import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { walkPages } from "../keyspace/tree/walk.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
@@ -176,7 +184,7 @@ function* lines(slot: SlotState, entries: Entries, toWallMs: ToWallMs): Generato
     // The field of a collection has another name, so that `kv import` cannot take its encoding for a string.
     ...type === RowType.String
       ? jsonField("value", value)
-      : { type: TYPE_NAMES[type], ...jsonField("root", value) },
+      : { type: STORED_TYPE_NAMES[type], ...jsonField("root", value) },
     ...expiresAtMs === 0 ? {} : { expiresMs: Math.ceil(toWallMs(expiresAtMs)) },
   });
   for (const row of rowsOf(slot)) {

@@ -1,6 +1,7 @@
 /** The rows that one run has written, private until the run appends them as a record. */
 
 import { type Effect, Space } from "../keyspace/rows.ts";
+import { ID_BYTES } from "../keyspace/tree/names.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { bytesOf } from "./slot.ts";
 
@@ -32,6 +33,7 @@ export class Overlay {
   #savepoint = 0;
   #savedSize = 0;
   #savedBytes = 0;
+  #newIds: Set<string> | undefined;
 
   /**
    * Whether the writes to these slots take more space than the rows that they replace. If not, they may use the disk's
@@ -61,6 +63,16 @@ export class Overlay {
   /** The run has found this row below the overlay. */
   noteStored(slot: number, space: number, key: string, { row, unreadBytes = 0 }: AppendedRow): void {
     if (row !== undefined) this.#cellOf(slot, space, key).storedBytes = sizeOf(row) + unreadBytes;
+  }
+
+  /** The run has drawn the ID in this page's name. */
+  noteNewId(page: string): void {
+    (this.#newIds ??= new Set()).add(page.slice(0, ID_BYTES));
+  }
+
+  /** Whether the effect stores a page to which no row below the overlay leads. */
+  isUnlinked({ space, key, row }: Effect): boolean {
+    return space === Space.Pages && row !== undefined && this.#newIds?.has(key.slice(0, ID_BYTES)) === true;
   }
 
   savepoint(): void {

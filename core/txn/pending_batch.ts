@@ -11,13 +11,14 @@ import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
+import { readReply, writeAhead } from "./ahead.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
 import { messagesRow } from "./messages.ts";
 import { ageOf, priorityOf } from "./pins.ts";
 import { isLong, MANY_NAMES, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
 import { SlicedRun } from "./sliced_run.ts";
-import { CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.ts";
+import { bytesOf, CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -253,8 +254,12 @@ export class PendingBatch implements Waiting {
   /** Appends one record: the effects on this slot, an outbox row with those on others, and the reply. */
   #log(run: Run, own: Effect[], foreign: ReadonlyMap<number, Effect[]>, outcome: number): void {
     const { batch, parts: { owner, access: { holder }, subscribers, clock, pace } } = this;
-    if (batch.kind === "write" && outcome === Outcome.Replied) own.push(this.#replyRow(run.results));
-    if (run.published.length > 0) own.push(messagesRow(this.parts, run.published));
+    const reply = batch.kind === "write" && outcome === Outcome.Replied
+      ? this.#replyRow(run.results)
+      : undefined;
+    const published = run.published.length > 0 ? messagesRow(this.parts, run.published) : undefined;
+    own = writeAhead(this.parts, run.rows.overlay, own, reply, published ? bytesOf(published) : 0);
+    if (published !== undefined) own.push(published);
     const all = (
       number: number,
     ) => own.concat(holder.outboxEffects({ epoch: owner.epoch, number }, foreign));
@@ -334,7 +339,7 @@ export class PendingBatch implements Waiting {
       const { slot, kind, identity: { clientId } } = this.batch;
       let row: Uint8Array | undefined;
       try {
-        row = this.parts.engine.readRow(slot, Space.Replies, clientId)?.value;
+        row = readReply(this.parts, clientId);
       } catch (error) {
         return this.fail(error as Error);
       }

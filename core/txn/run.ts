@@ -12,6 +12,7 @@ import { rangeOf } from "../ring/keys.ts";
 import { errorToDetail } from "../rpc/errors.ts";
 import { LostValue } from "../storage/entries/corrupt_row.ts";
 import type { Claim, KeyAccess } from "./access.ts";
+import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
 import type { Batch, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { bytesOfMessage, type Message } from "./messages.ts";
@@ -39,8 +40,8 @@ const BATCH_FUEL = 10_000;
 /** What one record may hold, with the reply. So a record fits into a replication batch, and into an exchange. */
 export const RECORD_BYTES_MAX = 3 << 20;
 export const RECORD_ROWS_MAX = 16_384;
-/** What a run's rows may take before its end. It is more than a record holds, since a unit may delete what it has written. */
-const OVERLAY_BYTES_MAX = 32 << 20;
+/** What a run's rows may take before its end. */
+const OVERLAY_BYTES_MAX = AHEAD_BYTES_MAX + RECORD_BYTES_MAX;
 
 /** Ends a unit that belongs at another slot. */
 class Redirect extends Abort {
@@ -380,9 +381,9 @@ export class Run implements RunHooks {
     if (overlay.size > RECORD_ROWS_MAX) {
       return `the command changes more than ${RECORD_ROWS_MAX} rows (keys and pages)`;
     }
-    const logged = overlay.bytes + this.#publishedBytes +
-      (this.batch.kind === "write" && this.hasEffects ? replies : 0);
-    if (logged <= RECORD_BYTES_MAX) return undefined;
+    const loggedReplies = this.batch.kind === "write" && this.hasEffects ? replies : 0;
+    const excess = overlay.bytes + this.#publishedBytes + loggedReplies - RECORD_BYTES_MAX;
+    if (excess <= 0 || excess <= bytesAhead(this.parts, overlay, loggedReplies)) return undefined;
     return `the command's changes and reply exceed the limit of ${RECORD_BYTES_MAX} bytes`;
   }
 
@@ -408,7 +409,9 @@ export class Run implements RunHooks {
     const { clock, config, random, subscribers } = this.parts;
     return {
       rows: this.rows,
-      limits: config,
+      limits: allowsLongValues(this.parts)
+        ? config
+        : { keyBytesMax: config.keyBytesMax, valueBytesMax: config.valueBytesMax },
       nowMs: Math.floor(clock.wallMs()),
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel) => this.spend(fuel),

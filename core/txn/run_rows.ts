@@ -175,7 +175,8 @@ export class RunRows implements Rows {
     throw new PageMissing(() => this.overlay.set(claim.slot, { space, key, row: undefined, expired: false }));
   }
 
-  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
+  writePage(space: number, key: string, page: string, value: Uint8Array | undefined, hasNewId = false): void {
+    if (hasNewId) this.overlay.noteNewId(page);
     this.#setInner(this.#claim(space, key, true).slot, Space.Pages, page, value);
   }
 

@@ -21,7 +21,7 @@ export type MessageBody = NonNullable<SlotMessage["body"]>;
 export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly engine: Engine;
   readonly ownership: Pick<Ownership, "ring" | "clocks" | "owners">;
-  readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax">;
+  readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
   readonly ages: Ages;
   readonly pace: Pace;
   readonly turns: Turns;

@@ -16,6 +16,8 @@ export interface KeyView {
   readonly expiresAtMs: number;
   /** May cost a disk read. The bytes must not be changed. */
   value(): Uint8Array | undefined;
+  /** A page in the same state, for a paged string. */
+  page(name: string): Uint8Array | undefined;
 }
 
 /** The view of a write, which may set a TTL. */

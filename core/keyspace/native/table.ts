@@ -5,6 +5,7 @@
 
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import {
   type Command,
   type Condition,
@@ -16,7 +17,9 @@ import {
   type WriteArguments,
   type WriteView,
 } from "./command.ts";
+import { Refusal } from "../context.ts";
 import { RowType, TYPE_NAMES } from "../rows.ts";
+import { PagedString } from "../tree/paged_string.ts";
 import { type Condition as WireCondition, OperationKind, Outcome } from "../../../proto/gen/kv/v1/kv.ts";
 
 export const COMMANDS = {
@@ -45,7 +48,21 @@ export function commandOf(code: number): Command | undefined {
 
 function get(view: KeyView): Uint8Array | undefined {
   if (view.type === RowType.String) return view.value();
-  throw notAString(view.type);
+  if (view.type !== RowType.PagedString) throw notAString(view.type);
+  try {
+    return nativeValue(PagedString.stored(view.value()!, (name) => view.page(name)));
+  } catch (error) {
+    throw error instanceof Refusal ? new KvError(error.code, error.message) : error;
+  }
+}
+
+/** Throws a {@link Refusal} if it is too long for a native reply, or damaged. */
+export function nativeValue(string: PagedString): Uint8Array {
+  if (string.length <= VALUE_BYTES_MAX) return string.read();
+  throw new Refusal(
+    "too-large",
+    `the value has ${string.length} bytes, over the limit of ${VALUE_BYTES_MAX} for a get; use a Redis client for it`,
+  );
 }
 
 /** The error of a native read that finds a collection. */

@@ -3,10 +3,11 @@
 import { readBinary } from "../../platform/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../platform/limits.ts";
 import type { Condition } from "./command.ts";
-import { holds, notAString } from "./table.ts";
+import { holds, nativeValue, notAString } from "./table.ts";
 import { type Context, Refusal, type Rows } from "../context.ts";
 import { type Database, deleteKey, replaceKey } from "../redis/access.ts";
-import { RowType } from "../rows.ts";
+import { isString, RowType } from "../rows.ts";
+import { PagedString } from "../tree/paged_string.ts";
 import type { FailedCondition, GetReply, TxnWrite } from "../../../proto/gen/kv/v1/kv.ts";
 
 /** A validated `TxnRequest`. It has writes or reads, never both. */
@@ -54,9 +55,12 @@ export function runTransaction(context: Context, transaction: Transaction): Tran
 function read(rows: Rows, key: string): GetReply {
   const row = rows.read(0, key);
   if (row === undefined) return NOT_FOUND;
-  if (row.type !== RowType.String) throw notAString(row.type);
+  if (!isString(row.type)) throw notAString(row.type);
+  const value = row.type === RowType.String
+    ? row.value
+    : nativeValue(PagedString.stored(row.value, (name, upcoming) => rows.readPage(0, key, name, upcoming)));
   const ttlMs = row.expiresAtMs === 0 ? 0 : Math.max(1, row.expiresAtMs - rows.clock(0, key).latestMs);
-  return { found: true, value: row.value, version: rows.version(0, key), ttlMs };
+  return { found: true, value, version: rows.version(0, key), ttlMs };
 }
 
 function apply(database: Database, key: string, { value, ttlMs, delete: isDelete }: TxnWrite): void {

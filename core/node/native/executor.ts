@@ -4,7 +4,7 @@
  */
 
 import type { KeyView, ReadCommand } from "../../keyspace/native/command.ts";
-import { rowName, RowType } from "../../keyspace/rows.ts";
+import { rowName, RowType, Space } from "../../keyspace/rows.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import type { Config } from "../../platform/config.ts";
 import { KvError } from "../../platform/errors.ts";
@@ -57,7 +57,7 @@ const TOO_LATE = new KvError(
 export class Executor {
   readonly #writeIds: WriteIdValidator;
   readonly #native: NativeTransactions;
-  readonly #view = new CommittedView();
+  readonly #view: CommittedView;
 
   constructor(
     private readonly engine: Engine,
@@ -67,6 +67,7 @@ export class Executor {
     private readonly limits: Pick<Config, "keyBytesMax" | "valueBytesMax" | "msn">,
     private readonly clock: Clock,
   ) {
+    this.#view = new CommittedView(engine);
     this.#writeIds = new WriteIdValidator(clock);
     this.#native = new NativeTransactions(transactions, this, limits.msn, clock);
   }
@@ -165,7 +166,7 @@ export class Executor {
         owner.checkLease();
         return owner.confirm(reader, this.#readAgain(read, true));
       }
-      const view = this.#view.of(owner.read(key, hash));
+      const view = this.#view.of(owner.read(key, hash), owner.slot);
       if (owner.ttlMs(view.expiresAtMs) === 0) {
         return this.expire(owner.slot, 0, key, {
           done: this.#readAgain(read),
@@ -248,8 +249,12 @@ class CommittedView implements KeyView {
   type: RowType = RowType.String;
   expiresAtMs = 0;
   #value: Uint8Array | undefined;
+  #slot = 0;
 
-  of(entry: Entry | undefined): this {
+  constructor(private readonly engine: Engine) {}
+
+  of(entry: Entry | undefined, slot: number): this {
+    this.#slot = slot;
     this.version = entry?.version ?? 0;
     this.type = entry?.type ?? RowType.String;
     this.expiresAtMs = entry?.expiresAtMs ?? 0;
@@ -259,6 +264,10 @@ class CommittedView implements KeyView {
 
   value(): Uint8Array | undefined {
     return this.#value;
+  }
+
+  page(name: string): Uint8Array | undefined {
+    return this.engine.readRow(this.#slot, Space.Pages, name)?.value;
   }
 }
 

@@ -17,6 +17,7 @@ function viewOf(value?: string, expiresAtMs = 0): WriteView {
     type: 0,
     expiresAtMs,
     value: () => value === undefined ? undefined : bytesOf(value),
+    page: () => undefined,
     expiryAfter: (ttlMs) => ttlMs && NOW_MS + ttlMs,
   };
 }

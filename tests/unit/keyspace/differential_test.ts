@@ -16,6 +16,17 @@ Deno.test(
 );
 
 Deno.test(
+  "so do they when ordinary strings are paged, and ordinary elements are in pieces",
+  needs("redis-7.0"),
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    assert(
+      await compareWithRedis(new MemoryTarget(Date.now, 1), await startReferenceRedis(stack), 10_000) > 0,
+    );
+  },
+);
+
+Deno.test(
   "HyperLogLogs pass between kv and Redis, sparse and dense",
   needs("redis-7.0"),
   async () => {

@@ -86,7 +86,6 @@ Deno.test("lists: a command on 200,000 elements touches a few pages, and DEL, SE
   for (const command of ["LPUSH list a", "RPOP list", "LSET list 99999 b", "LRANGE list 70000 70009"]) {
     assert(cost(command) <= 8, `${command} touched ${touched} pages`);
   }
-  assertThrows(() => keyspace.call("COPY list second"), Refusal, "over the limit");
   // It deletes the leaves of two inner pages itself.
   assert(cost("LTRIM list 50000 150000") <= 200, `LTRIM touched ${touched} pages`);
   assertEquals(keyspace.call("LINDEX list 0"), elements(1, 49_999)[0]);
@@ -156,8 +155,9 @@ Deno.test("lists: a missing or malformed page or row is an error of its key, whi
   }
 });
 
-Deno.test("lists: an element over the limit is refused, and nothing is pushed", () => {
+Deno.test("lists: below level 4 an element over the limit is refused, and nothing is pushed", () => {
   const keyspace = withList(1);
+  keyspace.limits.pieceBytes = undefined;
   const longest = "x".repeat(1 << 20);
   assertThrows(() => keyspace.call("RPUSH", "list", "a", longest + "x"), Refusal, "1048576");
   assertThrows(() => keyspace.call("LSET", "list", 0, longest + "x"), Refusal, "1048576");

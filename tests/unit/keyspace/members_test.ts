@@ -109,6 +109,7 @@ Deno.test("a reply that would fill the memory is refused, and so is a long membe
     ["hset", "h", "short", "1", long, long.repeat(2)],
     ["sadd", "s", "short", long.repeat(3)],
   ];
+  kv.limits.pieceBytes = undefined;
   for (const words of refused) assertThrows(() => kv.call(...words), Refusal);
   assertEquals([kv.call("hlen h"), kv.call("scard s")], [1, 1]);
 });

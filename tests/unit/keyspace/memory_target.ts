@@ -14,7 +14,9 @@ export class MemoryTarget implements Target {
   readonly #keyspace = new MemoryKeyspace();
   #multi: { queued: Args[]; failed: boolean } | undefined;
 
-  constructor(private readonly nowMs = Date.now) {}
+  constructor(private readonly nowMs = Date.now, pieceBytes?: number) {
+    if (pieceBytes !== undefined) this.#keyspace.limits.pieceBytes = pieceBytes;
+  }
 
   async send(commands: readonly Args[]) {
     const { session } = this.#keyspace;

@@ -211,7 +211,7 @@ Deno.test("streams: long entries are delivered and claimed a few at a time", () 
 
 Deno.test("streams: an entry or a name over its limit is refused, and nothing changes", () => {
   const redis = filled(1);
-  redis.limits.valueBytesMax = 16;
+  Object.assign(redis.limits, { valueBytesMax: 16, pieceBytes: undefined });
   redis.call("xgroup create s g 0");
   const before = redis.call("xinfo stream s full");
   const name = "n".repeat(4097);

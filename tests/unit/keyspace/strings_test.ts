@@ -4,9 +4,9 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Refusal } from "../../../core/keyspace/context.ts";
 import { MemoryKeyspace } from "./memory.ts";
 
-Deno.test("strings: a value grows to the limit, and a write beyond it is refused", () => {
+Deno.test("strings: below level 4 a value grows to the limit, and a write beyond it is refused", () => {
   const redis = new MemoryKeyspace();
-  redis.limits.valueBytesMax = 16;
+  Object.assign(redis.limits, { valueBytesMax: 16, pieceBytes: undefined });
   assertEquals([redis.call("setrange k 15 x"), redis.call("setbit k 127 1")], [16, 0]);
   const before = redis.call("get k");
   for (

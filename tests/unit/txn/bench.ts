@@ -100,7 +100,7 @@ export class Node {
         random: seeded(1),
         log: (_level, message) => void this.logged.push(message),
         ownership: { ring: undefined, clocks, owners: new Map() },
-        config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20 },
+        config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20, pieceBytes: 256 << 10 },
         ages: this.bench.ages,
         pace: this.pace,
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),

@@ -87,7 +87,7 @@ export interface BrowsedEntry {
   key: Uint8Array;
   /** Of a directory: its keys that the caller may read, at any depth. 0 for a key, which has the other fields. */
   keys: number;
-  /** As Redis' TYPE names it. */
+  /** As Redis' TYPE names it; or "long-string" for a string of more than 2 MiB, which has `bytes` and no `value`. */
   type: string;
   version: number;
   /** As in GetReply. */

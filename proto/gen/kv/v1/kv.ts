@@ -363,7 +363,14 @@ export interface WatchRequest {
     | boolean
     | undefined;
   /** Without `rows`: the Redis database to watch instead of 0. Read only from the first message. */
-  db?: number | undefined;
+  db?:
+    | number
+    | undefined;
+  /**
+   * With `pages`: the client can read paged strings, whose type is "long-string", and pages that are stored in pieces.
+   * Otherwise a slot is refused as forbidden at the first such row.
+   */
+  longValues?: boolean | undefined;
 }
 
 /** A watch's position in one slot. To resume, send it to the slot's current owner. */
@@ -2279,6 +2286,7 @@ function createBaseWatchRequest(): WatchRequest {
     rows: undefined,
     pages: undefined,
     db: undefined,
+    longValues: undefined,
   };
 }
 
@@ -2310,6 +2318,9 @@ export const WatchRequest = {
     }
     if (message.db !== undefined) {
       writer.uint32(72).uint32(message.db);
+    }
+    if (message.longValues !== undefined) {
+      writer.uint32(80).bool(message.longValues);
     }
     return writer;
   },
@@ -2384,6 +2395,13 @@ export const WatchRequest = {
           }
 
           message.db = reader.uint32();
+          continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+
+          message.longValues = reader.bool();
           continue;
       }
       reader.skip(tag);
