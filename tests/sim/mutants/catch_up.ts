@@ -14,8 +14,8 @@ export const CATCH_UP_MUTANTS: readonly Mutant[] = [
     [
       "catch-up: nothing is kept for an absent follower",
       "replication/slot_owner.ts",
-      "if (isSnapshotCheaper) for",
-      "for",
+      "if (isSnapshotCheaper)",
+      "if (spool.bytes > 0)",
       "a restart costs a snapshot",
     ],
     [

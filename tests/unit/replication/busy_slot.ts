@@ -73,12 +73,12 @@ export class BusySlot {
   }
 
   /** Overwrites some of the keys, until {@link finish}. */
-  write(): void {
+  write(pauseMs = 10): void {
     const clock = this.stage.cluster.clients[0]!.clock!;
     this.#writing = (async () => {
       do {
         await this.client.put(`k${this.written++ % 50}`, VALUE + this.written);
-        await clock.sleep(10);
+        await clock.sleep(pauseMs);
       } while (this.#writing !== undefined);
     })();
     this.#writing.catch(() => {});

@@ -17,10 +17,6 @@ async function joined(slot: BusySlot): Promise<number> {
   return slot.snapshots.begun;
 }
 
-function breakStream({ stage, standby }: BusySlot): void {
-  stage.cluster.network.reset(standby.process!);
-}
-
 Deno.test("catch-up: one snapshot is enough, though the writes during it exceed the memory", async () => {
   const slot = await joining();
   await slot.stage.until("the spool has several files", () => slot.spoolBytes > 300_000);
@@ -34,15 +30,21 @@ Deno.test("catch-up: a distant follower joins, though it is always some writes b
 });
 
 Deno.test("catch-up: a snapshot resumes each time its stream breaks", async () => {
-  const slot = await joining();
-  const { stage, snapshots } = slot;
-  stage.cluster.network.slow(slot.owner.name, slot.standby.name, 20);
+  const slot = await BusySlot.filled();
+  slot.write(60);
+  slot.standby.start();
+  const { stage, snapshots, owner, standby } = slot;
+  const { network } = stage.cluster;
+  const sent = (more: number, { parts } = snapshots) =>
+    stage.until("more parts are sent", () => snapshots.parts >= parts + more || snapshots.ended > 0);
   for (let breaks = 0; snapshots.ended === 0; breaks++) {
-    const { parts } = snapshots;
-    await stage.until("more parts are sent", () => snapshots.parts >= parts + 3 || snapshots.ended > 0);
-    // Every other time, the latest part arrives.
-    if (breaks % 2 === 1 && snapshots.ended === 0) await stage.pass(30);
-    breakStream(slot);
+    await sent(5);
+    // A part is lost, or else its acknowledgement.
+    if (breaks % 2 === 0) network.cut(owner.name, standby.name);
+    else network.cut(standby.name, owner.name);
+    await sent(1);
+    await stage.pass(5000);
+    network.healAll();
     assertEquals(snapshots.begun, 1);
   }
   assertEquals(await joined(slot), 1);
@@ -56,9 +58,17 @@ Deno.test("catch-up: a stream that breaks during a long installation costs no se
     "it installs",
     () => standby.ready && standby.program!.storage.slot(0).busy !== undefined,
   );
-  standby.disk!.full(0);
-  breakStream(slot);
-  await stage.pass(20_000);
+  // Its checkpoint does not fit, whatever it deletes.
+  const { scheduler, network } = stage.cluster;
+  const keepFull = () => {
+    standby.disk!.full(0);
+    return false;
+  };
+  network.cut(slot.owner.name, standby.name);
+  await scheduler.runUntil(keepFull, scheduler.nowMs + 5000);
+  network.healAll();
+  await scheduler.runUntil(keepFull, scheduler.nowMs + 20_000);
+  assert(standby.program!.storage.slot(0).busy !== undefined);
   standby.disk!.full(undefined);
   slot.write();
   assertEquals(await joined(slot), 1);
