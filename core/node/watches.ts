@@ -3,7 +3,6 @@
 import { checkDatabase } from "./browse.ts";
 import { listedEntry } from "./listed.ts";
 import { flattened, Superseded } from "./paged_strings.ts";
-import { RowScan } from "./row_scan.ts";
 import type { Settle } from "./settle.ts";
 import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "../keyspace/rows.ts";
 import { stubIn } from "../keyspace/tree/stub.ts";
@@ -20,6 +19,7 @@ import { asKvError, errorToDetail } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Entry } from "../storage/entries/entries.ts";
+import type { RowScan } from "../storage/entries/row_scan.ts";
 import { effectsOf, SPACES } from "../storage/log/effects.ts";
 import type { EncodedRecord } from "../storage/log/record.ts";
 import type {
@@ -106,10 +106,13 @@ interface SlotWatch {
   reportedLsn: number;
   /** The initial listing continues at this key; undefined: it is complete. from <= below */
   below: string | undefined;
-  /** The keys that an unordered listing has yet to visit; undefined before its first stretch. */
+  /** Where an unordered listing would resume; undefined before its first stretch, and after its last. */
+  cursor: number | undefined;
+  /** The scan at that cursor, once `owner` has begun it. */
   unlisted: RowScan | undefined;
-  /** For a backup: the owner keeps the records after `lsn` until this is cancelled. */
-  retention: { readonly owner: SlotOwner; readonly cancel: Cancel } | undefined;
+  owner: SlotOwner | undefined;
+  /** For a backup: the owner keeps the records after `lsn` until this is called. */
+  release: Cancel | undefined;
   /** Whether the delegated keys have come home once since the watch began, or why they have not. */
   settled: "no" | "waiting" | "yes" | KvError;
 }
@@ -193,10 +196,10 @@ class WatchStream implements Incoming<WatchRequest> {
       lsn,
       reportedLsn: lsn,
       below,
-      unlisted: cursor === undefined
-        ? undefined
-        : new RowScan(this.watches.engine, slot, this.#spaces, cursor),
-      retention: undefined,
+      cursor,
+      unlisted: undefined,
+      owner: undefined,
+      release: undefined,
       settled,
     };
     this.#slots.set(slot, watch);
@@ -208,7 +211,7 @@ class WatchStream implements Incoming<WatchRequest> {
     this.#slots.delete(watch.slot);
     this.#awake.delete(watch);
     this.watches.remove(watch);
-    watch.retention?.cancel();
+    watch.release?.();
   }
 
   drained(): void {
@@ -315,22 +318,21 @@ class WatchStream implements Incoming<WatchRequest> {
         return undefined;
       }
       const changes = this.#changes(watch, owner, budget);
-      if (this.#pages && watch.retention?.owner !== owner) {
-        watch.retention = {
-          owner,
-          cancel: owner.retain(() => watch.lsn),
-        };
+      if (watch.owner !== owner) {
+        [watch.owner, watch.unlisted] = [owner, undefined];
+        if (this.#pages) watch.release = owner.retain(() => watch.lsn);
       }
       // A stretch shows the current state, so all changes must precede it. And it brings at least one entry, for which
       // a reply full of changes has no space.
       const isUpToDate = watch.lsn === owner.committedLsn;
-      const mayList = isUpToDate && !(budget.isSpent && changes.length > 0);
+      const isListing = () => watch.below !== undefined && watch.unlisted?.prefetching === undefined;
+      const mayList = isUpToDate && isListing() && !(budget.isSpent && changes.length > 0);
       const stretch = !mayList || watch.below === undefined
         ? undefined
         : this.#anyOrder
         ? this.#listUnordered(watch, owner, budget)
         : this.#list(watch, watch.below, owner, budget);
-      if (!isUpToDate || watch.below !== undefined) this.#awake.add(watch);
+      if (!isUpToDate || isListing()) this.#awake.add(watch);
       if (stretch === undefined && watch.lsn === watch.reportedLsn) return undefined;
       watch.reportedLsn = watch.lsn;
       const place = {
@@ -338,7 +340,7 @@ class WatchStream implements Incoming<WatchRequest> {
         lsn: watch.lsn,
         below: bytesFromBinary(watch.below ?? ""),
         asking,
-        cursor: watch.unlisted?.cursor,
+        cursor: watch.cursor,
       };
       return { place, changes, stretch, refused: undefined };
     } catch (error) {
@@ -397,7 +399,7 @@ class WatchStream implements Incoming<WatchRequest> {
     owner.checkLease();
     watch.lsn = committedLsn;
     watch.below = this.#from;
-    watch.unlisted = undefined;
+    watch.cursor = watch.unlisted = undefined;
     return [];
   }
 
@@ -482,15 +484,19 @@ class WatchStream implements Incoming<WatchRequest> {
   /** Lists more of the keys that existed at the first stretch. Keys created since arrive as changes. */
   #listUnordered(watch: SlotWatch, owner: SlotOwner, budget: ReplyBudget): Stretch {
     const { engine } = this.watches;
-    const from = watch.unlisted === undefined ? bytesFromBinary(this.#from) : EMPTY;
-    const unlisted = watch.unlisted ??= new RowScan(engine, watch.slot, this.#spaces);
+    const from = watch.cursor === undefined ? bytesFromBinary(this.#from) : EMPTY;
+    const unlisted = watch.unlisted ??= engine.rowScan(watch.slot, this.#spaces, watch.cursor);
     const entries: ListedEntry[] = [];
     while (!budget.isSpent) {
       const [key, space] = [unlisted.step(), unlisted.space];
       if (space === undefined) {
         owner.checkLease();
-        watch.below = watch.unlisted = undefined;
+        watch.below = watch.cursor = watch.unlisted = undefined;
         return { from, until: EMPTY, entries };
+      }
+      if (unlisted.prefetching !== undefined) {
+        void unlisted.prefetching.then(() => this.wake(watch));
+        break;
       }
       if (key === undefined) {
         budget.spend(0);
@@ -502,6 +508,7 @@ class WatchStream implements Incoming<WatchRequest> {
       if (listed !== undefined) entries.push(space === 0 ? listed : { ...listed, space });
       budget.spend(key.length + (entry?.value.length ?? 0));
     }
+    watch.cursor = unlisted.cursor;
     return { from, until: MORE, entries };
   }
 }

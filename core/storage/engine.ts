@@ -15,6 +15,7 @@ import { Compaction } from "./entries/compaction.ts";
 import type { FileLock } from "./entries/data_files.ts";
 import { aside, type Entry, type RowInfo } from "./entries/entries.ts";
 import { SCAN_END } from "./entries/key_index.ts";
+import { RowScan } from "./entries/row_scan.ts";
 import { Scrub } from "./entries/scrub.ts";
 import type { ClientSessions } from "./entries/sessions.ts";
 import type { SlotDigest, SlotState, SlotView } from "./entries/slot_state.ts";
@@ -501,6 +502,11 @@ export class Engine {
    */
   keysFrom(slot: number, from: string, until: string, space = 0): Generator<string> {
     return this.#ordered(slot, space).keysFrom(from, until);
+  }
+
+  /** Begins or resumes a scan of all rows of these spaces. */
+  rowScan(slot: number, spaces: readonly number[], cursor = 0): RowScan {
+    return new RowScan(this.recovered.entries, this.options.disk, this.#intact(slot), spaces, cursor);
   }
 
   /** Counts the keys in [from, until). Throws like {@link keysFrom}. */

@@ -3,6 +3,8 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { SavedRow, SnapshotSink } from "../../../core/client/api.ts";
 import { takeSnapshot } from "../../../core/client/snapshot.ts";
+import type { DataNode } from "../../../core/node/data_node.ts";
+import type { Machine } from "../../sim/machine.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import type { Incoming } from "../../../core/platform/ports.ts";
 import { rangeOf } from "../../../core/ring/keys.ts";
@@ -192,6 +194,22 @@ Deno.test("a backup that falls behind the recent records reads the spool, and li
   stream.send({ ...all, places: [], taken: replies.length });
   await stage.pass(500);
   assertEquals([changes(), news().filter(({ stretch }) => stretch).length], [200, 1]);
+});
+
+Deno.test("on a cold page cache, a backup has threads fetch whole regions, and waits for them", async () => {
+  const { stage, client, run, keysBeside } = await cluster();
+  const keys = keysBeside("key0", "key", 600);
+  await run(Promise.all(keys.map((key) => client.put(key, "value"))));
+  const [{ program, clock }, sink] = [stage.ownerOf("key0") as Machine<DataNode>, new MemorySink()];
+  const engine = program!.storage, read = engine.readUncached.bind(engine);
+  await run(engine.checkpoint());
+  let [fetches, inFlight] = [0, 0];
+  const prefetch = () => (fetches++, inFlight++, clock!.sleep(20).then(() => void inFlight--));
+  Object.assign(engine.options.disk, { isCold: () => true, prefetch });
+  engine.readUncached = (slot, key, space) => inFlight === 0 ? read(slot, key, space) : undefined;
+  await run(client.snapshot(sink));
+  assertEquals(sink.rows.length, keys.length);
+  assert(fetches > 0 && fetches < keys.length / 10, `${fetches} fetches`);
 });
 
 Deno.test("a backup of older servers takes all events of a reply, and says that it is not of one moment", async () => {

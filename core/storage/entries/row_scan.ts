@@ -1,0 +1,96 @@
+/**
+ * Visits all rows of some spaces of a slot, over many turns, for a reader of their values.
+ *
+ * Only scan positions mean the same at every replica, but in their order each value would take a disk read of its own. So
+ * it goes in rounds: each takes a range of positions, and visits its rows region by region of the data files.
+ */
+
+import type { Entries } from "./entries.ts";
+import { SCAN_END } from "./key_index.ts";
+import type { SlotState } from "./slot_state.ts";
+import type { Disk } from "../../platform/ports.ts";
+
+/** A resumed scan repeats one round. */
+const ROUNDS = 8, ROUND_ROWS_MAX = 1 << 21;
+const STEP_ROWS = 256;
+const REGION_BYTES = 256 << 10;
+/** With so many rows to visit, a region is fetched whole. */
+const DENSE_ROWS = 16;
+const STEP_REGIONS = 32;
+
+/** Yields each row that exists throughout, and perhaps others. The replica must not be replaced meanwhile. */
+export class RowScan {
+  /** Defined while threads read the next values. */
+  prefetching: Promise<unknown> | undefined;
+  /** The round has gathered the rows from `cursor` to here. */
+  #next: number;
+  #gathered = 0;
+  #byRegion = new Map<number, number[]>();
+  /** The regions that are left; undefined while the round gathers. */
+  #regions: Iterator<number[], undefined> | undefined;
+  #rows: number[] = [];
+
+  /** @param cursor where to resume, at any replica: the index of a space, times SCAN_END, plus a scan position */
+  constructor(
+    private readonly entries: Entries,
+    private readonly disk: Pick<Disk, "isCold">,
+    private readonly slot: SlotState,
+    private readonly spaces: readonly number[],
+    public cursor: number,
+  ) {
+    this.#next = cursor;
+  }
+
+  /** The space of the last key. Undefined: the scan is complete. */
+  get space(): number | undefined {
+    return this.spaces[Math.floor(this.cursor / SCAN_END)];
+  }
+
+  /** One step of bounded work, which may find no key. Throws KvError if the replica is damaged. */
+  step(): string | undefined {
+    const [{ space, slot, entries: { places } }, row] = [this, this.#rows.pop()];
+    slot.checkUsable();
+    if (row !== undefined) return places.isOf(row, slot.slot) ? places.key(row) : undefined;
+    if (this.#regions !== undefined) this.#takeRegions(this.#regions);
+    else if (space !== undefined) this.#gather(space);
+  }
+
+  #gather(space: number): void {
+    const [{ places }, index, position] = [this.entries, this.slot.indexOf(space), this.#next % SCAN_END];
+    const { rows, next } = index?.scan(position, STEP_ROWS) ?? { rows: [], next: SCAN_END };
+    for (const row of rows) {
+      const region = (2 ** 20 * places.file(row) + places.offset(row) / REGION_BYTES) | 0;
+      if (this.#byRegion.get(region)?.push(row) === undefined) this.#byRegion.set(region, [row]);
+    }
+    this.#next += next - position;
+    this.#gathered += rows.length;
+    if (next < SCAN_END && this.#gathered < Math.min(ROUND_ROWS_MAX, this.slot.rows / ROUNDS)) return;
+    [this.#regions, this.#byRegion, this.#gathered] = [this.#byRegion.values(), new Map(), 0];
+  }
+
+  #takeRegions(regions: Iterator<number[], undefined>): void {
+    const taken: number[][] = [];
+    for (
+      let count = 0, rows;
+      count < STEP_ROWS && taken.length < STEP_REGIONS && (rows = regions.next().value);
+      count += rows.length
+    ) {
+      taken.push(rows);
+    }
+    this.#rows = taken.flat();
+    if (taken.length === 0) [this.cursor, this.#regions] = [this.#next, undefined];
+    else if (this.disk.isCold()) {
+      this.prefetching = Promise.all(taken.flatMap((rows) => this.#prefetch(rows))).then(() =>
+        this.prefetching = undefined
+      );
+    }
+  }
+
+  #prefetch(region: readonly number[]): (Promise<void> | undefined)[] {
+    const { entries, entries: { places, files } } = this;
+    const rows = region.filter((row) => places.isOf(row, this.slot.slot));
+    if (rows.length < DENSE_ROWS) return rows.map((row) => entries.prefetch(row));
+    const offset = places.offset(rows[0]!);
+    return [files.byId(places.file(rows[0]!)).prefetch(offset - offset % REGION_BYTES, REGION_BYTES)];
+  }
+}
