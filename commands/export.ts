@@ -1,6 +1,6 @@
 /** `kv export`: prints keys as JSON lines or as an RDB file; `kv import` reads both. */
 
-import { partToJson } from "../core/bulk/collections/json.ts";
+import { linesOf } from "../core/bulk/content.ts";
 import { ttlOf } from "../core/bulk/entry.ts";
 import { keyFields } from "../core/bulk/json.ts";
 import { entriesIn } from "../core/bulk/live_entries.ts";
@@ -8,14 +8,13 @@ import { verboseFlag } from "./bulk/options.ts";
 import { exportRdb } from "./export/rdb.ts";
 import { Bar } from "./framework/bar.ts";
 import { clientFlags, type Command, ExitCode, flag, UsageError } from "./framework/command.ts";
-import { bytesOf, jsonLine } from "./framework/io.ts";
+import { bytesOf } from "./framework/io.ts";
 import { isDatabaseUrl } from "./import/endpoint.ts";
 import { databaseOf } from "./keyspace/stored.ts";
 import { noKeyMessage } from "./listing.ts";
 import type { Client } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { systemClock } from "../core/platform/system.ts";
-import { jsonField } from "../core/platform/text.ts";
 import { TTL_MS_MAX } from "../core/platform/limits.ts";
 
 export const exportCommand: Command = {
@@ -25,7 +24,7 @@ export const exportCommand: Command = {
     `Prints each key with this prefix as a line of JSON: {"key", "value", "ttlMs"}. Bytes that are not
 UTF-8 go in "keyBase64" and "valueBase64"; "ttlMs" is the remaining TTL, if there is one. A key of
 another Redis database than 0 has "db". A collection has "type" and its content in place of "value";
-a large one takes several lines. kv import reads the output.
+a large one takes several lines, as does a long string. kv import reads the output.
 It is not a snapshot, as kv backup is: a key that exists throughout is printed exactly once.
 An export that fails after its first line prints a count and exits with 5.
 
@@ -57,8 +56,7 @@ Redis 7.0 and later load. It needs the right to read all keys, and room for them
         const ttlMs = ttlOf(expiresMs, systemClock);
         if (ttlMs !== undefined) expiring++;
         if ((expiresMs ?? 0) - systemClock.wallMs() > TTL_MS_MAX) capped++;
-        const content = part === undefined ? jsonField("value", value) : partToJson(part);
-        io.out(jsonLine({ ...keyFields(space, key), ...content, ttlMs }));
+        for (const line of linesOf(keyFields(space, key), { value, part }, { ttlMs })) io.out(line);
         lines++;
         if (part?.isLast ?? true) bar.show(++keys, keys);
       }

@@ -119,9 +119,12 @@ async function servedSlots(client: Client, ringVersion = 0): Promise<SlotStatus[
 
 /** Lists the keys that this cluster would refuse, and throws if there are any, unless --skip was given. */
 async function checkLimits(context: Context, file: BackupFile, backup: Summary, limits: Limits) {
-  if (backup.longestKeyBytes <= limits.keyBytesMax && backup.longestValueBytes <= limits.valueBytesMax) {
-    return;
-  }
+  const longest = {
+    keyBytes: backup.longestKeyBytes,
+    valueBytes: backup.longestValueBytes,
+    isCollection: !limits.hasLongValues,
+  };
+  if (limitViolation(limits, longest) === undefined) return;
   const [rejected, sieve] = [keyList(context), new Sieve()];
   for await (const keys of file.keys()) {
     const nowMs = systemClock.wallMs();
@@ -135,10 +138,16 @@ async function checkLimits(context: Context, file: BackupFile, backup: Summary, 
   }
   rejected.print();
   if (rejected.count === 0 || context.flags.boolean("skip")) return;
+  const ways = [
+    ...backup.longestKeyBytes > limits.keyBytesMax
+      ? [`start its nodes with --key-bytes-max ${backup.longestKeyBytes}`]
+      : [],
+    ...limitViolation(limits, { ...longest, keyBytes: 1 }) === undefined ? [] : ["upgrade all its servers"],
+  ];
   throw new UsageError(
-    `this cluster cannot store ${rejected.count} of ${backup.keys} keys. Nothing was restored. Start its nodes with ` +
-      `--key-bytes-max ${Math.max(limits.keyBytesMax, backup.longestKeyBytes)} ` +
-      `--value-bytes-max ${Math.max(limits.valueBytesMax, backup.longestValueBytes)}, or add --skip`,
+    `this cluster cannot store ${rejected.count} of ${backup.keys} keys. Nothing was restored. Add --skip, or ${
+      ways.join(" and ")
+    }`,
   );
 }
 

@@ -12,6 +12,8 @@ import { type Context, ExitCode, exitCodeOf, printOutcome } from "../framework/c
 import { type Io, oneLine } from "../framework/io.ts";
 import type { Client, Listed, WriteOptions } from "../../core/client/api.ts";
 import { countOf } from "../../core/console/cluster_view.ts";
+import { LONG_STRING } from "../../core/keyspace/rows.ts";
+import { PagedString } from "../../core/keyspace/tree/paged_string.ts";
 import { readBinary } from "../../core/platform/bytes.ts";
 import { KvError, messageOf } from "../../core/platform/errors.ts";
 import { systemClock } from "../../core/platform/system.ts";
@@ -133,10 +135,10 @@ function effectNow({ value, collection, expiresMs }: OldWrite): { readonly ttlMs
 
 async function presentOf(client: Client, { db, key }: OldKey): Promise<Present | undefined> {
   try {
-    // Older servers know only this call. It refuses a collection.
+    // Older servers know only this call. It refuses a collection, and a long string.
     if (db === 0) return await client.get(key);
   } catch (error) {
-    if (!(error instanceof KvError && error.code === "refused")) throw error;
+    if (!(error instanceof KvError && ["refused", "too-large"].includes(error.code))) throw error;
   }
   const info = await client.databases.describe(db, key, { value: true });
   return info === undefined || info.type === "string" ? info : { ...info, collection: info.type };
@@ -172,7 +174,7 @@ async function carryOut(client: Client, to: Destination, plan: Planned): Promise
   const old = effectNow(write);
   if (old === undefined && condition.ifAbsent) return { ...write, why: "same" };
   let isWritten: boolean;
-  if (db !== 0 || old !== undefined && collection !== undefined) {
+  if (db !== 0 || old !== undefined && (collection !== undefined || value!.length > to.valueBytesMax)) {
     const { ifVersion } = condition;
     isWritten = await writeByRedis(
       to,
@@ -198,12 +200,15 @@ async function writeByRedis(
 ): Promise<boolean> {
   const name = readBinary(key);
   if (old === undefined) return await runIf(to.redis, db, name, condition, [["DEL", name]]) !== undefined;
-  if (collection === undefined) {
-    return await putString(to, { space: db, key, value: value!, expiresMs }, condition);
+  if (collection === undefined || collection.type === LONG_STRING) {
+    const whole = collection === undefined
+      ? value!
+      : PagedString.stored(collection.root, collection.page).read();
+    return await putString(to, { space: db, key, value: whole, expiresMs }, condition);
   }
   const writer = new CollectionWriter(to, db, key, collection.type);
   try {
-    for await (const { items } of readStored(collection, systemClock.wallMs())) await writer.add(items);
+    for await (const { part } of readStored(collection, systemClock.wallMs())) await writer.add(part!.items);
   } catch (error) {
     await writer.discard();
     throw error;

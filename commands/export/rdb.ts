@@ -41,7 +41,9 @@ export async function exportRdb(context: Context, { prefix, db }: Scope): Promis
         if (row.space === Space.System) functionRows.push(row);
         else if (isWanted(row) && checkWhole(row, rows, damaged)) {
           if (row.type === undefined) writer.add(row);
-          else for await (const part of readStored(storedOf(row, rows), nowMs)) writer.add({ ...row, part });
+          else {for await (const content of readStored(storedOf(row, rows), nowMs)) {
+              writer.add({ ...row, ...content });
+            }}
           bar.show(slots + slot, ++keys);
         }
       }

@@ -1,7 +1,8 @@
 /** Reads the lines of `kv export`, also as people and other programs write them. */
 
-import { PART_FIELDS, PartParser } from "../../core/bulk/collections/json.ts";
-import { type Entry, expiryOf, NO_VALUE } from "../../core/bulk/entry.ts";
+import { PART_FIELDS } from "../../core/bulk/collections/json.ts";
+import { ContentParser } from "../../core/bulk/content.ts";
+import { type Entry, expiryOf } from "../../core/bulk/entry.ts";
 import { bytesField, FieldError, type Fields, fromLine, integerField } from "../../core/bulk/json.ts";
 import { UsageError } from "../framework/command.ts";
 import type { Io } from "../framework/io.ts";
@@ -69,7 +70,7 @@ export async function* entriesOf(
   io: Pick<Io, "err">,
 ): AsyncGenerator<Entry[]> {
   const ignored = new Set<string>();
-  const parts = new PartParser();
+  const contents = new ContentParser();
   let entries: Entry[] = [];
   try {
     for await (const lines of batches) {
@@ -80,30 +81,36 @@ export async function* entriesOf(
           ignored.add(name);
           io.err(`warning: ${line.place}: the field "${name}" is ignored, here and in later lines`);
         };
-        const entry = accept(fromLine(line, (fields) => entryOf(fields, parts, ignore)), () => line.place);
+        const found = fromLine(line, (fields) => entryOf(fields, contents, ignore));
+        const entry = found && accept(found, () => line.place);
         if (entry !== undefined) entries.push(entry);
       }
       yield entries;
       entries = [];
     }
-    if (parts.isOpen) throw new Error('the input is cut off: its last line has "more"');
+    if (contents.unfinished !== undefined) {
+      throw new Error(`the input is cut off: its last line ${contents.unfinished}`);
+    }
   } catch (cause) {
     yield entries;
     throw new InputError(messageOf(cause), { cause });
   }
 }
 
-function entryOf(fields: Fields, parts: PartParser, ignore: (name: string) => void): Entry {
+function entryOf(fields: Fields, contents: ContentParser, ignore: (name: string) => void): Entry | undefined {
   if ("kvBackup" in fields) {
     throw new FieldError("this is an uncompressed backup. kv restore reads the original");
   }
   const key = bytesField(fields, "key");
   const space = (fields["db"] ?? undefined) === undefined ? 0 : integerField(fields, "db", 0, DATABASES - 1);
-  const part = parts.parse(fields, rowName(space, readBinary(key)));
-  const value = part === undefined ? bytesField(fields, "value") : NO_VALUE;
+  const content = contents.parse(fields, rowName(space, readBinary(key)));
+  if (content === undefined) return undefined;
+  const { value, part } = content;
   for (const name in fields) {
     if (KNOWN_FIELDS.has(name) || name === "type" && fields[name] === "string") continue;
-    if (part !== undefined && PART_FIELDS.includes(name)) continue;
+    if (part === undefined ? name === "long" && fields[name] === value.length : PART_FIELDS.includes(name)) {
+      continue;
+    }
     const shown = excerpt(name);
     if (fields[name] === null || !LOOKS_LIKE_TTL.test(name.toLowerCase().replaceAll(/[-_ ]/g, ""))) {
       ignore(shown);

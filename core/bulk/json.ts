@@ -77,6 +77,7 @@ const BASE64_NAMES = {
   key: "keyBase64",
   value: "valueBase64",
   prefix: "prefixBase64",
+  piece: "pieceBase64",
 } as const;
 
 /** The inverse of `jsonField`: the bytes of `name` as UTF-8 text, or of `${name}Base64`. */

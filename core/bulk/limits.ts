@@ -1,13 +1,16 @@
 /** Finds the limits of the target cluster, so that import and restore can refuse a key before they write any. */
 
 import type { Client } from "../client/api.ts";
-import { ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
+import { ELEMENT_BYTES_MAX, WHOLE_ELEMENT_BYTES_MAX } from "../keyspace/redis/collection.ts";
 import { KvError } from "../platform/errors.ts";
-import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { KEY_BYTES_MAX, STRING_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { LARGE_LEVEL } from "../ring/ring.ts";
 
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** Then `valueBytesMax` binds only native puts. */
+  readonly hasLongValues: boolean;
 }
 
 export interface Sizes {
@@ -21,24 +24,31 @@ export interface Sizes {
 }
 
 /** No cluster can be configured to accept more. */
-export const HIGHEST_LIMITS: Limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
+export const HIGHEST_LIMITS: Limits = {
+  keyBytesMax: KEY_BYTES_MAX,
+  valueBytesMax: VALUE_BYTES_MAX,
+  hasLongValues: true,
+};
+
+type Settings = Omit<Limits, "hasLongValues">;
 
 /** The lowest limits of the nodes that reply. `prefix` is one under which the caller may write. */
 export async function clusterLimits(client: Client, prefix: Uint8Array = new Uint8Array()): Promise<Limits> {
-  await client.ring();
+  const hasLongValues = (await client.ring()).level >= LARGE_LEVEL;
   const { servers } = await client.status();
   const nodes = servers.flatMap(({ reply }) => reply === undefined || reply.role === "master" ? [] : [reply]);
   const areAllReported = nodes.every(({ valueBytesMax }) => valueBytesMax !== undefined);
   const others = areAllReported ? HIGHEST_LIMITS : await probeLimits(client, prefix);
-  const lowest = (name: keyof Limits) => Math.min(others[name], ...nodes.flatMap((node) => node[name] ?? []));
-  return { keyBytesMax: lowest("keyBytesMax"), valueBytesMax: lowest("valueBytesMax") };
+  const lowest = (name: keyof Settings) =>
+    Math.min(others[name], ...nodes.flatMap((node) => node[name] ?? []));
+  return { keyBytesMax: lowest("keyBytesMax"), valueBytesMax: lowest("valueBytesMax"), hasLongValues };
 }
 
 /**
  * Older servers do not report their limits, but name them when they refuse a put. The puts here change nothing: no key
  * has the version in their condition.
  */
-async function probeLimits(client: Client, prefix: Uint8Array): Promise<Limits> {
+async function probeLimits(client: Client, prefix: Uint8Array): Promise<Settings> {
   const probe = async (keyBytes: number, valueBytes: number): Promise<number | undefined> => {
     const key = new Uint8Array(keyBytes);
     key.set(prefix.subarray(0, keyBytes));
@@ -70,13 +80,16 @@ export function limitViolation(
   if (nameBytes > limits.keyBytesMax) {
     return `a group or consumer has a name of ${nameBytes} bytes, over the limit of ${limits.keyBytesMax} (keyBytesMax)`;
   }
-  if (isCollection && valueBytes > ELEMENT_BYTES_MAX) {
-    return `an element has ${valueBytes} bytes, over the limit of ${ELEMENT_BYTES_MAX}`;
-  }
-  if (valueBytes > limits.valueBytesMax) {
-    return `${
-      isCollection ? "an element" : "the value"
-    } has ${valueBytes} bytes, over the limit of ${limits.valueBytesMax} (valueBytesMax)`;
+  const over = (max: number) =>
+    `${isCollection ? "an element" : "the value"} has ${valueBytes} bytes, over the limit of ${max}`;
+  const fixedMax = !isCollection
+    ? STRING_BYTES_MAX
+    : limits.hasLongValues
+    ? ELEMENT_BYTES_MAX
+    : WHOLE_ELEMENT_BYTES_MAX;
+  if (valueBytes > fixedMax) return over(fixedMax);
+  if (!limits.hasLongValues && valueBytes > limits.valueBytesMax) {
+    return `${over(limits.valueBytesMax)} (valueBytesMax)`;
   }
   return ttlMs > TTL_MS_MAX ? "the TTL is over the limit of 100 years" : undefined;
 }

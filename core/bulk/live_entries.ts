@@ -1,18 +1,22 @@
 /** Reads the keys of a running cluster with their contents. It is no snapshot. */
 
-import { inTurn, readLive } from "./collections/live.ts";
+import { GONE, inTurn, NO_TTL, readLive } from "./collections/live.ts";
 import { isCollectionType } from "./collections/parts.ts";
 import type { Entry } from "./entry.ts";
 import { keyName } from "./key_list.ts";
 import { keysIn, type ListedKey, type Scope } from "./listing.ts";
 import type { Client } from "../client/api.ts";
-import { readBinary } from "../platform/bytes.ts";
+import { LONG_STRING } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import { STRING_BYTES_MAX } from "../platform/limits.ts";
 import type { Clock } from "../platform/ports.ts";
 import { RedisCalls } from "../router/calls.ts";
 
 /** So many keys are read at once. */
 const KEYS_AT_ONCE = 32;
+/** The longest string has no room in one reply, as a string of JavaScript. */
+const RANGE_BYTES = 64 << 20;
 
 /** Sorted by database, then by key. Several collections are read at once. */
 export async function* entriesIn(client: Client, clock: Clock, scope: Scope): AsyncGenerator<Entry> {
@@ -24,7 +28,7 @@ export async function* entriesIn(client: Client, clock: Clock, scope: Scope): As
   }
   for await (const listed of keysIn({ client, clock }, scope)) {
     if (listed.type === "string" && waiting.length === 0) yield listed;
-    else if (waiting.push(listed) === KEYS_AT_ONCE) yield* flush();
+    else if (waiting.push(listed) === KEYS_AT_ONCE || listed.type === LONG_STRING) yield* flush();
   }
   yield* flush();
 }
@@ -33,6 +37,7 @@ async function* entriesOf(redis: RedisCalls, clock: Clock, listed: ListedKey): A
   const { space, key, value, type } = listed;
   if (type === "string") return yield listed;
   try {
+    if (type === LONG_STRING) return yield* longString(redis, clock, listed);
     if (!isCollectionType(type)) throw new KvError("refused", "only a newer kv can read its type");
     const reading = {
       call: redis.callIn(space),
@@ -46,4 +51,23 @@ async function* entriesOf(redis: RedisCalls, clock: Clock, listed: ListedKey): A
     if (!(cause instanceof KvError)) throw cause;
     throw new KvError(cause.code, `${keyName(key, space)}: ${cause.message}`, {}, { cause });
   }
+}
+
+/** One transaction reads all ranges, so they are of one moment. Yields nothing if the key has gone. */
+async function* longString(
+  redis: RedisCalls,
+  clock: Clock,
+  { space, key }: ListedKey,
+): AsyncGenerator<Entry> {
+  const name = readBinary(key);
+  const reads = Array.from(
+    { length: STRING_BYTES_MAX / RANGE_BYTES },
+    (_, i) => ["GETRANGE", name, `${i * RANGE_BYTES}`, `${(i + 1) * RANGE_BYTES - 1}`],
+  );
+  const ranges = await redis.multi(space, reads) as string[];
+  // Afterwards, since the read may take seconds.
+  const ttlMs = await redis.callIn(space)("PTTL", name) as number;
+  if (ttlMs === GONE) return;
+  const value = Buffer.concat(ranges.map(bytesFromBinary));
+  yield { space, key, value, expiresMs: ttlMs === NO_TTL ? undefined : clock.wallMs() + ttlMs };
 }

@@ -169,7 +169,7 @@ export class BulkPut {
     if (part !== undefined) {
       return await new CollectionWriter(to, space, key, part.type).write(part.items, expiresMs, condition);
     }
-    if (space !== 0) return await putString(to, entry, condition);
+    if (space !== 0 || value.length > to.valueBytesMax) return await putString(to, entry, condition);
     const [options, ttlMs] = [{ ...condition, timeoutMs: to.timeoutMs }, ttlOf(expiresMs, to.clock)];
     const { outcome } = await to.client.put(
       key,

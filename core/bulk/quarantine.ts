@@ -3,7 +3,7 @@
 import { isCollectionType } from "./collections/parts.ts";
 import { isWhole, type Stored } from "./collections/stored.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "./json.ts";
-import { DATABASES, type RowName, rowName, Space } from "../keyspace/rows.ts";
+import { DATABASES, LONG_STRING, type RowName, rowName, Space } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
 import type { Line } from "../platform/text_input.ts";
 import { Outbox } from "../../proto/gen/kv/v1/txn.ts";
@@ -100,6 +100,8 @@ class Reader {
 
 function collectionOf(fields: Fields, page: Stored["page"]): Stored {
   const { type } = fields;
-  if (!isCollectionType(type)) throw new FieldError('"type" is not that of a collection');
+  if (type !== LONG_STRING && !isCollectionType(type)) {
+    throw new FieldError('"type" is not that of a collection');
+  }
   return { type, root: bytesField(fields, "root"), page };
 }

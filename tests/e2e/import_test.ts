@@ -59,7 +59,7 @@ async function startRedis(stack: AsyncDisposableStack, ...flags: string[]) {
 /** Imports into a new cluster. `atFirstPut` runs before any put is answered. */
 async function imported(words: readonly string[], atFirstPut: () => unknown = () => {}) {
   const cluster = new MemoryCluster();
-  cluster.limits.valueBytesMax = 1024;
+  cluster.limitValues(1024);
   let first: Promise<unknown> | undefined;
   cluster.onPut = () => first ??= Promise.resolve(atFirstPut());
   const timeout = words.includes("--timeout-ms") ? [] : PATIENT;

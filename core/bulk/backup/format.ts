@@ -5,8 +5,10 @@
 
 import type { User } from "../../../proto/gen/kv/v1/ring.ts";
 
-/** The newest format: it has collections and databases. Readers ignore fields that they do not know. */
-export const FORMAT = 2;
+/** The newest format: it has long values. Readers ignore fields that they do not know. */
+export const FORMAT = 3;
+/** A backup with collections or databases, but no long value. */
+export const COLLECTIONS_FORMAT = 2;
 /** A backup with only strings of database 0 has this format, which every release reads. */
 export const STRINGS_FORMAT = 1;
 /** The first bytes of the uncompressed text, in every format. */

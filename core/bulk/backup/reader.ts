@@ -1,8 +1,8 @@
-/** Reads and validates a backup as a stream. Memory is bounded by the longest line, whatever the file claims. */
+/** Reads and validates a backup as a stream. Memory is bounded by the longest value, whatever the file claims. */
 
-import { FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
+import { COLLECTIONS_FORMAT, FORMAT, type Header, SIGNATURE, slotOrder, STRINGS_FORMAT } from "./format.ts";
 import { usersFromJson } from "./users.ts";
-import { PartParser } from "../collections/json.ts";
+import { ContentParser } from "../content.ts";
 import { type Entry, NO_VALUE, sizesOf } from "../entry.ts";
 import { bytesField, expiryField, FieldError, type Fields, fromLine, integerField } from "../json.ts";
 import { HIGHEST_LIMITS, limitViolation } from "../limits.ts";
@@ -116,7 +116,7 @@ class Parser {
   #functionRows = 0;
   readonly #totals = { keys: 0, otherKeys: 0, versions: 0, longestKeyBytes: 0, longestValueBytes: 0 };
   #slot = newSlot();
-  readonly #parts = new PartParser();
+  readonly #contents = new ContentParser();
 
   /** Returns the keys among the lines. */
   take(lines: readonly Line[]): SavedKey[] {
@@ -126,9 +126,10 @@ class Parser {
         if (this.#hasEnded) throw new FieldError("it comes after the end of the backup");
         if (this.#header === undefined) this.#takeHeader(fields);
         else if ("key" in fields || "keyBase64" in fields || "space" in fields) {
-          keys.push(this.#takeKey(fields, line));
-        } else if (this.#parts.isOpen) {
-          throw new FieldError('the line before it has "more", but the key ends');
+          const key = this.#takeKey(fields, line);
+          if (key !== undefined) keys.push(key);
+        } else if (this.#contents.unfinished !== undefined) {
+          throw new FieldError(`the line before it ${this.#contents.unfinished}, but the key ends`);
         } else if ("end" in fields) this.#takeEnd(fields);
         else this.#takeSlotEnd(fields);
       });
@@ -147,7 +148,10 @@ class Parser {
     if (typeof kvBackup === "number" && kvBackup > FORMAT) {
       throw new FieldError(`it has format ${kvBackup}, and this kv reads up to ${FORMAT}: use a newer kv`);
     }
-    if (kvBackup !== FORMAT && kvBackup !== STRINGS_FORMAT || typeof clusterId !== "string") {
+    if (
+      ![STRINGS_FORMAT, COLLECTIONS_FORMAT, FORMAT].some((format) => format === kvBackup) ||
+      typeof clusterId !== "string"
+    ) {
       throw new FieldError("not the header of a backup");
     }
     const slots = integerField(fields, "slots", 1, MSN_MAX);
@@ -162,7 +166,7 @@ class Parser {
     this.#order = slotOrder(slots);
   }
 
-  #takeKey(fields: Fields, line: Line): SavedKey {
+  #takeKey(fields: Fields, line: Line): SavedKey | undefined {
     // Format 1 has the other databases as spaces, too.
     const isRow = "space" in fields;
     const space = isRow
@@ -173,9 +177,11 @@ class Parser {
     if (!isKeySpace(space)) throw new FieldError(`there is no database ${space}`);
     const key = bytesField(fields, isRow ? "row" : "key");
     const name = rowName(space, readBinary(key));
-    const part = this.#parts.parse(fields, name);
+    this.#slot.unhashed.push(line.text());
+    const content = this.#contents.parse(fields, name);
+    if (content === undefined) return undefined;
+    const { value, part } = content;
     if (part !== undefined && isRow) throw new FieldError('a line with "space" is not a string');
-    const value = part === undefined ? bytesField(fields, "value") : NO_VALUE;
     // The limit of values does not apply to function libraries.
     const sizes = sizesOf({ key, part, value: space === Space.System ? NO_VALUE : value });
     const violation = limitViolation(HIGHEST_LIMITS, sizes);
@@ -190,7 +196,6 @@ class Parser {
       if (space === Space.System) this.#functionRows++;
       this.#slot.keys++;
     }
-    this.#slot.unhashed.push(line.text());
     return { space, key, value, part, expiresMs: expiryField(fields) };
   }
 

@@ -1,11 +1,15 @@
 /** Holds a snapshot of the cluster while it is taken: the latest changes in memory, all else in a temporary file. */
 
+import { COLLECTIONS_FORMAT, FORMAT, STRINGS_FORMAT } from "./format.ts";
 import { mergeRuns, RunIndex, type RunRecord, writeRun } from "../runs.ts";
 import type { Extent, ScratchFile } from "../scratch_file.ts";
 import type { SavedRow, SnapshotSink } from "../../client/api.ts";
-import { type RowName, rowName, Space, TYPE_NAMES } from "../../keyspace/rows.ts";
+import { type RowName, rowName, RowType, Space, STORED_TYPE_NAMES } from "../../keyspace/rows.ts";
+import { PagedString } from "../../keyspace/tree/paged_string.ts";
+import { stubIn } from "../../keyspace/tree/stub.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 
 /** Rows that change again within so many bytes reach the file only once. */
 const MEMORY_BYTES_MAX = 32 * 2 ** 20;
@@ -37,8 +41,8 @@ export interface SlotRows {
 
 /** The last write of each row counts. */
 export class Spool implements SnapshotSink {
-  /** No row has been anything but a string of database 0. */
-  hasOnlyStrings = true;
+  /** The oldest format of backup that has room for all rows so far. */
+  format = STRINGS_FORMAT;
   readonly #slots = new Map<number, { readonly keys: Table; readonly pages: Table }>();
   /** At least what the tables' `contents` take. */
   #memoryBytes = 0;
@@ -54,9 +58,9 @@ export class Spool implements SnapshotSink {
   }
 
   put(slot: number, { space, key, value, version, type = "string", expiresMs = NaN }: SavedRow): void {
-    const code = TYPE_NAMES.findIndex((name) => name === type);
+    const code = STORED_TYPE_NAMES.findIndex((name) => name === type);
     if (code < 0) throw new KvError("refused", "the cluster has a data type that only a newer kv can save");
-    this.hasOnlyStrings &&= code === 0 && space === 0;
+    this.format = Math.max(this.format, formatFor(space, code, value));
     head[TYPE] = code;
     headView.setFloat64(VERSION, version);
     headView.setFloat64(EXPIRES, expiresMs);
@@ -113,10 +117,17 @@ export class Spool implements SnapshotSink {
       key: bytesFromBinary(name.slice(1)),
       value: content.subarray(HEAD_BYTES),
       version: headView.getFloat64(VERSION),
-      type: type === 0 ? undefined : TYPE_NAMES[type],
+      type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
       expiresMs: Number.isNaN(expiresMs) ? undefined : expiresMs,
     };
   }
+}
+
+function formatFor(space: number, type: number, value: Uint8Array): number {
+  const isLong = type === RowType.PagedString
+    ? PagedString.stored(value, () => undefined).length > VALUE_BYTES_MAX
+    : space === Space.Pages && stubIn(value) !== undefined;
+  return isLong ? FORMAT : type === RowType.String && space === 0 ? STRINGS_FORMAT : COLLECTIONS_FORMAT;
 }
 
 function newTable(): Table {

@@ -2,9 +2,8 @@
 
 import { type Header } from "./format.ts";
 import { userToJson } from "./users.ts";
-import { partToJson } from "../collections/json.ts";
-import type { Part } from "../collections/parts.ts";
-import { type Fields, keyFields } from "../json.ts";
+import { type Content, linesOf } from "../content.ts";
+import { keyFields } from "../json.ts";
 import { jsonLine } from "../../platform/escapes.ts";
 import type { SavedRow } from "../../client/api.ts";
 import { Space } from "../../keyspace/rows.ts";
@@ -58,11 +57,11 @@ export class BackupWriter implements AsyncDisposable {
     await this.#write(jsonLine({ kvBackup: format, ...fields }));
   }
 
-  /** Slots must come in `slotOrder`, and their rows sorted by space and key. */
+  /** Slots must come in `slotOrder`, and their rows sorted by space and key. `read` is for rows with a type. */
   async slot(
     slot: number,
     rows: Iterable<SavedRow>,
-    partsOf: (row: SavedRow) => AsyncIterable<Part>,
+    read: (row: SavedRow) => AsyncIterable<Content>,
   ): Promise<void> {
     const hash = newSha256();
     let [keys, lines, text] = [0, 0, ""];
@@ -77,8 +76,12 @@ export class BackupWriter implements AsyncDisposable {
       keys++;
       if (row.space !== Space.System) this.#keys++;
       if (row.type === undefined) {
-        if (add(lineOf(row, jsonField("value", row.value)))) await step();
-      } else for await (const part of partsOf(row)) if (add(lineOf(row, partToJson(part)))) await step();
+        for (const line of linesOfRow(row, row)) if (add(line)) await step();
+        continue;
+      }
+      for await (const content of read(row)) {
+        for (const line of linesOfRow(row, content)) if (add(line)) await step();
+      }
     }
     hash.update(text);
     this.#rows += keys;
@@ -129,7 +132,7 @@ export class BackupWriter implements AsyncDisposable {
   }
 }
 
-function lineOf({ space, key, version, expiresMs }: SavedRow, content: Fields): string {
+function linesOfRow({ space, key, version, expiresMs }: SavedRow, content: Content): Iterable<string> {
   const name = space === Space.System ? { space, ...jsonField("row", key) } : keyFields(space, key);
-  return jsonLine({ ...name, ...content, version, expiresMs });
+  return linesOf(name, content, { version, expiresMs });
 }

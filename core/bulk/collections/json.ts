@@ -22,23 +22,25 @@ const GROUP_ENTRY_BYTES = 100;
 /** The scores that JSON has no number for. */
 const SPECIAL_SCORES: readonly unknown[] = ["inf", "-inf", "-0"];
 
-/** The fields of a part's line. */
-export function partToJson({ type, items, isLast }: Part): Fields {
+type Encoding = (word: string) => unknown;
+
+/** The fields of a part's line. `element` is called for the words of members and entries, in order. */
+export function partToJson({ type, items, isLast }: Part, element: Encoding = textOf): Fields {
   const fields: Record<string, unknown> = { type };
   for (const [section, some] of Map.groupBy(items, ({ section }) => section)) {
-    const all = some.map((item) => itemToJson(type, item));
+    const all = some.map((item) => itemToJson(type, item, element));
     fields[section] = section === "state" ? all[0] : all;
   }
   return isLast ? fields : { ...fields, more: true };
 }
 
-function itemToJson(type: CollectionType, { section, words }: Item): unknown {
+function itemToJson(type: CollectionType, { section, words }: Item, element: Encoding): unknown {
   const [a, b, c, d, e] = words as [string, string, string, string, string];
   const count = (word: string) => word === "" ? undefined : Number(word);
   switch (section) {
     case "members":
-      if (type === "zset") return [textOf(a), SPECIAL_SCORES.includes(b) ? b : Number(b)];
-      return type === "hash" ? words.map(textOf) : textOf(a);
+      if (type === "zset") return [element(a), SPECIAL_SCORES.includes(b) ? b : Number(b)];
+      return type === "hash" ? words.map(element) : element(a);
     case "groups":
       return { name: textOf(a), lastId: b, entriesRead: count(c) };
     case "consumers":
@@ -46,7 +48,7 @@ function itemToJson(type: CollectionType, { section, words }: Item): unknown {
     case "pending":
       return { group: textOf(a), consumer: textOf(b), id: c, deliveredMs: count(d), deliveries: count(e) };
     case "entries":
-      return words.map(textOf);
+      return [a, ...words.slice(1).map(element)];
     case "state":
       return { lastId: a, entriesAdded: count(b), maxDeletedId: c || undefined };
   }
@@ -64,6 +66,7 @@ function textOf(word: string): string | { base64: string } {
 
 function wordOf(json: unknown): string {
   if (typeof json === "string" && isAscii(json)) return json;
+  if (json instanceof Uint8Array) return readBinary(json);
   const base64 = (json as Fields | null | undefined)?.["base64"];
   try {
     return readBinary(

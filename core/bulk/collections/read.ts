@@ -33,6 +33,8 @@ export interface Reading {
   readonly nowMs: () => number;
   /** The most items of the first page, if they may be very large. */
   readonly firstPageItems?: number | undefined;
+  /** Is told how many items the next command asks for, if it is one for a page. */
+  readonly asksFor?: (items: number) => void;
   /** Gets each page of a hash, and resolves with the fields to keep. */
   readonly siftFields?: (fields: Item[]) => Promise<Item[]>;
   /** Is told, perhaps repeatedly, what a stream has that its items cannot express. */
@@ -54,8 +56,8 @@ export function readCollection(reading: Reading): AsyncGenerator<Part> {
 class Pager {
   count: number;
 
-  constructor(private countMax: number, first = countMax) {
-    this.count = Math.min(first, countMax);
+  constructor(private readonly countMax: number, private readonly reading: Reading) {
+    this.count = Math.min(reading.firstPageItems ?? countMax, countMax);
   }
 
   /** `readPage` is repeated with a lower count while the server finds the page too large. */
@@ -63,23 +65,25 @@ class Pager {
     for (;;) {
       const { count } = this;
       try {
+        this.reading.asksFor?.(count);
         const items = await readPage(count);
         const fitting = Math.floor(PAGE_BYTES * items.length / bytesOfItems(items)) || count;
-        this.count = Math.max(1, Math.min(this.countMax, fitting));
+        this.count = Math.max(1, Math.min(this.countMax, fitting, 2 * count));
         return { items, isFull: items.length >= count };
       } catch (error) {
         if (!(error instanceof KvError) || error.code !== "too-large" || count === 1) throw error;
-        this.count = this.countMax = Math.ceil(count / 4);
+        this.count = Math.ceil(count / 4);
       }
     }
   }
 }
 
 async function* scan(
-  { call, key, firstPageItems, siftFields }: Reading,
+  reading: Reading,
   type: keyof typeof SCANS,
 ): AsyncGenerator<Item[]> {
-  const [pager, width] = [new Pager(PAGE_ITEMS_MAX, firstPageItems), type === "set" ? 1 : 2];
+  const { call, key, siftFields } = reading;
+  const [pager, width] = [new Pager(PAGE_ITEMS_MAX, reading), type === "set" ? 1 : 2];
   let cursor = "0";
   const readPage = async (count: number) => {
     const [next, words] = await call(SCANS[type], key, cursor, "COUNT", `${count}`) as [string, string[]];
@@ -96,8 +100,9 @@ async function* scan(
 }
 
 /** Each page begins with the last element of the one before, which shows that no element has moved. */
-async function* readList({ call, key, firstPageItems }: Reading): AsyncGenerator<Item[]> {
-  const pager = new Pager(LIST_PAGE_ITEMS_MAX, firstPageItems);
+async function* readList(reading: Reading): AsyncGenerator<Item[]> {
+  const { call, key } = reading;
+  const pager = new Pager(LIST_PAGE_ITEMS_MAX, reading);
   let [rank, last]: [number, string | undefined] = [0, undefined];
   const readPage = async (count: number) => {
     const elements = await call("LRANGE", key, `${Math.max(0, rank - 1)}`, `${rank + count - 1}`) as string[];
@@ -121,13 +126,13 @@ async function* readStream(reading: Reading): AsyncGenerator<Item[]> {
     yield consumers.map((consumer) => itemOf("consumers", [name, consumer("name")]));
   }
   for (const name of names) {
-    yield* byIds(new Pager(PAGE_ITEMS_MAX), 2, async (from, count) => {
+    yield* byIds(new Pager(PAGE_ITEMS_MAX, reading), 2, async (from, count) => {
       const pending = await call("XPENDING", key, name, from, "+", `${count}`) as Pending[];
       return pending.map((each) => pendingItem(reading, name, each));
     });
   }
   let length = 0;
-  yield* byIds(new Pager(PAGE_ITEMS_MAX, reading.firstPageItems), 0, async (from, count) => {
+  yield* byIds(new Pager(PAGE_ITEMS_MAX, reading), 0, async (from, count) => {
     const entries = await call("XRANGE", key, from, "+", "COUNT", `${count}`) as [string, string[]][];
     length += entries.length;
     return entries.map(([id, fields]) => itemOf("entries", [id, ...fields]));

@@ -1,23 +1,26 @@
-/** Reads a collection from its stored rows, as a backup and a quarantine file have them, by running kv's own commands. */
+/** Reads a collection or a paged string from its stored rows, as a backup and a quarantine file have them, by running kv's own commands. */
 
-import type { CollectionType, Part } from "./parts.ts";
+import type { CollectionType } from "./parts.ts";
 import { readCollection } from "./read.ts";
+import type { Content } from "../content.ts";
+import { NO_VALUE } from "../entry.ts";
 import { type Call, valueOf } from "../../router/calls.ts";
 import type { Context, Rows } from "../../keyspace/context.ts";
 import { encodeReply } from "../../keyspace/redis/reply.ts";
 import { openSession } from "../../keyspace/redis/session.ts";
-import { type RowType, TYPE_NAMES } from "../../keyspace/rows.ts";
+import { LONG_STRING, type RowType, TYPE_NAMES } from "../../keyspace/rows.ts";
 import { DamagedCollection } from "../../keyspace/tree/page.ts";
+import { PagedString } from "../../keyspace/tree/paged_string.ts";
 import { walkPages } from "../../keyspace/tree/walk.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../platform/limits.ts";
 
-/** One command reads this much at most. The reader then asks for fewer items. */
+/** A command that reads more is repeated for fewer items. */
 const READ_BYTES_MAX = 16 << 20;
 
 export interface Stored {
-  readonly type: CollectionType;
+  readonly type: CollectionType | typeof LONG_STRING;
   /** The value of the key's row. */
   readonly root: Uint8Array;
   /** By the name of a page of the key's slot. */
@@ -36,13 +39,14 @@ export function isWhole({ root, page }: Stored): boolean {
 }
 
 /** The collection must be whole. */
-export function readStored({ type, root, page }: Stored, nowMs: number): AsyncGenerator<Part> {
+export async function* readStored({ type, root, page }: Stored, nowMs: number): AsyncGenerator<Content> {
+  if (type === LONG_STRING) return yield { value: PagedString.stored(root, page).read() };
   const row = { type: TYPE_NAMES.indexOf(type) as RowType, value: root, expiresAtMs: 0 };
-  let bytes = 0;
+  let [bytes, bytesMax] = [0, Infinity];
   const readPage: Rows["readPage"] = (_space, _key, name) => {
     const found = page(name);
-    if ((bytes += found?.length ?? 0) > READ_BYTES_MAX) {
-      throw new KvError("too-large", "an item is too large");
+    if ((bytes += found?.length ?? 0) > bytesMax) {
+      throw new KvError("too-large", "the items are too large to read at once");
     }
     return found;
   };
@@ -63,9 +67,14 @@ export function readStored({ type, root, page }: Stored, nowMs: number): AsyncGe
   const call: Call = (...words) =>
     Promise.try(() => {
       bytes = 0;
-      return valueOf(readBinary(encodeReply(session.call(words), 2)));
+      const reply = session.call(words);
+      bytesMax = Infinity;
+      return valueOf(readBinary(encodeReply(reply, 2)));
     });
-  return readCollection({ call, key: "key", type, nowMs: () => nowMs });
+  const asksFor = (items: number) => void (bytesMax = items > 1 ? READ_BYTES_MAX : Infinity);
+  for await (const part of readCollection({ call, key: "key", type, nowMs: () => nowMs, asksFor })) {
+    yield { value: NO_VALUE, part };
+  }
 }
 
 function refuse(): never {

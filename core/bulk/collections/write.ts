@@ -7,6 +7,7 @@ import type { RedisCalls } from "../../router/calls.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
+import { VALUE_BYTES_MAX } from "../../platform/limits.ts";
 import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
 
 /** Each step renews it. After `kill -9` the temporary key stays this long. */
@@ -14,7 +15,10 @@ const TEMPORARY_TTL_MS = 600_000;
 const MARKER = "~partial~";
 const RANDOM_CHARS = 12;
 
-const ADDS = { hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
+/** A long string is written in ranges of this size. */
+const RANGE_BYTES = 1 << 20;
+
+const ADDS = { string: "SETRANGE", hash: "HSET", list: "RPUSH", set: "SADD", zset: "ZADD" } as const;
 
 /** Without a field, the key is overwritten. */
 export interface Condition {
@@ -25,11 +29,12 @@ export interface Condition {
 
 /** Writes a string into any database. Resolves with whether the condition held. */
 export async function putString(
-  { redis, clock }: Destination,
+  to: Destination,
   entry: Entry,
   condition: Condition,
 ): Promise<boolean> {
-  const { space = 0, value, expiresMs } = entry;
+  const [{ redis, clock }, { space = 0, value, expiresMs }] = [to, entry];
+  if (value.length > VALUE_BYTES_MAX) return await putLongString(to, entry, condition);
   const ttlMs = ttlOf(expiresMs, clock);
   const key = readBinary(entry.key);
   const options = [
@@ -38,6 +43,23 @@ export async function putString(
   ];
   const replies = await runIf(redis, space, key, condition, [["SET", key, readBinary(value), ...options]]);
   return replies?.[0] === "OK";
+}
+
+/** Ranges of zeros are left out, so that a sparse bitmap stays small. */
+async function putLongString(
+  to: Destination,
+  { space = 0, key, value, expiresMs }: Entry,
+  condition: Condition,
+): Promise<boolean> {
+  const [writer, zeros] = [new CollectionWriter(to, space, key, "string"), new Uint8Array(RANGE_BYTES)];
+  function* ranges(): Generator<Item> {
+    for (let at = 0; at < value.length; at += RANGE_BYTES) {
+      const range = value.subarray(at, at + RANGE_BYTES);
+      const isHole = at + RANGE_BYTES < value.length && Buffer.compare(range, zeros) === 0;
+      if (!isHole) yield { section: "members", words: [`${at}`, readBinary(range)] };
+    }
+  }
+  return await writer.write(ranges(), expiresMs, condition);
 }
 
 /** Undefined: the condition's `unchangedSince` does not hold, and nothing was done. */
@@ -56,13 +78,13 @@ export class CollectionWriter {
     private readonly to: Destination,
     private readonly db: number,
     key: Uint8Array,
-    private readonly type: CollectionType,
+    private readonly type: CollectionType | "string",
   ) {
     this.#key = readBinary(key);
     this.#temporary = temporaryKey(this.#key, to);
   }
 
-  async add(items: readonly Item[]): Promise<void> {
+  async add(items: Iterable<Item>): Promise<void> {
     const [key, { type }] = [this.#temporary, this];
     for (const run of inRuns(items)) {
       const isFirst = !this.#hasBegun;
@@ -77,7 +99,7 @@ export class CollectionWriter {
   }
 
   /** Gives the collection its key. Resolves with whether the condition held. */
-  async write(items: readonly Item[], expiresMs: number | undefined, condition: Condition): Promise<boolean> {
+  async write(items: Iterable<Item>, expiresMs: number | undefined, condition: Condition): Promise<boolean> {
     const [key, temporary] = [this.#key, this.#temporary];
     let isWritten = false;
     try {

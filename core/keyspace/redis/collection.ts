@@ -13,7 +13,7 @@ export type CollectionType = Exclude<RowType, typeof RowType.String>;
 /** The longest element, or member with its value. */
 export const ELEMENT_BYTES_MAX = 64 << 20;
 /** The limit in a cluster that cannot store pieces yet: such an element can be moved and returned in one record. */
-const WHOLE_ELEMENT_BYTES_MAX = 1 << 20;
+export const WHOLE_ELEMENT_BYTES_MAX = 1 << 20;
 /** So that a value of the full length still has room for the name of its field. */
 const NAME_BYTES = 4096;
 

@@ -86,11 +86,12 @@ for (const reportsLimits of [true, false]) {
     const target = Object.assign(newCluster(), {
       reportsLimits,
       limits: { keyBytesMax: 64, valueBytesMax: 1024 },
+      level: 3,
     });
     const { code, err } = await backup.restore(target);
     assertEquals([code, target.stored.size, target.asked], [2, 0, []]);
     assertStringIncludes(err, "big: the value has 2000 bytes, over the limit of 1024");
-    assertStringIncludes(err, "--key-bytes-max 99 --value-bytes-max 2000");
+    assertStringIncludes(err, "--key-bytes-max 99 and upgrade all its servers");
     assertMatch((await backup.restore(target, "--skip")).err, /^1 keys were restored; 2 were skipped$/m);
   });
 }
@@ -219,7 +220,7 @@ Deno.test("backup reader: it refuses what a restore could not write, and names t
     ["null\n", /line 1: the line is not a JSON object/],
     [backupText([], { ...HEADER, slots: 2e9 }), /"slots" is not an integer from 1 to 1021/],
     [backupText([], { ...HEADER, slots: 2 }), /ends after 1 of 2 slots/],
-    [backupText([], { ...HEADER, kvBackup: 3 }), /use a newer kv/],
+    [backupText([], { ...HEADER, kvBackup: 4 }), /use a newer kv/],
     [backupText([], { ...HEADER, users: [{ ...BOSS, name: "No Name" }] }), /invalid name/],
     [backupText([], HEADER, 2 ** 53), /"versions"/],
     [backupText([{ ...entry, key: "" }]), /line 2: the key is empty/],

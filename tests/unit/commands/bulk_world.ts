@@ -19,13 +19,13 @@ import type {
 import { Refusal } from "../../../core/keyspace/context.ts";
 import type { Args } from "../../../core/keyspace/redis/command.ts";
 import { CommandError, encodeReply } from "../../../core/keyspace/redis/reply.ts";
-import { rowName, Space, TYPE_NAMES } from "../../../core/keyspace/rows.ts";
+import { rowName, Space, STORED_TYPE_NAMES } from "../../../core/keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../core/platform/limits.ts";
 import type { Lane, Unit } from "../../../core/router/backend.ts";
 import { fnv1a32, slotOf } from "../../../core/ring/keys.ts";
-import { LEVEL } from "../../../core/ring/ring.ts";
+import { LARGE_LEVEL, LEVEL } from "../../../core/ring/ring.ts";
 import { SlotStatus, StatusReply } from "../../../proto/gen/kv/v1/kv.ts";
 import type { Completion } from "../../../proto/gen/kv/v1/redis.ts";
 import type { SeededRandom } from "../../sim/world/random.ts";
@@ -41,6 +41,7 @@ export class MemoryCluster extends FakeClient {
   limits = { keyBytesMax: KEY_BYTES_MAX, valueBytesMax: VALUE_BYTES_MAX };
   /** False: like an older server, it names its limits only in errors. */
   reportsLimits = true;
+  level = LEVEL;
   /** Runs while a put or a delete is in flight. It may throw. */
   onPut: (key: string) => unknown = () => {};
   /** All keys but the strings of database 0. Its clock runs. */
@@ -57,6 +58,11 @@ export class MemoryCluster extends FakeClient {
     watch: (_db, what, options) => this.watch(what, options),
   };
   #inFlightBytes = 0;
+
+  /** The setting binds all values only in a cluster with older servers. */
+  limitValues(bytes: number): void {
+    [this.limits.valueBytesMax, this.level] = [bytes, LARGE_LEVEL - 1];
+  }
 
   /** Runs a Redis command. */
   redis(db: number, ...words: string[]): Plain {
@@ -97,7 +103,7 @@ export class MemoryCluster extends FakeClient {
       (name) => {
         const [{ type, value, expiresAtMs }, key] = [keys.get(name)!, name.slice(1)];
         const ttl = expiresAtMs === 0 ? {} : { ttlMs: expiresAtMs - Date.now() };
-        const content = { type: TYPE_NAMES[type], value: type === 0 ? value : NOTHING, bytes: 0 };
+        const content = { type: STORED_TYPE_NAMES[type], value: type === 0 ? value : NOTHING, bytes: 0 };
         return { key: bytesFromBinary(key), version: context.rows.version(db, key), ...content, ...ttl };
       },
     );
@@ -107,7 +113,7 @@ export class MemoryCluster extends FakeClient {
     const ring = await super.ring();
     return {
       ...ring,
-      level: LEVEL,
+      level: this.level,
       settings: { ...ring.settings, msn: MSN },
       slots: ring.slots.slice(0, MSN),
     };
@@ -187,7 +193,10 @@ export class MemoryCluster extends FakeClient {
     }
     for (const [name, { type, value, expiresAtMs }] of this.keyspace.keys) {
       const row = { space: name.charCodeAt(0), key: bytesFromBinary(name.slice(1)), value, version: 1 };
-      const more = { type: type === 0 ? undefined : TYPE_NAMES[type], expiresMs: expiresAtMs || undefined };
+      const more = {
+        type: type === 0 ? undefined : STORED_TYPE_NAMES[type],
+        expiresMs: expiresAtMs || undefined,
+      };
       sink.put(this.keyspace.slotOf(name.slice(1)), { ...row, ...more });
     }
     for (const [name, value] of this.keyspace.pages) {

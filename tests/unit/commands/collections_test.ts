@@ -140,7 +140,7 @@ Deno.test("restore and import: one element beyond the limit leaves out its whole
     const { out } = await source.kv(["export"]);
     for (const words of [["restore", file], ["import"]]) {
       const target = new MemoryCluster();
-      target.limits.valueBytesMax = 1024;
+      target.limitValues(1024);
       const refused = await target.kv(words, out);
       assertEquals([refused.code, target.keyspace.keys.size], [2, 0]);
       assertStringIncludes(refused.err, "an element has 2000 bytes, over the limit of 1024");
@@ -192,7 +192,6 @@ Deno.test("verify and import refuse a collection that could not be written, and 
       [[{ ...set, db: 16 }], /"db" is not an integer from 0 to 15/],
       [[{ ...set, members: [] }], /no members/],
       [[{ ...set, members: [7] }], /neither a well-formed string/],
-      [[{ ...set, members: ["x".repeat(2 ** 20 + 1)] }], /an element has 1048577 bytes/],
       [[{ ...set, type: "hash" }], /not \[field, value\]/],
       [[{ ...set, type: "zset", members: [["a", "nan"]] }], /a score is not/],
       [[{ ...set, more: true }], /"more"/],

@@ -74,7 +74,7 @@ Deno.test("import: a wrong line is named with its cause; earlier lines are put, 
   ];
   for (const [wrong, cause] of cases) {
     const cluster = new MemoryCluster();
-    cluster.limits.valueBytesMax = 1024;
+    cluster.limitValues(1024);
     const input = Buffer.concat([line("a"), wrong, "\n", line("c")].map((part) => Buffer.from(part)));
     const { code, err } = await cluster.kv(["import"], input);
     assertEquals([code, cluster.texts()], [2, { a: "x" }], err);
@@ -127,7 +127,13 @@ Deno.test("bulk put: large values never exceed what the client may have in fligh
   const cluster = new MemoryCluster();
   cluster.store = () => cluster;
   const value = new Uint8Array(VALUE_BYTES_MAX);
-  const options = { ...cluster.limits, clock: systemClock, random: systemRandom, timeoutMs: 1000 };
+  const options = {
+    ...cluster.limits,
+    hasLongValues: true,
+    clock: systemClock,
+    random: systemRandom,
+    timeoutMs: 1000,
+  };
   const puts = new BulkPut(await destinationOf(cluster, options), new Bar({} as Io, 0));
   await puts.run(
     ReadableStream.from([Array.from({ length: 100 }, (_, i) => ({ key: Uint8Array.of(i), value }))]),

@@ -1,0 +1,99 @@
+/**
+ * What a key holds, in the lines of exports and backups. A string or an element that is too long for a line is cut into
+ * pieces. Their lines come first, and the key's line has only its length. commands/manual/formats.md has the fields.
+ */
+
+import { PartParser, partToJson } from "./collections/json.ts";
+import { largestElement } from "./collections/parts.ts";
+import { type Entry, NO_VALUE } from "./entry.ts";
+import { bytesField, FieldError, type Fields, integerField } from "./json.ts";
+import { bytesFromBinary } from "../platform/bytes.ts";
+import { jsonLine } from "../platform/escapes.ts";
+import { STRING_BYTES_MAX, VALUE_BYTES_MAX } from "../platform/limits.ts";
+import { jsonField } from "../platform/text.ts";
+
+export type Content = Pick<Entry, "value" | "part">;
+
+const PIECE_BYTES = 1 << 20;
+/** Tiny pieces would take far more memory than their bytes. */
+const PIECES_MAX = 1 << 16;
+
+/** Each line begins with the fields of `name`, and the last one ends with those of `rest`. */
+export function* linesOf(name: Fields, { value, part }: Content, rest: Fields): Generator<string> {
+  if ((part === undefined ? value.length : largestElement(part)) <= VALUE_BYTES_MAX) {
+    return yield jsonLine({
+      ...name,
+      ...part === undefined ? jsonField("value", value) : partToJson(part),
+      ...rest,
+    });
+  }
+  const words: string[] = [];
+  const asLong = (word: string) => {
+    words.push(word);
+    return { long: word.length };
+  };
+  const content = part === undefined ? { long: value.length } : partToJson(part, asLong);
+  const bytes = part === undefined ? value : bytesFromBinary(words.join(""));
+  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+    yield jsonLine({ ...name, ...jsonField("piece", bytes.subarray(at, at + PIECE_BYTES)) });
+  }
+  yield jsonLine({ ...name, ...content, ...rest });
+}
+
+/** Reads the lines of one file. */
+export class ContentParser {
+  readonly #parts = new PartParser();
+  /** The pieces that no line has used yet. bytes <= STRING_BYTES_MAX */
+  #long: { readonly name: string; readonly pieces: Uint8Array[]; bytes: number } | undefined;
+
+  /** Why the last line cannot be the last of its key. Undefined if it can. */
+  get unfinished(): string | undefined {
+    return this.#long !== undefined ? 'has a "piece"' : this.#parts.isOpen ? 'has "more"' : undefined;
+  }
+
+  /**
+   * To be called for every line of a key. Undefined: the line has a piece.
+   *
+   * @param name tells keys apart, with their databases
+   * @throws FieldError
+   */
+  parse(fields: Fields, name: string): Content | undefined {
+    if (this.#long !== undefined && this.#long.name !== name) {
+      throw new FieldError('the line before it has a "piece", but this one does not continue that key');
+    }
+    const hasContent = "value" in fields || "valueBase64" in fields || "type" in fields;
+    if (!hasContent && ("piece" in fields || "pieceBase64" in fields)) {
+      return void this.#addPiece(name, bytesField(fields, "piece"));
+    }
+    if (this.#long !== undefined) return this.#parseLong(fields, name, Buffer.concat(this.#long.pieces));
+    const part = this.#parts.parse(fields, name);
+    return { part, value: part === undefined ? bytesField(fields, "value") : NO_VALUE };
+  }
+
+  #addPiece(name: string, piece: Uint8Array): void {
+    const long = this.#long ??= { name, pieces: [], bytes: 0 };
+    if (long.bytes + piece.length > STRING_BYTES_MAX || long.pieces.length === PIECES_MAX) {
+      throw new FieldError(
+        `the key has over ${PIECES_MAX} pieces, or over ${STRING_BYTES_MAX} bytes in them`,
+      );
+    }
+    long.pieces.push(piece);
+    long.bytes += piece.length;
+  }
+
+  #parseLong(fields: Fields, name: string, bytes: Uint8Array): Content {
+    this.#long = undefined;
+    let used = 0;
+    const take = (json: Fields) =>
+      bytes.subarray(used, used += integerField(json, "long", 0, STRING_BYTES_MAX));
+    const resolve = (json: unknown, depth: number): unknown => {
+      if (Array.isArray(json)) return depth === 0 ? json : json.map((each) => resolve(each, depth - 1));
+      return typeof json === "object" && json !== null && "long" in json ? take(json as Fields) : json;
+    };
+    const [members, entries] = [resolve(fields["members"], 2), resolve(fields["entries"], 2)];
+    const part = this.#parts.parse({ ...fields, members, entries }, name);
+    const value = part === undefined ? take(fields) : NO_VALUE;
+    if (used === bytes.length) return { part, value };
+    throw new FieldError(`it needs ${used} bytes, but the pieces before it have ${bytes.length}`);
+  }
+}
