@@ -13,6 +13,8 @@ import { Ensemble } from "./harness/zookeepers.ts";
 import { needs } from "../runner/tools.ts";
 
 const KEYS = 100_000;
+/** So long that a snapshot without values is logged too. */
+const KEY_BYTES = 80;
 const AT_ONCE = 2000;
 const VALUE = "v".repeat(450);
 /** Makes each transfer here take longer than the 2 s after which a node logs its progress. */
@@ -20,7 +22,9 @@ const TRANSFER_BYTES_PER_SECOND = 4 << 20;
 
 async function putKeys(client: Client, count: number, value = VALUE): Promise<void> {
   for (let first = 0; first < count; first += AT_ONCE) {
-    await client.putMany(Array.from({ length: AT_ONCE }, (_, i) => [`key-${first + i}`, value]));
+    await client.putMany(
+      Array.from({ length: AT_ONCE }, (_, i) => [`key-${first + i}`.padEnd(KEY_BYTES), value]),
+    );
   }
 }
 
