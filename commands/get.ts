@@ -12,7 +12,7 @@ import {
 import { bytesOf, jsonLine, quoted } from "./framework/io.ts";
 import { contentField, leadingField } from "./keyspace/fields.ts";
 import type { Collection } from "./keyspace/print_members.ts";
-import { databaseFlag, databaseOf, readKeys } from "./keyspace/stored.ts";
+import { databaseFlag, databaseOf, readKeys, withLongValue } from "./keyspace/stored.ts";
 import type { Client, Listed, Versioned } from "../core/client/api.ts";
 import { KvError } from "../core/platform/errors.ts";
 import { jsonField } from "../core/platform/text.ts";
@@ -73,8 +73,8 @@ class Output {
   /** Resolves with whether all keys exist. */
   async printAll(keys: readonly string[], retries = 3): Promise<boolean> {
     let allExist = true;
-    for (const [i, found] of (await readKeys(this.client, this.db, keys.map(bytesOf))).entries()) {
-      const key = keys[i]!;
+    for (const [i, listed] of (await readKeys(this.client, this.db, keys.map(bytesOf))).entries()) {
+      const key = keys[i]!, found = await withLongValue(this.client, this.db, listed);
       if (found?.collection === undefined) {
         showFound(this.context, key, found);
         allExist &&= found !== undefined;

@@ -2,7 +2,8 @@
 
 import { type Flag, flag, type FlagValues, UsageError } from "../framework/command.ts";
 import type { Client, Listed, ListOptions } from "../../core/client/api.ts";
-import { DATABASES } from "../../core/keyspace/rows.ts";
+import { DATABASES, LONG_STRING } from "../../core/keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../../core/platform/bytes.ts";
 import { KvError } from "../../core/platform/errors.ts";
 
 export const databaseFlag: Flag = flag("db N", `the Redis database, from 0 to ${DATABASES - 1} (default 0)`);
@@ -31,14 +32,27 @@ export async function readKeys(
     try {
       return (await client.getMany(keys)).map((found, i) => found && { ...found, key: keys[i]! });
     } catch (error) {
-      // A get of a collection is refused. So are other things, and then the error stands.
-      if (!(error instanceof KvError && error.code === "refused")) throw error;
+      // A get of a collection or a long string is refused. So are other things, and then the error stands.
+      if (!(error instanceof KvError && ["refused", "too-large"].includes(error.code))) throw error;
       const found = await describeKeys(client, db, keys).catch(() => []);
       if (found.some((each) => each?.collection !== undefined)) return found;
       throw error;
     }
   }
   return await describeKeys(client, db, keys);
+}
+
+/** Fetches the value of a string that is too long for native calls. It may be newer than the version. */
+export async function withLongValue(
+  client: Client,
+  db: number,
+  found: Listed | undefined,
+): Promise<Listed | undefined> {
+  if (found?.collection !== LONG_STRING) return found;
+  const { RedisCalls } = await import("../../core/router/calls.ts");
+  const { collection: _, ...rest } = found;
+  const value = await new RedisCalls(client).callIn(db)("GET", readBinary(found.key));
+  return typeof value === "string" ? { ...rest, value: bytesFromBinary(value) } : undefined;
 }
 
 async function describeKeys(client: Client, db: number, keys: Uint8Array[]): Promise<(Listed | undefined)[]> {

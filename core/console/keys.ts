@@ -6,7 +6,8 @@ import type { Query } from "./query.ts";
 import { RedisCalls } from "../router/calls.ts";
 import { type MemberPage, readMembers } from "../bulk/collections/members.ts";
 import type { BrowsePage, KeyInfo } from "../client/api.ts";
-import { DATABASES } from "../keyspace/rows.ts";
+import { DATABASES, LONG_STRING } from "../keyspace/rows.ts";
+import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
 import { DEFAULT_USER } from "../frontend/accounts.ts";
 import type { Account } from "../frontend/command.ts";
@@ -15,6 +16,8 @@ import { fnv1a32, slotOf } from "../ring/keys.ts";
 const PAGE_ENTRIES = 100;
 /** Unless the page asks for them whole, values are cut here. */
 const VALUE_BYTES = 64 * 1024;
+/** A browser cannot show much more. */
+const WHOLE_BYTES = 16 << 20;
 const MEMBER_BYTES = 300;
 const SIZES_TIMEOUT_MS = 500;
 
@@ -66,8 +69,15 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
   if (type === "string") {
     return { slot, found: rowOf(found), content: { value: clip(value, isWhole ? Infinity : VALUE_BYTES) } };
   }
-  // The members may be newer than the version. The next poll then reads them once more.
-  const page = await readMembers(new RedisCalls(client, account.backend), {
+  // What follows may be newer than the version. The next poll then reads it once more.
+  const redis = new RedisCalls(client, account.backend);
+  if (type === LONG_STRING) {
+    const bytesMax = isWhole ? WHOLE_BYTES : VALUE_BYTES;
+    const start = await redis.callIn(db)("GETRANGE", readBinary(key), "0", `${bytesMax}`);
+    const value = { ...clip(bytesFromBinary(String(start)), bytesMax), bytes: found.bytes };
+    return { slot, found: rowOf(found), content: { value } };
+  }
+  const page = await readMembers(redis, {
     db,
     key,
     type,
@@ -75,11 +85,11 @@ export async function keyDetail(account: Account, query: Query): Promise<KeyDeta
     count: PAGE_ENTRIES,
   });
   if (page === undefined) throw new KvError("unavailable", "the key is changing its type");
-  return { slot, found: rowOf(found), content: membersOf(page, isWhole ? Infinity : MEMBER_BYTES) };
+  return { slot, found: rowOf(found), content: membersOf(page, isWhole ? WHOLE_BYTES : MEMBER_BYTES) };
 }
 
 function rowOf({ key, type, bytes, version, ttlMs }: KeyInfo): KeyRow {
-  return { key: base64(key), type, bytes, version, ttlMs };
+  return { key: base64(key), type: type === LONG_STRING ? "string" : type, bytes, version, ttlMs };
 }
 
 function clip(bytes: Uint8Array, bytesMax: number): Clip {

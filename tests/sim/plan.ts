@@ -52,7 +52,7 @@ export interface TransactionPlan {
 const QUEUE_KINDS = ["list", "moved", "sorted set", "stream", "scripted"] as const;
 export type QueueKind = typeof QUEUE_KINDS[number];
 const COLLECTION_TYPES = ["list", "hash", "set", "zset", "stream"] as const;
-export type CollectionType = typeof COLLECTION_TYPES[number];
+export type CollectionType = typeof COLLECTION_TYPES[number] | "string";
 
 /** The queues and collections of a run. They use the front ends of its {@link TransactionPlan}. */
 export interface CollectionPlan {
@@ -200,6 +200,8 @@ export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): str
 }
 
 const SINGLE_SLOT_SHARE = 0.25;
+/** In these runs ordinary values are paged, stored in pieces and written ahead. */
+const SMALL_PIECES_SHARE = 0.25;
 
 export function drawLayout(seed: SeededRandom): Layout {
   return seed.fork("layout").chance(SINGLE_SLOT_SHARE) ? "single-slot" : "sharded";
@@ -213,9 +215,20 @@ export function drawOperations(seed: SeededRandom): number {
   return seed.fork("length").chance(0.05) ? 2000 : 400;
 }
 
+/** With small pieces, strings are collections too. */
+function withDrawnPieces(plan: Plan, random: SeededRandom): Plan {
+  if (!random.chance(SMALL_PIECES_SHARE)) return plan;
+  const { config, collections } = plan, pieceBytes = random.pick([1, 16, 64, 1024]);
+  return {
+    ...plan,
+    config: { ...config, pieceBytes },
+    collections: collections && { ...collections, types: [...collections.types, "string"] },
+  };
+}
+
 /** Draws a plan from the seed. `faults`: all kinds of fault to choose from. */
 export function drawPlan(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
-  const plan = drawSharded(seed, operations, faults);
+  const plan = withDrawnPieces(drawSharded(seed, operations, faults), seed.fork("pieces"));
   if (drawLayout(seed) === "sharded") return plan;
   const standbys = Math.min(3, plan.dataNodes + plan.standbys - 1);
   return { ...plan, dataNodes: 1, standbys, config: { ...plan.config, msn: MSN_OF["single-slot"] } };

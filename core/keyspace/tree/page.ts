@@ -7,6 +7,8 @@ import { Refusal } from "../context.ts";
 /** A longer page is split, if it has enough entries. */
 export const PAGE_BYTES = 1024;
 export const NUMBER_BYTES = 6;
+/** What an outline has of its key. */
+export const KEY_START_BYTES = 254;
 const COUNT_BYTES = 4;
 const CHILD_BYTES = COUNT_BYTES + NUMBER_BYTES;
 const VARINT_BYTES_MAX = 4;
@@ -177,9 +179,9 @@ export class Page {
     return Page.decode(NO_BYTES, height).spliced(0, 0, entries);
   }
 
-  /** Stands for a leaf of one entry, whose value is loaded only if it is asked for. Its own bytes lack that value. */
-  static outline(key: string, load: () => Page): Page {
-    const page = Page.of(0, [{ key, value: "" }]);
+  /** Stands for a leaf of one entry. Its own bytes have only the start of the key; the rest is loaded if it matters. */
+  static outline(keyStart: string, load: () => Page): Page {
+    const page = Page.of(0, [{ key: keyStart, value: "" }]);
     let whole: Page | undefined;
     page.#loadWhole = () => whole ??= load();
     return page;
@@ -228,13 +230,22 @@ export class Page {
   }
 
   keyAt(index: number): string {
+    if (this.isOutline && this.#mayContinueAs(this.keyStartAt(0))) return this.whole().keyAt(index);
     const start = this.#startOf(index);
     const at = this.#keyStart(start);
     return this.#read(at, at + readVarint(this.#bytes, start));
   }
 
-  keyBytesAt(index: number): number {
-    return readVarint(this.#bytes, this.#startOf(index));
+  /** The first {@link KEY_START_BYTES} of the key. */
+  keyStartAt(index: number): string {
+    const start = this.#startOf(index), at = this.#keyStart(start);
+    return this.#read(at, at + Math.min(readVarint(this.#bytes, start), KEY_START_BYTES));
+  }
+
+  /** Whether an outline's key is cut off before it differs from this one. */
+  #mayContinueAs(key: string, skipped = 0): boolean {
+    const start = this.keyStartAt(0);
+    return start.length === KEY_START_BYTES && key.startsWith(start.slice(skipped));
   }
 
   /** A view, which nobody may modify. */
@@ -276,6 +287,7 @@ export class Page {
 
   /** In a leaf, the first entry whose key is not less. In an inner page, the child where the key belongs. */
   indexOfKey(key: string): number {
+    if (this.isOutline && this.#mayContinueAs(key)) return this.whole().indexOfKey(key);
     if (this.height === 0) return firstWhere(0, this.length, (index) => this.#compare(index, key) >= 0);
     // The separator of the first child does not count.
     return firstWhere(1, this.length, (index) => this.#compare(index, key) > 0) - 1;
@@ -290,6 +302,9 @@ export class Page {
 
   /** Whether the entry's key, without its first `skipped` bytes, is this one. */
   hasKeyAt(index: number, key: string, skipped = 0): boolean {
+    if (this.isOutline && this.#mayContinueAs(key, skipped)) {
+      return this.whole().hasKeyAt(index, key, skipped);
+    }
     const bytes = this.#bytes;
     const start = this.#startOf(index);
     if (readVarint(bytes, start) !== skipped + key.length) return false;

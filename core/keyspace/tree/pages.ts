@@ -87,7 +87,7 @@ export class Pages {
       this.source.spend(stub.size >> 8);
       return Page.decode(joinPieces(stub, this.source.read), height);
     };
-    return stub.key === undefined ? load() : Page.outline(stub.key, load);
+    return height > 0 ? load() : Page.outline(stub.keyStart, load);
   }
 
   /** Whether the page is stored in pieces, or will be. */

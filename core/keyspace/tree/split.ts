@@ -56,7 +56,10 @@ export function beside(long: Page, added: Page, isBefore: boolean, growth: Growt
   const others = split(added, growth).map(({ page }) => page);
   return (isBefore ? [...others, long] : [long, ...others]).map((page, i, all) => {
     const before = all[i - 1];
-    return { separator: before ? separatorOf(before.keyAt(before.length - 1), page.keyAt(0)) : "", page };
+    if (before === undefined) return { separator: "", page };
+    const [last, first] = [before.keyStartAt(before.length - 1), page.keyStartAt(0)];
+    if (last !== first) return { separator: separatorOf(last, first), page };
+    return { separator: separatorOf(before.keyAt(before.length - 1), page.keyAt(0)), page };
   });
 }
 

@@ -3,7 +3,7 @@
 import { assert } from "../../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
 import { ID_BYTES, pageName } from "./names.ts";
-import { DamagedCollection, decodeUint, encodeUint, type Page } from "./page.ts";
+import { DamagedCollection, decodeUint, encodeUint, KEY_START_BYTES, type Page } from "./page.ts";
 
 /** Reads a row of the space `Pages` in the collection's slot. Its bytes must never change. `upcoming` is as for `Rows.readPage`. */
 export type PageReader = (name: string, upcoming?: () => Iterable<string>) => Uint8Array | undefined;
@@ -16,10 +16,8 @@ const SIZE_AT = MARK.length + ID_BYTES;
 const PIECES_AT = SIZE_AT + 4;
 const KEY_LENGTH_AT = PIECES_AT + 2;
 const KEY_AT = KEY_LENGTH_AT + 1;
-/** As the length of the key: the stub does not have it. */
-const NO_KEY = 255;
 /** All stubs have this length, so the collector need not read leaves of any other. */
-export const STUB_BYTES = KEY_AT + NO_KEY - 1;
+export const STUB_BYTES = KEY_AT + KEY_START_BYTES;
 /** So that one record can delete them all. */
 const PIECES_MAX = 1024;
 
@@ -29,8 +27,8 @@ export interface Stub {
   /** Of the page, in bytes. */
   readonly size: number;
   readonly pieces: number;
-  /** Of a leaf's only entry, if it is short. Then a search needs no piece. */
-  readonly key: string | undefined;
+  /** Of a leaf's only entry, so that a search seldom needs a piece. */
+  readonly keyStart: string;
 }
 
 /** Undefined if the row is a page itself. */
@@ -41,7 +39,7 @@ export function stubIn(row: Uint8Array): Stub | undefined {
     id: text.slice(MARK.length, SIZE_AT),
     size: decodeUint(text, SIZE_AT, 4),
     pieces: decodeUint(text, PIECES_AT, 2),
-    key: keyLength === NO_KEY ? undefined : text.slice(KEY_AT, KEY_AT + keyLength),
+    keyStart: text.slice(KEY_AT, KEY_AT + keyLength),
   };
 }
 
@@ -53,12 +51,14 @@ export function pieceNames({ id, pieces }: Stub): string[] {
 /** Writes the page's pieces under a new ID, and returns its stub. */
 export function writePieces(page: Page, id: string, pieceBytes: number, write: PageWriter): Uint8Array {
   assert(page.height > 0 || page.length === 1, "a leaf in pieces has one entry");
-  const { bytes, size } = page, step = Math.max(pieceBytes, Math.ceil(size / PIECES_MAX));
+  // The tiny pieces of a test must not make thousands of rows of an ordinary element.
+  const piecesMax = Math.min(PIECES_MAX, 1 + pieceBytes);
+  const { bytes, size } = page, step = Math.max(pieceBytes, Math.ceil(size / piecesMax));
   let pieces = 0;
   for (let at = 0; at < size; at += step) write(pageName(id, pieces++), bytes.subarray(at, at + step), true);
-  const key = page.height === 0 && page.keyBytesAt(0) < NO_KEY ? page.keyAt(0) : undefined;
-  const numbers = encodeUint(size, 4) + encodeUint(pieces, 2) + encodeUint(key?.length ?? NO_KEY, 1);
-  return bytesFromBinary((MARK + id + numbers + (key ?? "")).padEnd(STUB_BYTES, "\0"));
+  const key = page.height === 0 ? page.keyStartAt(0) : "";
+  const numbers = encodeUint(size, 4) + encodeUint(pieces, 2) + encodeUint(key.length, 1);
+  return bytesFromBinary((MARK + id + numbers + key).padEnd(STUB_BYTES, "\0"));
 }
 
 /** The bytes of the stub's page. Throws {@link DamagedCollection}. */

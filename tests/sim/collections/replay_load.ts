@@ -170,6 +170,7 @@ export class ReplayLoad {
   }
 
   #shrink(key: string, random: SeededRandom): Step {
+    if (this.#commands.shrink === undefined) return this.#add(key, 1);
     const keep = random.pick([1, 4, 12]);
     const ids = random.sample(8, 24).map((back) => Math.abs(this.#members - back));
     const replay = (model: Model) => {
@@ -187,6 +188,7 @@ export class ReplayLoad {
   }
 
   #count(key: string): Step {
+    if (this.#commands.count === undefined) return this.#read(key);
     return {
       commands: [this.#commands.count(key)],
       replay: (model) => `${model.get(key)?.length ?? 0}`,
@@ -226,7 +228,7 @@ export class ReplayLoad {
     else if (end === "native delete") await this.calls.track(by, client.delete(target, { timeoutMs: 3000 }));
     else if (end === "SET") await send(["SET", target, "text"], beside);
     else if (end === "expiry and read") {
-      await clock.sleep(1.2 * ttlMs).then(() => send(this.#commands.count(target), beside));
+      await clock.sleep(1.2 * ttlMs).then(() => send(...this.#count(target).commands, beside));
     }
     this.around.count(`collection ended by ${end}`);
   }

@@ -8,14 +8,21 @@ export interface TypeCommands {
   readonly isSequence: boolean;
   add(key: string, members: readonly string[]): Command[];
   /** A sequence keeps its last `keep` members, at least one. Any other type loses these members. */
-  shrink(key: string, keep: number, members: readonly string[]): Command;
-  count(key: string): Command;
+  shrink?(key: string, keep: number, members: readonly string[]): Command;
+  /** Without it, the members are read. */
+  count?(key: string): Command;
   read(key: string): Command;
   /** The members in the reply to {@link read}. */
   members(reply: unknown): unknown[];
 }
 
 export const TYPE_COMMANDS: Readonly<Record<CollectionType, TypeCommands>> = {
+  string: {
+    isSequence: true,
+    add: (key, members) => members.map((each) => ["APPEND", key, `${each},`]),
+    read: (key) => ["GET", key],
+    members: (reply) => `${reply ?? ""}`.split(",").slice(0, -1),
+  },
   list: {
     isSequence: true,
     add: (key, members) => [["RPUSH", key, ...members]],

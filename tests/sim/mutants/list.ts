@@ -18,6 +18,7 @@
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
+import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
 import { TRANSACTION_MUTANTS } from "./transactions.ts";
@@ -26,6 +27,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...ROUTER_MUTANTS,
   ...COLLECTION_MUTANTS,
+  ...LONG_VALUE_MUTANTS,
   ...CATCH_UP_MUTANTS,
   ...CLOCK_MUTANTS,
   {

@@ -1,0 +1,94 @@
+/** Mutants of paged strings, long elements and writing ahead. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
+  ...mutantsOf("core/keyspace", { test: "tests/unit/keyspace/long_values_test.ts" }, [
+    [
+      "a hole in a chunk reads short",
+      "tree/paged_string.ts",
+      '.padEnd(within, "\\0")',
+      "",
+      "the bytes behind it move",
+    ],
+    [
+      "a write across two chunks loses the second",
+      "tree/paged_string.ts",
+      "if (!isNew) tree.set(key, value);",
+      "if (!isNew) tree.set(key, at === offset ? value : old);",
+      "half of a range is written",
+    ],
+    [
+      "paging a string drops its TTL",
+      "redis/strings/value.ts",
+      "row?.expiresAtMs ?? 0",
+      "0",
+      "the key never expires",
+    ],
+    [
+      "a replaced stub keeps its pieces",
+      "tree/pages.ts",
+      "write(piece, undefined, false)",
+      "piece",
+      "they leak",
+    ],
+    [
+      "a trim takes a stub for a plain leaf",
+      "tree/pages.ts",
+      "if (count > 1 ||",
+      "if (count > 0 ||",
+      "its pieces leak",
+    ],
+    [
+      "the collector takes a stub for a plain leaf",
+      "garbage.ts",
+      "pages.push(name, ...pieces);",
+      "pages.push(name);",
+      "its pieces leak",
+    ],
+  ]),
+  ...mutantsOf("core", { test: "tests/unit/txn/ahead_test.ts" }, [
+    [
+      "pages are written ahead without a garbage row",
+      "txn/ahead.ts",
+      "[...pages, ...intents]",
+      "pages",
+      "they leak if the run's record is lost",
+    ],
+    [
+      "the garbage rows of pages written ahead stay",
+      "txn/ahead.ts",
+      "rest.push({ ...intent, row: undefined })",
+      "void intent",
+      "live pages are collected",
+    ],
+    [
+      "a reply written ahead loses its last part",
+      "txn/ahead.ts",
+      "Math.ceil(row.value.length / partBytes)",
+      "Math.floor(row.value.length / partBytes)",
+      "a popped job is lost with its connection",
+    ],
+    [
+      "a watch assembles a version that is gone",
+      "node/paged_strings.ts",
+      "engine.rowInfo(slot, space, key)?.version !== row.version",
+      "space < 0",
+      "it reports a change that never happened",
+    ],
+    [
+      "a list reads a half-delivered string",
+      "node/paged_strings.ts",
+      "page.version > row.version",
+      "page.version < 0",
+      "it shows newer bytes under an older version",
+    ],
+    [
+      "an older backup is sent long values",
+      "node/watches.ts",
+      "isLong && !this.#longValues",
+      "isLong && slot < 0",
+      "it omits or misreads their keys",
+    ],
+  ]),
+];
