@@ -8,9 +8,18 @@ import { KvProcess, TempDirectory } from "./harness/process.ts";
 import { LAYOUTS, MSN_OF, NODES_OF } from "../layouts.ts";
 import { needs } from "../runner/tools.ts";
 
-for (const layout of LAYOUTS) {
+const SIZES = [
+  { suffix: "", flags: [], commands: 6000 },
+  { suffix: " that stores ordinary values as long ones", flags: ["--piece-bytes", "1"], commands: 1500 },
+];
+
+for (
+  const { layout, suffix, flags, commands } of LAYOUTS.flatMap((layout) =>
+    SIZES.map((each) => ({ layout, ...each }))
+  )
+) {
   Deno.test(
-    `Redis: random commands get the same replies from a ${layout} cluster`,
+    `Redis: random commands get the same replies from a ${layout} cluster${suffix}`,
     needs("redis-7.0"),
     async () => {
       await using stack = new AsyncDisposableStack();
@@ -28,12 +37,13 @@ for (const layout of LAYOUTS) {
           `${NODES_OF[layout].data}`,
           "--msn",
           `${MSN_OF[layout]}`,
+          ...flags,
         ]),
       );
       const port = Number((await up.ready("redis")).split(":").at(-1));
       await up.errorLine(/^kv is ready/);
       const ours = stack.use(await Connection.open(port));
-      assert(await compareWithRedis(ours, await startReferenceRedis(stack), 6000) > 0);
+      assert(await compareWithRedis(ours, await startReferenceRedis(stack), commands) > 0);
     },
   );
 }

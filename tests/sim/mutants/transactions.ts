@@ -141,8 +141,8 @@ const ROWS: readonly Row[] = [
   [
     "the reply is not in the record",
     "pending_batch.ts",
-    "own.push(this.#replyRow(run.results));",
-    ";",
+    "? this.#replyRow(run.results)",
+    "? undefined",
     "a failover loses the reply",
   ],
   [

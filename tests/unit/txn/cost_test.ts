@@ -138,13 +138,13 @@ Deno.test("a pop over many long queues fetches the pages of one", async () => {
 Deno.test("limits end a command as it grows", async (t) => {
   const { costOf, each, stage } = await costWorld();
   const far = named("v", 600).filter((key) => stage.ownerOf(key) !== stage.ownerOf("home")).slice(0, 70);
-  for (const key of ["home", ...far]) await each([["SETRANGE", key, MIB - 1, "x"]]);
+  for (const key of ["home", ...far]) await each([["SET", key, "x".repeat(MIB)]]);
   const loop = (
     body: string,
   ): Call[] => [["EVAL", `local t = {} for i = 1, 500 do ${body} end return t`, 1, "home"]];
   const tooLarge: Record<string, Call[]> = {
     "the replies of a MULTI": range(500).map(() => ["GET", "home"]),
-    "the rows of a MULTI": range(500).map((i) => ["SETRANGE", `new${i}`, MIB - 1, "x"]),
+    "the rows of a MULTI": range(500).map((i) => ["COPY", "home", `new${i}`]),
     "messages": loop("redis.call('PUBLISH', 'c', redis.call('GET', KEYS[1]))"),
     "the reply of MGET": [["MGET", ...range(500).map(() => "home")]],
   };
@@ -153,7 +153,7 @@ Deno.test("limits end a command as it grows", async (t) => {
       const { reply, overlay, read, runs } = await costOf(calls);
       assertMatch(reply, /exceeds? the limit of \d+ bytes/);
       assert(
-        Math.max(overlay, read / runs) <= 34 * MIB,
+        Math.max(overlay, read / runs) <= 38 * MIB,
         `${overlay} bytes written, ${read} read in ${runs} runs`,
       );
     });

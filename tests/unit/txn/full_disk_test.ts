@@ -17,7 +17,7 @@ async function fullWorld(copies: number, full: readonly ("home" | "far")[]) {
   const keys = full.map((which) => which === "home" ? which : a!),
     nodes = keys.map((key) => stage.ownerOf(key));
   for (const node of nodes) node.disk!.full(0.9 * RESERVE_BYTES);
-  for (const key of keys) assertMatch(await call(`SETRANGE ${key} ${(1 << 20) - 1} x`), /disk .* is full/);
+  for (const key of keys) assertMatch(await call(`APPEND ${key} ${"x".repeat(1 << 20)}`), /disk .* is full/);
   return { ...base, a, b, list, zset, jobs, nodes };
 }
 
