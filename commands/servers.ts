@@ -180,10 +180,19 @@ export async function realWorld(
     import("../core/rpc/transport.ts"),
   ]);
   const log = stderrLog(logLevel, name);
+  const { systemThreads } = await import("../core/platform/threads.ts");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   certificates?.checkServer();
   const transport = grpcTransport({ clock: systemClock, log, certificates });
-  return { clock: systemClock, random: systemRandom, disk: systemDisk, log, transport, certificates };
+  return {
+    clock: systemClock,
+    random: systemRandom,
+    disk: systemDisk,
+    threads: systemThreads,
+    log,
+    transport,
+    certificates,
+  };
 }
 
 async function serverOptions({ flags, config }: Context, name: string) {

@@ -7,7 +7,7 @@ kv_permissions=(
   --allow-net
   --allow-read
   --allow-write
-  --allow-sys=statfs,setPriority
+  --allow-sys=statfs,setPriority,systemMemoryInfo
   --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,HOME,XDG_STATE_HOME
   --ignore-env
 )

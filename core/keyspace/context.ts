@@ -54,6 +54,29 @@ export interface Rows {
   position(space: number, key: string): number;
   /** Whether the key has certainly not been written since this position. */
   isUnchangedSince(space: number, key: string, position: number): boolean;
+  databases(): Databases;
+}
+
+/**
+ * The keys of whole databases, without phantoms. Lists have only keys that the user may read, and may have some that are deleted
+ * or have expired: {@link Rows.head} tells.
+ */
+export interface Databases {
+  readonly slots: number;
+  /** Why the user may not use all keys; undefined if it may. */
+  refusalOfAll(kind: "read" | "write"): string | undefined;
+  /** Of all users' keys, with the expired ones that are not deleted yet. */
+  count(db: number): number;
+  keys(db: number, prefix: string): readonly string[];
+  /** Looks at about `count` keys of a slot, from a scan position on. */
+  scan(db: number, prefix: string, slot: number, from: number, count: number): ScannedKeys;
+}
+
+export interface ScannedKeys {
+  readonly keys: readonly string[];
+  /** The position to go on at; 0 at the end of the slot. */
+  readonly next: number;
+  readonly visited: number;
 }
 
 /**
@@ -77,6 +100,8 @@ export interface Context {
     readonly valueBytesMax: number;
     /** See `thresholds.ts`. Undefined while the cluster has nodes that know neither paged strings nor stubs. */
     readonly pieceBytes?: number | undefined;
+    /** Undefined: {@link REPLY_BYTES_MAX}. */
+    readonly replyBytesMax?: number;
   };
   /** Unix time at the start of the run, for what is no TTL: stream IDs, idle times, `TIME`. */
   readonly nowMs: number;
@@ -126,9 +151,10 @@ export function* unlessPageMissing<T>(work: () => T | Steps<T>): Steps<T | undef
 }
 
 /** Refuses a reply that has grown to this size, if that is too much. */
-export function checkReplyBytes(bytes: number): void {
-  if (bytes <= REPLY_BYTES_MAX) return;
-  throw new Refusal("too-large", `the reply exceeds the limit of ${REPLY_BYTES_MAX} bytes`);
+export function checkReplyBytes({ limits }: Pick<Context, "limits">, bytes: number): void {
+  const { replyBytesMax = REPLY_BYTES_MAX } = limits;
+  if (bytes <= replyBytesMax) return;
+  throw new Refusal("too-large", `the reply exceeds the limit of ${replyBytesMax} bytes`);
 }
 
 /** Rolls the whole command back, with all of its MULTI or script, because of a limit or a right. */

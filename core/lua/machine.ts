@@ -54,12 +54,15 @@ export class LuaLimitError extends Error {
   override name = "LuaLimitError";
 }
 
-/** Ends a run that needs more memory than it may have. */
-export function outOfMemory(): never {
-  throw new LuaLimitError(
-    `the script needs more than the limit of ${HEAP_BYTES_MAX / 2 ** 20} MiB of memory`,
-  );
+export interface MachineLimits {
+  readonly heapBytesMax: number;
+  /** Infinity: scripts never pause. */
+  readonly sliceFuel: number;
 }
+
+/** For a machine that shares the event loop, and for one with a thread of its own. */
+export const SHARED_LIMITS: MachineLimits = { heapBytesMax: HEAP_BYTES_MAX, sliceFuel: SLICE_FUEL };
+export const THREAD_LIMITS: MachineLimits = { heapBytesMax: 1 << 30, sliceFuel: Infinity };
 
 /** Loads and compiles the engine. This is the only asynchronous step. */
 export async function loadLuaModule(): Promise<WebAssembly.Module> {
@@ -105,7 +108,7 @@ export class Machine {
   /** What remains of the slice. */
   #sliceFuel = 0;
 
-  constructor(module: WebAssembly.Module) {
+  constructor(module: WebAssembly.Module, readonly limits: MachineLimits = SHARED_LIMITS) {
     this.#module = module;
     this.#instantiate();
     this.#dataEnd = this.c.emscripten_stack_get_end();
@@ -136,7 +139,7 @@ export class Machine {
     this.c.stackRestore(this.scratch);
     this.#spend = spend;
     this.#fuelOwed = 0;
-    this.#sliceFuel = SLICE_FUEL + image.heap.length / HEAP_BYTES_PER_SLICE_FUEL;
+    this.#sliceFuel = this.limits.sliceFuel + image.heap.length / HEAP_BYTES_PER_SLICE_FUEL;
     try {
       const result = body();
       spend(Math.ceil(this.#fuelOwed + FUEL_PER_REFILL - this.#fuel.value / FUEL_PER_FUEL));
@@ -152,6 +155,13 @@ export class Machine {
       // Even a bug in Lua's C code must not show the next script what this one had on the heap.
       this.words.fill(0, this.#heapStart / 4, this.words[this.#heapEndWord]! / 4);
     }
+  }
+
+  /** Ends a run that needs more memory than it may have. */
+  outOfMemory(): never {
+    throw new LuaLimitError(
+      `the script needs more than the limit of ${this.limits.heapBytesMax / 2 ** 20} MiB of memory`,
+    );
   }
 
   /** The present state. No C function may be active. */
@@ -226,7 +236,7 @@ export class Machine {
     this.c.emscripten_stack_init();
     // The memory gets its final size at once: pages cost nothing until they are touched.
     const { memory } = this.c;
-    const end = this.c.emscripten_stack_get_base() + HEAP_BYTES_MAX;
+    const end = this.c.emscripten_stack_get_base() + this.limits.heapBytesMax;
     memory.grow(Math.ceil((end - memory.buffer.byteLength) / PAGE_BYTES));
     this.bytes = Buffer.from(memory.buffer);
     this.words = new Int32Array(memory.buffer);
@@ -247,7 +257,7 @@ export class Machine {
         this.charge((count >>> 0) / BYTES_COPIED_PER_FUEL);
         this.bytes.copyWithin(to, from, from + count);
       },
-      emscripten_resize_heap: outOfMemory,
+      emscripten_resize_heap: () => this.outOfMemory(),
       // Emscripten's `setjmp`: it calls through the host, which catches the `longjmp`.
       invoke_vii: (pointer: number, a: number, b: number) => {
         const stack = this.c.stackSave();

@@ -4,7 +4,7 @@
  */
 
 import { writeBinary } from "../platform/bytes.ts";
-import { type Machine, outOfMemory, SCRATCH_BYTES } from "./machine.ts";
+import { type Machine, SCRATCH_BYTES } from "./machine.ts";
 import { Texts, TString } from "./texts.ts";
 
 /** The results of `lua_type`. */
@@ -374,7 +374,7 @@ export class Lua {
     const { c, bytes, scratch } = this.machine;
     this.charge(STRING_FUEL + value.length / STRING_BYTES_PER_FUEL);
     const fits = value.length <= SCRATCH_BYTES - Scratch.String;
-    const pointer = fits ? scratch + Scratch.String : c.malloc(value.length) || outOfMemory();
+    const pointer = fits ? scratch + Scratch.String : c.malloc(value.length) || this.machine.outOfMemory();
     if (typeof value === "string") writeBinary(value, bytes, pointer);
     else bytes.set(value, pointer);
     return pointer;

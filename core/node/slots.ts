@@ -4,6 +4,7 @@ import { Space } from "../keyspace/rows.ts";
 import { Collector } from "./collector.ts";
 import { MasterCalls } from "./membership.ts";
 import { Senders } from "./native/operate_stream.ts";
+import { parseUnit } from "./redis/runnable_unit.ts";
 import { RedisService } from "./redis/service.ts";
 import type { Settle } from "./settle.ts";
 import { Watches } from "./watches.ts";
@@ -22,6 +23,7 @@ import { cluster } from "../rpc/server_messages.ts";
 import { Engine } from "../storage/engine.ts";
 import { RecentRecords } from "../storage/log/recent.ts";
 import { Transactions } from "../txn/transactions.ts";
+import { WorkerPool } from "../txn/worker/pool.ts";
 import type { CopyState } from "../../proto/gen/kv/v1/admin.ts";
 import type { Proposal } from "../../proto/gen/kv/v1/cluster.ts";
 import type { FollowerStatus, SlotStatus } from "../../proto/gen/kv/v1/kv.ts";
@@ -84,6 +86,11 @@ export class NodeSlots {
       engine,
       ownership,
       config,
+      workers: new WorkerPool({
+        ...world,
+        parse: parseUnit,
+        entry: async () => (await import("./redis/worker_entry.ts")).ENTRY_URL,
+      }),
       commitThrough: (slot, { epoch, number }) => replica.commitThrough(slot, epoch, number),
     });
     const { transactions, senders: { metrics } } = this;

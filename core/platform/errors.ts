@@ -59,3 +59,8 @@ export function isAbsence(error: unknown): boolean {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** A refusal whose message begins so reaches Redis clients as `-OOM`. */
+export const OUT_OF_MEMORY = "out of memory";
+/** Clients know the words from Redis. */
+export const SCRIPT_KILLED = "Script killed by user with SCRIPT KILL";

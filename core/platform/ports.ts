@@ -11,6 +11,25 @@ export interface World {
   readonly disk: Disk;
   readonly transport: Transport;
   readonly log: Log;
+  /** A simulation has none. */
+  readonly threads?: Threads | undefined;
+}
+
+export interface Threads {
+  /** The memory that the process may use. */
+  memoryBytes(): number;
+  /** Runs the module at this URL. A thread that has died must be closed too. */
+  start<In, Out>(
+    entry: Promise<string>,
+    heapBytesMax: number,
+    listener: { message(message: Out): void; died(error: Error, isOutOfMemory: boolean): void },
+  ): Thread<In>;
+}
+
+export interface Thread<In> {
+  /** The message is copied. */
+  post(message: In): void;
+  close(): void;
 }
 
 /** Stops a timer, a watch or a lock. A second call does nothing. */

@@ -2,7 +2,7 @@
 
 import { CommandError } from "../keyspace/redis/reply.ts";
 import { bytesFromText, readBinary } from "../platform/bytes.ts";
-import type { ErrorCode, KvError } from "../platform/errors.ts";
+import { type ErrorCode, type KvError, OUT_OF_MEMORY } from "../platform/errors.ts";
 
 /** A {@link refusal}, with the code of its cause. */
 export class Refused extends CommandError {
@@ -13,7 +13,8 @@ export class Refused extends CommandError {
 
 /** Nothing was done, and a retry would be refused too. */
 export function refusal({ code, message }: KvError): CommandError {
-  return new Refused(code, textOf(code === "forbidden" ? "NOPERM" : "ERR", message));
+  const word = code === "forbidden" ? "NOPERM" : message.startsWith(OUT_OF_MEMORY) ? "OOM" : "ERR";
+  return new Refused(code, textOf(word, message));
 }
 
 /** Nothing was done, and nothing will be. */

@@ -7,7 +7,6 @@ import type { RowName } from "../keyspace/rows.ts";
 import { finished, isSteps, type Steps } from "../keyspace/steps.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
-import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import { rangeOf } from "../ring/keys.ts";
 import { errorToDetail } from "../rpc/errors.ts";
 import { LostValue } from "../storage/entries/corrupt_row.ts";
@@ -15,6 +14,7 @@ import type { Claim, KeyAccess } from "./access.ts";
 import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
 import type { Batch, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
+import { checkChannel } from "./key_checks.ts";
 import { bytesOfMessage, type Message } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
@@ -417,17 +417,7 @@ export class Run implements RunHooks {
       spend: (fuel) => this.spend(fuel),
       spent: () => this.#fuel,
       publish: (channel, message, isSharded) => {
-        if (this.isReadOnly) throw new Refusal("invalid", "the command publishes, but was sent as a read");
-        if (channel.length > KEY_BYTES_MAX) {
-          throw new Refusal(
-            "too-large",
-            `the channel has ${channel.length} bytes, over the limit of ${KEY_BYTES_MAX}`,
-          );
-        }
-        const refusal = this.caller.refusal("write", bytesFromBinary(channel));
-        if (refusal !== undefined) {
-          throw new Refusal("forbidden", `a channel has the rights of a key of its name: ${refusal.message}`);
-        }
+        checkChannel(this, channel);
         this.spend(2 + (message.length >> 8));
         const index = this.published.push({ channel, payload: message, isSharded: isSharded === true }) - 1;
         this.#publishedBytes += bytesOfMessage(this.published[index]!);

@@ -1,11 +1,10 @@
 /** The rows as one run sees them: its overlay, over this slot's appended state and the keys that the slot holds. */
 
-import { type ClockReading, NO_SKEW, PageMissing, Refusal, type Rows } from "../keyspace/context.ts";
+import { type ClockReading, type Databases, NO_SKEW, PageMissing, type Rows } from "../keyspace/context.ts";
 import { garbageOf } from "../keyspace/garbage.ts";
 import {
   type Effect,
   type Garbage,
-  isKeySpace,
   type Row,
   type RowHead,
   type RowName,
@@ -15,7 +14,6 @@ import {
 } from "../keyspace/rows.ts";
 import { DamagedCollection } from "../keyspace/tree/page.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
-import { KEY_BYTES_MAX } from "../platform/limits.ts";
 import type { Caller } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
@@ -23,8 +21,10 @@ import type { Claim, KeyAccess } from "./access.ts";
 import { Claims, type KeyClaim } from "./claims.ts";
 import { Fetches, type Wanted } from "./fetches.ts";
 import type { Need } from "./foreign_rows.ts";
+import { checkLimits, checkRight, isValid } from "./key_checks.ts";
 import { isGroup, type Name } from "./names.ts";
 import { Overlay } from "./overlay.ts";
+import { RunDatabases } from "./run_databases.ts";
 import { isFileFree, type SlotParts } from "./slot.ts";
 
 /** Pages are guessed for a unit that declares so many keys for each collection in which its trial has missed one. */
@@ -67,6 +67,7 @@ export class RunRows implements Rows {
   #last: KeyClaim | undefined;
   #lastStored: AppendedRow | undefined;
   #fetches: Fetches | undefined;
+  #databases: Databases | undefined;
   /** Of the current unit: the keys of which it has read a fetched page, and those of which it has missed a page. */
   #pagesRead: Set<RowName> | undefined;
   #pagesMissed: Set<RowName> | undefined;
@@ -84,10 +85,14 @@ export class RunRows implements Rows {
     return this.misses.length;
   }
 
+  databases(): Databases {
+    return this.#databases ??= new RunDatabases(this.parts, this.access.grantor, this.run, this);
+  }
+
   /** Starts the next unit. With `sharesFetches` it counts towards the limits of the one before. */
   next(sharesFetches: boolean): void {
     if (!sharesFetches) this.#fetches = undefined;
-    this.#pagesRead = this.#pagesMissed = undefined;
+    this.#databases = this.#pagesRead = this.#pagesMissed = undefined;
     if (this.misses.length > 0) this.misses = [];
     this.claims.clear();
     this.#last = this.#lastStored = undefined;
@@ -146,12 +151,9 @@ export class RunRows implements Rows {
 
   write(space: number, key: string, row: Row | undefined): void {
     if (row === undefined && !isValid(key)) return;
-    if (row !== undefined) this.#checkLimits(space, key, row);
+    if (row !== undefined) checkLimits(this.parts.config, space, key, row);
     const { slot } = this.#claim(space, key, true);
     if (row !== undefined && row.expiresAtMs !== 0) {
-      if (!Number.isSafeInteger(row.expiresAtMs)) {
-        throw new Refusal("invalid", `the expiry time is over the limit of ${Number.MAX_SAFE_INTEGER} ms`);
-      }
       // The offset of another slot's clock comes with its reading.
       this.clock(space, key);
       // 0 would mean no expiry.
@@ -341,7 +343,7 @@ export class RunRows implements Rows {
       this.#lastStored = undefined;
     }
     if (known !== undefined && (!writes || known.writes && !this.run.isReadOnly)) return known;
-    this.#checkRight(space, key, writes);
+    checkRight(this.run, space, key, writes);
     if (known === undefined) this.run.spend(2);
     writes ||= this.run.reserves && this.run.caller.refusal("write", bytesFromBinary(key)) === undefined;
     const claim = this.#newClaim(space, key, writes, known);
@@ -359,32 +361,6 @@ export class RunRows implements Rows {
     const key = known?.key ?? rowName(space, bareKey);
     const hash = known?.hash ?? fnv1a32Binary(bareKey), slot = slotOf(hash, this.parts.config.msn);
     return { key, slot, name: this.run.nameFor(key), writes, space, bareKey, hash, holds: false };
-  }
-
-  #checkRight(space: number, key: string, writes: boolean): void {
-    const { caller, isReadOnly } = this.run;
-    if (!isKeySpace(space)) throw new Refusal("invalid", `there is no database ${space}`);
-    if (writes && isReadOnly) throw new Refusal("invalid", "the command writes, but was sent as a read");
-    if (caller.isAdmin || space === Space.System && !writes) return;
-    if (space === Space.System) {
-      throw new Refusal("forbidden", "only an admin may change what all users share");
-    }
-    const refusal = caller.refusal(writes ? "write" : "read", bytesFromBinary(key));
-    if (refusal !== undefined) throw new Refusal("forbidden", refusal.message);
-  }
-
-  #checkLimits(space: number, key: string, { type, value }: Row): void {
-    const { keyBytesMax, valueBytesMax } = this.parts.config;
-    if (key === "") throw new Refusal("invalid", "the key is empty; it must have at least 1 byte");
-    if (key.length > keyBytesMax) {
-      throw new Refusal("too-large", `the key has ${key.length} bytes, over the limit of ${keyBytesMax}`);
-    }
-    if (type === RowType.String && space !== Space.System && value.length > valueBytesMax) {
-      throw new Refusal(
-        "too-large",
-        `the value has ${value.length} bytes, over the limit of ${valueBytesMax}`,
-      );
-    }
   }
 
   #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
@@ -412,8 +388,4 @@ export class RunRows implements Rows {
   #slotOf(key: string): number {
     return this.#last?.bareKey === key ? this.#last.slot : slotOf(fnv1a32Binary(key), this.parts.config.msn);
   }
-}
-
-function isValid(key: string): boolean {
-  return key.length > 0 && key.length <= KEY_BYTES_MAX;
 }

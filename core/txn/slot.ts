@@ -13,6 +13,7 @@ import type { Subscribers } from "./batch.ts";
 import type { Pace } from "./pace.ts";
 import type { LongRuns, Turns } from "./long_runs.ts";
 import type { Ages, Pins } from "./pins.ts";
+import type { Workers } from "./worker/port.ts";
 import type { ForeignRow, Mark, SlotMessage } from "../../proto/gen/kv/v1/txn.ts";
 
 export type MessageBody = NonNullable<SlotMessage["body"]>;
@@ -25,6 +26,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly ages: Ages;
   readonly pace: Pace;
   readonly turns: Turns;
+  readonly workers: Workers;
   readonly subscribers: () => Subscribers;
   /** The number of the next exchange. It counts per process, which is the only one to own a slot in its epoch. */
   readonly nextExchange: () => number;

@@ -36,7 +36,7 @@ const NO_SUBSCRIBERS: Subscribers = {
 
 interface TransactionsParts
   extends
-    Pick<NodeParts, "engine" | "config" | "commitThrough">,
+    Pick<NodeParts, "engine" | "config" | "commitThrough" | "workers">,
     Pick<World, "clock" | "random" | "log" | "transport"> {
   readonly self: NodeRef;
   readonly ownership: Ownership;
@@ -147,6 +147,7 @@ export class Transactions {
 
   stop(): void {
     this.#isStopped = true;
+    this.parts.workers.close();
     this.#cancelTick?.();
     this.#peers.close();
     for (const slot of this.#slots.keys()) this.#close(slot);

@@ -84,5 +84,6 @@ function refuse(): never {
 const NO_ROWS: Rows = {
   ...{ read: refuse, head: refuse, write: refuse, readPage: refuse, writePage: refuse, writeGarbage: refuse },
   missCount: () => 0,
+  databases: refuse,
   ...{ shareSlot: refuse, clock: refuse, version: refuse, position: refuse, isUnchangedSince: refuse },
 };

@@ -3,8 +3,7 @@
 import type { CommandContext, LocalCommand } from "../command.ts";
 import { atEveryOwner, type SlotCursor } from "../../client/owners.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
-import { DATABASE_SPECS } from "../../keyspace/redis/databases.ts";
-import { syntaxError } from "../../keyspace/redis/errors.ts";
+import { checkFlushMode, DATABASE_SPECS, POSITIONS, SAMPLE_KEYS } from "../../keyspace/redis/databases.ts";
 import { parseCursor, parseScanOptions } from "../../keyspace/redis/members/scan.ts";
 import { CommandError, OK, type Reply } from "../../keyspace/redis/reply.ts";
 import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
@@ -13,12 +12,8 @@ import { fnv1a32, slotOf } from "../../ring/keys.ts";
 import { type Ring, TRANSACTIONS_LEVEL } from "../../ring/ring.ts";
 import type { ScanReply, ScanRequest, SizesRequest } from "../../../proto/gen/kv/v1/databases.ts";
 
-/** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
-const POSITIONS = 2 ** 32;
 /** Keys to look at in one call, where the client has not said how many. */
 const PAGE_KEYS = 2000;
-/** RANDOMKEY chooses among about this many neighbours. */
-const SAMPLE_KEYS = 16;
 /** The limit of a reply of KEYS. SCAN ends its page there. */
 const REPLY_BYTES_MAX = 32 << 20;
 /** What a key takes in a reply besides its own bytes, at most. */
@@ -156,7 +151,7 @@ function del({ account }: CommandContext, db: number, keys: readonly Uint8Array[
 
 /** Deletes the keys of the databases. ASYNC is accepted, and waits too: later commands must not see the keys. */
 async function flush(context: CommandContext, args: Args, choose: () => Promise<number[]>): Promise<Reply> {
-  if (args.length > 2 || !["sync", "async"].includes(args[1]?.toLowerCase() ?? "sync")) throw syntaxError();
+  checkFlushMode(args);
   const ring = await ringOf(context);
   let hasBegun = false;
   const deletePage = async (db: number, cursor: SlotCursor) => {

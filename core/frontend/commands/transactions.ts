@@ -102,7 +102,9 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   let next = 0;
   for (const { row, args, call, failure } of steps) {
     const fromOwner = call === undefined ? undefined : replies[next++];
-    const reply = row.where === "here" ? await runHere(session, row.command, args) : failure ?? fromOwner!;
+    const reply = row.where === "here" && !row.command.isOnWholeDatabase
+      ? await runHere(session, row.command, args)
+      : failure ?? fromOwner!;
     const { stats } = session.server, counts = stats.of(row.command.name);
     counts.calls++;
     if (stats.countError(reply)) counts.failed++;
@@ -116,7 +118,8 @@ async function prepareAll(session: ClientSession, queued: readonly Queued[]): Pr
   for (const { row, args } of queued) {
     if (row.where !== "prepared") {
       // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
-      const isForOwner = row.where === "owner" || row.command.selectsDatabase;
+      const isForOwner = row.where === "owner" || row.command.selectsDatabase ||
+        row.command.isOnWholeDatabase;
       steps.push(isForOwner ? { row, args, call: { args } } : { row, args });
       continue;
     }

@@ -55,6 +55,8 @@ export interface CommandSpec {
    * command but a script touches only keys of the names that it declares.
    */
   readonly readsByPattern?: (args: Args) => boolean;
+  /** An owner runs it within a MULTI or a script, and the front end otherwise. */
+  readonly isOnWholeDatabase?: true;
   /** It runs Lua code, or manages it. So it may touch any keys, and may declare none. */
   readonly isScripted?: true;
   /**

@@ -1,24 +1,123 @@
-/** The commands on whole databases. The front end runs them, slot by slot. At an owner, only a script can call them. */
+/** The commands on whole databases, within a script or MULTI. Outside those the front end runs them, slot by slot. */
 
-import type { CommandSpec, RedisCommand } from "./command.ts";
-import { CommandError } from "./reply.ts";
+import { Refusal } from "../context.ts";
+import { DATABASES, TYPE_NAMES } from "../rows.ts";
+import type { Args, CommandSpec, RedisCommand, Session } from "./command.ts";
+import { syntaxError } from "./errors.ts";
+import { matchesGlob } from "./glob.ts";
+import { discardPages } from "./access.ts";
+import { parseCursor, parseScanOptions } from "./members/scan.ts";
+import { OK, type Reply } from "./reply.ts";
 
-const READS = ["readonly", "no_multi"] as const;
-const WRITES = ["write", "no_multi"] as const;
+/** A cursor is `slot * POSITIONS + position`. It stays a safe integer, which some clients need. */
+export const POSITIONS = 2 ** 32;
+/** RANDOMKEY chooses among about this many neighbours. */
+export const SAMPLE_KEYS = 16;
+
+const WHOLE = { isOnWholeDatabase: true, readsByPattern: () => true } as const;
+const READS = { ...WHOLE, flags: ["readonly"] } as const;
+const WRITES = { ...WHOLE, flags: ["write"] } as const;
 
 export const DATABASE_SPECS = {
-  scan: { name: "scan", arity: -2, flags: READS, group: "generic" },
-  keys: { name: "keys", arity: 2, flags: READS, group: "generic" },
-  randomkey: { name: "randomkey", arity: 1, flags: READS, group: "generic" },
-  dbsize: { name: "dbsize", arity: 1, flags: READS, group: "server" },
-  flushdb: { name: "flushdb", arity: -1, flags: WRITES, group: "server" },
-  flushall: { name: "flushall", arity: -1, flags: WRITES, group: "server" },
+  scan: { name: "scan", arity: -2, ...READS, group: "generic" },
+  keys: { name: "keys", arity: 2, ...READS, group: "generic" },
+  randomkey: { name: "randomkey", arity: 1, ...READS, group: "generic" },
+  dbsize: { name: "dbsize", arity: 1, ...READS, group: "server" },
+  flushdb: { name: "flushdb", arity: -1, ...WRITES, group: "server" },
+  flushall: { name: "flushall", arity: -1, ...WRITES, group: "server" },
 } satisfies Record<string, CommandSpec>;
 
-export const REFUSED_IN_SCRIPTS: readonly RedisCommand[] = Object.values(DATABASE_SPECS).map((spec) => ({
-  ...spec,
-  run: () => {
-    const why = "it goes over all nodes, so it cannot be atomic. Send it as a command of its own";
-    throw new CommandError(`ERR kv does not allow ${spec.name.toUpperCase()} in a script or MULTI: ${why}`);
-  },
-}));
+/** Throws unless the words are those of a flush. */
+export function checkFlushMode(args: Args): void {
+  if (args.length > 2 || !["sync", "async"].includes(args[1]?.toLowerCase() ?? "sync")) throw syntaxError();
+}
+
+/** What all keys that match begin with. */
+function prefixOf({ limits }: Session, pattern: string): string {
+  return pattern.slice(0, limits.keyBytesMax).split(/[*?[\\]/, 1)[0]!;
+}
+
+function existing(
+  { rows, db, spend }: Session,
+  keys: readonly string[],
+  pattern = "*",
+  type?: string,
+): string[] {
+  return keys.filter((key) => {
+    spend(key.length * pattern.length / 256);
+    const head = matchesGlob(pattern, key) ? rows.head(db, key) : undefined;
+    return head !== undefined && (type === undefined || type === TYPE_NAMES[head.type]);
+  });
+}
+
+function keys(session: Session, pattern: string): string[] {
+  return existing(session, session.rows.databases().keys(session.db, prefixOf(session, pattern)), pattern);
+}
+
+function scan(session: Session, args: Args): Reply {
+  const start = parseCursor(args[1]!), { count, pattern = "*", type } = parseScanOptions(args.slice(2), true);
+  const databases = session.rows.databases(), pages: string[][] = [];
+  let slot = Math.floor(start / POSITIONS), position = start % POSITIONS;
+  for (let left = count; left > 0 && slot < databases.slots;) {
+    const { keys, next, visited } = databases.scan(
+      session.db,
+      prefixOf(session, pattern),
+      slot,
+      position,
+      left,
+    );
+    pages.push(existing(session, keys, pattern, type));
+    left -= visited;
+    if ((position = next) === 0) slot++;
+  }
+  return [String(slot < databases.slots ? slot * POSITIONS + position : 0), pages.flat()];
+}
+
+/** A user who may read only some keys gets their number. */
+function dbsize(session: Session): Reply {
+  const databases = session.rows.databases();
+  return databases.refusalOfAll("read") === undefined
+    ? databases.count(session.db)
+    : keys(session, "*").length;
+}
+
+/** Scans from a random place, once around the ring at most. */
+function randomkey(session: Session): Reply {
+  const databases = session.rows.databases(), below = (bound: number) => Math.floor(session.random() * bound);
+  const first = below(databases.slots);
+  for (let i = 0, position = below(POSITIONS), count = SAMPLE_KEYS; i <= databases.slots;) {
+    const { keys, next, visited } = databases.scan(
+      session.db,
+      "",
+      (first + i) % databases.slots,
+      position,
+      count,
+    );
+    const found = existing(session, keys);
+    if (found.length > 0) return found[below(found.length)]!;
+    count += visited;
+    if ((position = next) === 0) i++;
+  }
+  return null;
+}
+
+function flush(session: Session, args: Args, dbs: Iterable<number>): Reply {
+  checkFlushMode(args);
+  const databases = session.rows.databases(), refusal = databases.refusalOfAll("write");
+  if (refusal !== undefined) throw new Refusal("forbidden", refusal);
+  for (const db of dbs) {
+    for (const key of databases.keys(db, "")) {
+      if (discardPages(session, key, db)) session.rows.write(db, key, undefined);
+    }
+  }
+  return OK;
+}
+
+export const WHOLE_DATABASE_COMMANDS: readonly RedisCommand[] = [
+  { ...DATABASE_SPECS.scan, run: scan },
+  { ...DATABASE_SPECS.keys, run: (session, args) => keys(session, args[1]!) },
+  { ...DATABASE_SPECS.randomkey, run: randomkey },
+  { ...DATABASE_SPECS.dbsize, run: dbsize },
+  { ...DATABASE_SPECS.flushdb, run: (session, args) => flush(session, args, [session.db]) },
+  { ...DATABASE_SPECS.flushall, run: (session, args) => flush(session, args, Array(DATABASES).keys()) },
+];

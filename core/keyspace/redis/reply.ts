@@ -93,7 +93,7 @@ export function isAggregate(reply: Reply): boolean {
 export function* encodeInSteps(
   reply: Reply,
   protocol: Protocol,
-  context: Pick<Context, "spend">,
+  context: Pick<Context, "spend" | "limits">,
   bytesBefore: number,
 ): Steps<Uint8Array> {
   const [parts, open]: [Uint8Array[], Iterator<Reply>[]] = [[], [[reply].values()]];
@@ -104,7 +104,7 @@ export function* encodeInSteps(
     if (items !== undefined) open.push(items.values());
     if (!next.done) text += items === undefined ? textOf(next.value, protocol) : headOf(next.value, protocol);
     if (++count < PART_ITEMS && text.length < PART_BYTES) continue;
-    checkReplyBytes(bytesBefore + (bytes += text.length));
+    checkReplyBytes(context, bytesBefore + (bytes += text.length));
     context.spend((count >> 3) + (text.length >> 9));
     parts.push(bytesFromBinary(text));
     [text, count] = ["", 0];

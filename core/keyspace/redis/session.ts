@@ -153,7 +153,7 @@ function* completeCalls(
       ? yield* encodeInSteps(sent, protocol, session, replyBytes)
       : encodeReply(sent, protocol);
     completion.replies.push(encoded);
-    checkReplyBytes(replyBytes += encoded.length);
+    checkReplyBytes(session, replyBytes += encoded.length);
   }
   return completion;
 }

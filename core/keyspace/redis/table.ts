@@ -1,7 +1,7 @@
 /** The table of the Redis commands that run at the owner of a slot. Each family's file ends in its rows. */
 
 import type { RedisCommand } from "./command.ts";
-import { REFUSED_IN_SCRIPTS } from "./databases.ts";
+import { WHOLE_DATABASE_COMMANDS } from "./databases.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
@@ -29,7 +29,7 @@ import { ZSET_POP_COMMANDS } from "./zsets/pops.ts";
 import { ZSET_RANGE_COMMANDS } from "./zsets/ranges.ts";
 
 const FAMILIES: readonly (readonly RedisCommand[])[] = [
-  REFUSED_IN_SCRIPTS,
+  WHOLE_DATABASE_COMMANDS,
   CONNECTION_COMMANDS,
   PUBLISH_COMMANDS,
   SCRIPTING_COMMANDS,

@@ -1,7 +1,6 @@
 /** The growing result of an encoder, within the script's limits of work and memory. */
 
 import { newBytes, writeBinary } from "../../platform/bytes.ts";
-import { HEAP_BYTES_MAX, outOfMemory } from "../machine.ts";
 import type { Lua } from "../state.ts";
 
 const BYTES_PER_FUEL = 256;
@@ -55,8 +54,9 @@ export class Output {
     this.length += count;
     if (this.length <= this.#bytes.length) return at;
     // Pushing the result needs its size twice.
-    if (this.length > HEAP_BYTES_MAX / 2) outOfMemory();
-    const capacity = Math.min(2 * this.length, HEAP_BYTES_MAX / 2);
+    const { machine } = this.lua, bytesMax = machine.limits.heapBytesMax / 2;
+    if (this.length > bytesMax) machine.outOfMemory();
+    const capacity = Math.min(2 * this.length, bytesMax);
     this.lua.charge(capacity / BYTES_PER_FUEL);
     const larger = newBytes(capacity);
     larger.set(this.#bytes);

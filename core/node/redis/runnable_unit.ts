@@ -10,12 +10,7 @@ import { isSteps, type Steps } from "../../keyspace/steps.ts";
 import { readBinary } from "../../platform/bytes.ts";
 import { KvError } from "../../platform/errors.ts";
 import type { RunnableUnit } from "../../txn/batch.ts";
-import {
-  type BlockedOn,
-  type Completion,
-  KeyPositions,
-  type RedisUnit,
-} from "../../../proto/gen/kv/v1/redis.ts";
+import { type BlockedOn, type Completion, KeyPositions, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** A unit of a front end. It is a class: for each closure of a generator V8 would build a prototype and a shape. */
 export class RunnableRedisUnit implements RunnableUnit {
@@ -54,6 +49,15 @@ export class RunnableRedisUnit implements RunnableUnit {
   *#encodeAfter(steps: Steps<Completion>): Steps<Uint8Array> {
     return encodeCompletion(yield* steps, this.unit.multi);
   }
+}
+
+/** Decodes a large unit at its worker. */
+export function parseUnit(request: Uint8Array): { unit: RunnableUnit; isScripted: boolean } {
+  const unit = RedisUnit.decode(request);
+  return {
+    unit: new RunnableRedisUnit(unit),
+    isScripted: unit.calls.some(({ args }) => commandNamed(args[0])?.isScripted),
+  };
 }
 
 function positionsOf(rows: Rows, watched: RedisUnit["watched"]): Uint8Array {

@@ -162,6 +162,11 @@ export function mixedHash(hash: number): number {
   return mixed ^ (mixed >>> 15);
 }
 
+/** Where a scan finds the key with this hash. */
+export function scanPositionOf(hash: number): number {
+  return reversed(mixedHash(hash));
+}
+
 function firstCell(hash: number, mask: number): number {
   return (mixedHash(hash) << 1) & mask;
 }

@@ -141,8 +141,19 @@ export class MemoryKeyspace {
       rows.read(space, key);
       return this.#writtenAt.get(rowName(space, key)) ?? 0;
     };
+    const keys = (db: number, prefix: string) =>
+      [...this.keys.keys()].filter((name) => name.startsWith(rowName(db, prefix))).map((name) =>
+        name.slice(1)
+      );
     const rows: Rows = {
       missCount: () => 0,
+      databases: () => ({
+        slots: 1,
+        refusalOfAll: () => undefined,
+        count: (db) => keys(db, "").length,
+        keys,
+        scan: (db, prefix) => ({ keys: keys(db, prefix), next: 0, visited: this.keys.size }),
+      }),
       read: (space, key) => {
         const row = this.keys.get(rowName(space, key));
         if (row === undefined || row.expiresAtMs === 0 || row.expiresAtMs > this.nowMs) return row;

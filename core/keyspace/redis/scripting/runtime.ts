@@ -2,7 +2,7 @@
 
 import { Engine } from "../../../lua/engine.ts";
 import { setGlobal } from "../../../lua/libraries/sandbox.ts";
-import { type Image, LuaLimitError } from "../../../lua/machine.ts";
+import { type Image, LuaLimitError, type MachineLimits, THREAD_LIMITS } from "../../../lua/machine.ts";
 import { type Lua, REGISTRY, Type } from "../../../lua/state.ts";
 import type { Ending } from "../../../lua/thread.ts";
 import { LruCache } from "../../../platform/lru_cache.ts";
@@ -63,9 +63,14 @@ export function runtimeFor(context: Context): Runtime {
   throw new CommandError(`ERR the node cannot load its Lua engine; reinstall kv there: ${loaded.message}`);
 }
 
-function load(): Promise<void> {
+/** Loads the engine of a worker's thread, which has a larger heap and never pauses. */
+export function loadForLargeUnits(): Promise<void> {
+  return load(THREAD_LIMITS);
+}
+
+function load(limits?: MachineLimits): Promise<void> {
   const api = new RedisApi();
-  return loading ??= Engine.load((lua) => api.open(lua)).then(
+  return loading ??= Engine.load((lua) => api.open(lua), limits).then(
     (engine) => void (loaded = new Runtime(engine, api)),
     (error) => void (loaded = new Error(String(error))),
   );

@@ -102,7 +102,7 @@ function mget(session: Session, args: Args): Reply {
     const row = session.rows.read(session.db, key);
     if (row === undefined || !isString(row.type)) return null;
     const value = stringIn(session, key, row);
-    checkReplyBytes(bytes += value.length);
+    checkReplyBytes(session, bytes += value.length);
     return value;
   });
 }

@@ -1,0 +1,70 @@
+/** Real threads. Node's module is loaded at the first use, which keeps it out of a server's start. */
+
+import type { MessagePort } from "node:worker_threads";
+import type { Threads } from "./ports.ts";
+
+interface Shared {
+  readonly inbox: MessagePort;
+  /** One number: how many messages the thread has been sent. */
+  readonly sent: Int32Array;
+}
+
+/** A thread's side of a `Thread`. */
+export interface Parent<In, Out> {
+  post(message: Out): void;
+  /** Blocks. Undefined: the thread must end. */
+  receive(): In | undefined;
+  /** Deno cannot terminate a busy thread, so long work must poll this. */
+  hasMessage(): boolean;
+}
+
+const nodeThreads = () => globalThis.process.getBuiltinModule("node:worker_threads");
+
+/** The threads of the machine. */
+export const systemThreads: Threads = {
+  memoryBytes: () =>
+    Math.min(globalThis.process.constrainedMemory() || Infinity, Deno.systemMemoryInfo().total),
+  start(entry, heapBytesMax, listener) {
+    const { MessageChannel, Worker } = nodeThreads();
+    const { port1, port2: inbox } = new MessageChannel(), sent = new Int32Array(new SharedArrayBuffer(4));
+    let isClosed = false;
+    const died = (error: Error & { code?: string }) => {
+      if (!isClosed) listener.died(error, error.code === "ERR_WORKER_OUT_OF_MEMORY");
+    };
+    const started = entry.then((url) => {
+      const resourceLimits = { maxOldGenerationSizeMb: Math.ceil(heapBytesMax / 2 ** 20), stackSizeMb: 4 };
+      const workerData: Shared = { inbox, sent };
+      return new Worker(new URL(url), { env: {}, workerData, transferList: [inbox], resourceLimits })
+        .on("message", listener.message).on("error", died).on("exit", () => died(new Error("it has exited")));
+    }).catch(died);
+    const post = (message: unknown) => {
+      port1.postMessage({ message });
+      Atomics.add(sent, 0, 1);
+      Atomics.notify(sent, 0);
+    };
+    const close = () => {
+      isClosed = true;
+      post(undefined);
+      void started.then((worker) => worker?.terminate()).then(() => port1.close());
+    };
+    return { post, close };
+  },
+};
+
+/** Undefined in the main thread. */
+export function parentOfThread<In, Out>(): Parent<In, Out> | undefined {
+  const { parentPort, workerData, receiveMessageOnPort } = nodeThreads();
+  if (!parentPort || !workerData) return undefined;
+  const { inbox, sent } = workerData as Shared;
+  let received = 0, hasEnded = false;
+  const hasMessage = () => Atomics.load(sent, 0) !== received;
+  const receive = () => {
+    if (hasEnded) return undefined;
+    while (!hasMessage()) Atomics.wait(sent, 0, received);
+    received = received + 1 | 0;
+    const message: In | undefined = receiveMessageOnPort(inbox)?.message.message;
+    hasEnded = message === undefined;
+    return message;
+  };
+  return { post: (message) => parentPort.postMessage(message), receive, hasMessage };
+}

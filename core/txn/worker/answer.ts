@@ -1,0 +1,62 @@
+/** Answers a large run from the committed rows of a slot. */
+
+import { type RowName, rowName } from "../../keyspace/rows.ts";
+import { LostValue } from "../../storage/entries/corrupt_row.ts";
+import { timesOf } from "../grantor_clock.ts";
+import { isFileFree, type SlotParts } from "../slot.ts";
+import { decodeQuestion, encodeAnswer, type Question, type StoredRow } from "./queries.ts";
+
+/** Of the values that the run may not need: all of one answer, and each one of a key. */
+const VALUES_BYTES_MAX = 1 << 20;
+const GUESSED_BYTES_MAX = 16 << 10;
+/** A scan ends after the step that takes its keys to this size. */
+const SCANNED_BYTES = 256 << 10;
+const STEP_KEYS = 64;
+
+/** The query's names must be locked. Undefined: a file is busy, so try again soon. Throws KvError. */
+export function answerQuery(parts: SlotParts, body: Uint8Array): Uint8Array | undefined {
+  const { engine, owner: { slot, committedLsn } } = parts;
+  const { rows: names, needsValue, scan } = decodeQuestion(body);
+  if (needsValue && !isFileFree(engine, names[0]!.slice(1), "read")) return undefined;
+  const { found, ...scanned } = scanOf(parts, scan);
+  const rows = names.concat(found).map((name) => headOf(parts, name));
+  let room = VALUES_BYTES_MAX;
+  for (const [i, row] of (scan?.values ? rows : rows.slice(0, names.length)).entries()) {
+    const isNeeded = needsValue && i === 0, key = row.name.slice(1);
+    const bytesMax = needsValue && i < names.length ? room : Math.min(room, GUESSED_BYTES_MAX);
+    if (row.type === undefined || !isNeeded && row.valueBytes > bytesMax) continue;
+    try {
+      if (isFileFree(engine, key, "read")) {
+        row.value = engine.readRow(slot, row.name.charCodeAt(0), key)!.value;
+      }
+      room -= row.valueBytes;
+    } catch (error) {
+      if (isNeeded || !(error instanceof LostValue)) throw error;
+    }
+  }
+  return encodeAnswer({ rows, committedLsn, ...scanned, ...timesOf(parts, slot) });
+}
+
+function headOf({ engine, owner: { slot } }: SlotParts, name: RowName): StoredRow {
+  const space = name.charCodeAt(0), key = name.slice(1);
+  const { type, expiresAtMs = 0, valueBytes = 0, version } = engine.rowInfo(slot, space, key) ?? {};
+  const changedLsn = version ?? engine.changedLsn(slot, space, key);
+  return { name, type, expiresAtMs, changedLsn, valueBytes, value: undefined };
+}
+
+function scanOf({ engine, owner: { slot } }: SlotParts, scan: Question["scan"]) {
+  const found: RowName[] = [];
+  if (scan === undefined) return { found, next: 0, visited: 0, keyCount: 0 };
+  const space = scan.prefix.charCodeAt(0), prefix = scan.prefix.slice(1);
+  let next = scan.from, visited = 0;
+  for (let left = scan.count, bytes = 0; left > 0 && bytes < SCANNED_BYTES; left -= STEP_KEYS) {
+    const step = engine.scanRows(slot, space, next, Math.min(left, STEP_KEYS));
+    for (const { key } of step.rows.filter(({ key }) => key.startsWith(prefix))) {
+      found.push(rowName(space, key));
+      bytes += key.length;
+    }
+    visited += step.rows.length;
+    if ((next = step.next) === 0) break;
+  }
+  return { found, next, visited, keyCount: engine.rowCount(slot, space) };
+}

@@ -1,0 +1,187 @@
+/** One run of a large unit, without a pause, and the encoding of its result. */
+
+import { Abort, type Context, Refusal } from "../../keyspace/context.ts";
+import { ScriptMissing } from "../../keyspace/redis/command.ts";
+import { isKeySpace, Space } from "../../keyspace/rows.ts";
+import { finished } from "../../keyspace/steps.ts";
+import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
+import { type Caller, MEMBER } from "../../platform/ports.ts";
+import { UserRights } from "../../ring/users.ts";
+import { checkChannel } from "../key_checks.ts";
+import { bytesOfMessage, type Message } from "../messages.ts";
+import { bytesOf, toForeignRow } from "../slot.ts";
+import type { KeyEvent, Output } from "./port.ts";
+import type { Ask, Conclusion, Parse, Task } from "./protocol.ts";
+import { LargeRows, type SlotEffects } from "./rows.ts";
+import { ROW_OVERHEAD_BYTES, StoredRows } from "./stored_rows.ts";
+import { Outbox } from "../../../proto/gen/kv/v1/txn.ts";
+
+const REPLY_BYTES_MAX = 1 << 30;
+const CHECK_FUEL = 1000;
+/** A round trip counts as work, so that an endless loop of them ends too. */
+const REQUEST_FUEL = 20;
+/** Garbage comes last: the collector takes no lock, and would follow a stale inner page to live ones. */
+const PART_ORDER = [
+  (space: number) => space === Space.Pages,
+  isKeySpace,
+  (space: number) => space === Space.Garbage,
+];
+
+/** Ends a run without a conclusion. With `ready`, it can be repeated once that has settled. */
+export class Interrupted extends Abort {
+  constructor(readonly ready?: Promise<unknown>) {
+    super("the run is interrupted");
+  }
+}
+
+/** Why a run that has exceeded its memory is refused. */
+export function outOfMemory({ memoryBytesMax }: Pick<Task, "memoryBytesMax">): string {
+  const limit = `${Math.floor(memoryBytesMax / 2 ** 20)} MiB`;
+  return `${OUT_OF_MEMORY}: the command needs more than the ${limit} that one may take; split it into smaller ones`;
+}
+
+export class Execution {
+  readonly caller: Caller;
+  readonly isReadOnly: boolean;
+  readonly #messages: (Message | KeyEvent)[] = [];
+  #written: ReadonlyMap<number, SlotEffects> = new Map();
+  #reply: Uint8Array = new Uint8Array(0);
+  #fuel = 0;
+  #checkedFuel = 0;
+  #heldBytes = 0;
+
+  constructor(
+    private readonly task: Task,
+    private readonly ask: Ask,
+    private readonly isDropped: () => boolean,
+  ) {
+    this.caller = task.user === undefined ? MEMBER : new UserRights(task.user);
+    this.isReadOnly = task.isReadOnly;
+  }
+
+  readonly spend = (fuel: number): void => {
+    if ((this.#fuel += fuel) - this.#checkedFuel < CHECK_FUEL) return;
+    this.#checkedFuel = this.#fuel;
+    if (this.isDropped()) throw new Interrupted();
+    const { fuelMax } = this.task;
+    if (this.#fuel <= fuelMax) return;
+    const limit = `the limit of ${fuelMax} units of work (about ${fuelMax / 1000} ms)`;
+    throw new Refusal("too-large", `the command exceeds ${limit}; split it into smaller ones`);
+  };
+
+  readonly hold = (bytes: number): void => {
+    if ((this.#heldBytes += bytes) > this.task.memoryBytesMax) {
+      throw new Refusal("too-large", outOfMemory(this.task));
+    }
+  };
+
+  run(parse: Parse): Conclusion | Interrupted {
+    try {
+      const { unit, isScripted } = parse(this.#request());
+      if (isScripted) this.ask("runsScript");
+      const ask: Ask = (name, ...args) => (this.spend(REQUEST_FUEL), this.ask(name, ...args));
+      const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
+      const rows = new LargeRows(this.task.config, stored, this);
+      this.#reply = finished(unit.run(this.#contextOf(rows)));
+      this.#written = rows.written;
+      this.hold(this.#reply.length);
+    } catch (error) {
+      if (error instanceof Interrupted) return error;
+      if (error instanceof ScriptMissing) return { kind: "needs-script" };
+      if (error instanceof Refusal) return { kind: "refused", code: error.code, message: error.message };
+      const stack = (error as Error).stack ?? "";
+      return { kind: "refused", code: "internal", message: `internal error: ${messageOf(error)}`, stack };
+    }
+    const slots = new Map(
+      this.#written.entries().map(([slot, { bytes, growth }]) => [slot, { bytes, growth }]),
+    );
+    return { kind: "done", slots, replyBytes: this.#reply.length, messageCount: this.#messages.length };
+  }
+
+  /** The result of a run that is done. */
+  *outputs(): Generator<Output, undefined> {
+    for (const isDue of PART_ORDER) {
+      for (const [slot, { effects }] of this.#written) {
+        for (const part of this.#inParts(effects.values().filter(({ space }) => isDue(space)), bytesOf)) {
+          const rows = part.map((effect) => toForeignRow(effect, slot));
+          yield { kind: "part", slot, bytes: Outbox.encode({ position: undefined, rows }).finish() };
+        }
+      }
+    }
+    for (let at = 0; at < this.#reply.length;) {
+      yield { kind: "reply", bytes: new Uint8Array(this.#reply.subarray(at, at += this.task.partBytes)) };
+    }
+    for (const messages of this.#inParts(this.#messages, sizeOf)) yield { kind: "messages", messages };
+  }
+
+  *#inParts<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
+    const { partRows, partBytes } = this.task;
+    let part: T[] = [], bytes = 0;
+    for (const item of items) {
+      if (part.length > 0 && (part.length >= partRows || bytes + bytesOf(item) > partBytes)) {
+        yield part;
+        [part, bytes] = [[], 0];
+      }
+      part.push(item);
+      bytes += bytesOf(item);
+    }
+    if (part.length > 0) yield part;
+  }
+
+  #request(): Uint8Array {
+    this.hold(this.task.requestBytes);
+    const request = new Uint8Array(this.task.requestBytes);
+    for (let at = 0; at < request.length;) {
+      const piece = this.ask("upload");
+      request.set(piece, at);
+      at += piece.length;
+    }
+    return request;
+  }
+
+  #contextOf(rows: LargeRows): Context {
+    const { config, nowMs, seed, memoryBytesMax } = this.task;
+    const wanted: Record<string, boolean> = {}, counts = new Map<string, number>();
+    const send = (message: Message | KeyEvent) => {
+      this.spend(2 + (sizeOf(message) >> 8));
+      this.hold(ROW_OVERHEAD_BYTES + sizeOf(message));
+      this.#messages.push(message);
+    };
+    return {
+      rows,
+      limits: { ...config, replyBytesMax: Math.min(REPLY_BYTES_MAX, memoryBytesMax) },
+      nowMs,
+      random: randomFrom(seed),
+      spend: this.spend,
+      spent: () => this.#fuel,
+      publish: (channel, payload, isSharded = false) => {
+        checkChannel(this, channel);
+        send({ channel, payload, isSharded });
+        const id = `${isSharded} ${channel}`;
+        if (!counts.has(id)) counts.set(id, this.ask("subscribers", channel, isSharded));
+        return counts.get(id)!;
+      },
+      notify: (kind, event, db, key) => {
+        wanted[kind] ??= this.ask("wants", kind);
+        if (wanted[kind]) send({ kind, event, db, key });
+      },
+      retryAfter: (ready) => {
+        throw new Interrupted(ready);
+      },
+    };
+  }
+}
+
+function sizeOf(message: Message | KeyEvent): number {
+  return "channel" in message ? bytesOfMessage(message) : message.key.length;
+}
+
+/** The generator SFC32. It has 128 bits of state, so the IDs of pages that two runs draw do not collide. */
+function randomFrom(seed: Uint8Array): () => number {
+  let [a = 0, b = 0, c = 0, counter = 0] = new Int32Array(new Uint8Array(seed).buffer);
+  return () => {
+    const result = a + b + counter++ | 0;
+    [a, b, c] = [b ^ b >>> 9, c + (c << 3) | 0, (c << 21 | c >>> 11) + result | 0];
+    return (result >>> 0) / 2 ** 32;
+  };
+}

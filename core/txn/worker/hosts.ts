@@ -1,0 +1,80 @@
+/** The two places where a large unit runs: a thread, and the event loop of a world that has no threads. */
+
+import { loadForLargeUnits } from "../../keyspace/redis/scripting/runtime.ts";
+import type { Clock, Thread } from "../../platform/ports.ts";
+import type { Parent } from "../../platform/threads.ts";
+import { Execution, Interrupted } from "./execution.ts";
+import type { Output } from "./port.ts";
+import type { Ask, FromRun, Parse, ToRun } from "./protocol.ts";
+
+/** The life of a thread. A request blocks it until the response is here. */
+export async function serve(parent: Parent<ToRun, FromRun>, parse: Parse): Promise<void> {
+  await loadForLargeUnits();
+  for (let message; (message = parent.receive()) !== undefined;) {
+    if (message.kind === "run") runInThread(parent, parse, message);
+  }
+}
+
+/** A `drop` follows each run. */
+function runInThread(
+  parent: Parent<ToRun, FromRun>,
+  parse: Parse,
+  { id, task }: ToRun & { kind: "run" },
+): void {
+  const ask: Ask = (name, ...args) => {
+    parent.post({ id, kind: "request", name, args });
+    const response = parent.receive();
+    if (response?.kind !== "response") throw new Interrupted();
+    return response.value as never;
+  };
+  const execution = new Execution(task, ask, parent.hasMessage), conclusion = execution.run(parse);
+  if (conclusion instanceof Interrupted) return;
+  parent.post({ id, kind: "concluded", conclusion });
+  const outputs = execution.outputs();
+  while (parent.receive()?.kind === "next") parent.post({ id, kind: "output", output: outputs.next().value });
+}
+
+/** It cannot block, so each new request ends the run, and the response starts it again with all earlier ones. */
+export class InlineThread implements Thread<ToRun> {
+  #run: ToRun & { kind: "run" } | undefined;
+  #responses: unknown[] = [];
+  #outputs: Iterator<Output, undefined> | undefined;
+
+  constructor(
+    private readonly clock: Pick<Clock, "afterTurn">,
+    private readonly parse: Parse,
+    private readonly send: (message: FromRun) => void,
+  ) {}
+
+  post(message: ToRun): void {
+    if (message.kind === "drop") return this.close();
+    if (message.kind === "run") this.#run = message;
+    if (message.kind === "response") this.#responses.push(message.value);
+    const run = this.#run!;
+    this.clock.afterTurn(() => {
+      if (run !== this.#run) return;
+      if (message.kind !== "next") this.#replay(run);
+      else this.send({ id: run.id, kind: "output", output: this.#outputs!.next().value });
+    });
+  }
+
+  close(): void {
+    this.#run = this.#outputs = undefined;
+    this.#responses = [];
+  }
+
+  #replay(run: ToRun & { kind: "run" }): void {
+    let asked = 0, request: FromRun | undefined;
+    const ask: Ask = (name, ...args) => {
+      if (asked < this.#responses.length) return this.#responses[asked++] as never;
+      request ??= { id: run.id, kind: "request", name, args };
+      throw new Interrupted();
+    };
+    const execution = new Execution(run.task, ask, () => false), conclusion = execution.run(this.parse);
+    this.#outputs = execution.outputs();
+    if (request !== undefined) this.send(request);
+    else if (conclusion instanceof Interrupted) {
+      conclusion.ready?.then(() => run === this.#run && this.post(run));
+    } else this.send({ id: run.id, kind: "concluded", conclusion });
+  }
+}

@@ -1,0 +1,205 @@
+/** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
+
+import { assert, known } from "../../platform/assert.ts";
+import { KvError, SCRIPT_KILLED } from "../../platform/errors.ts";
+import type { Caller, Cancel, Thread, World } from "../../platform/ports.ts";
+import { UserRights } from "../../ring/users.ts";
+import { errorToDetail } from "../../rpc/errors.ts";
+import { outOfMemory } from "./execution.ts";
+import { InlineThread } from "./hosts.ts";
+import type { Ending, LargeUnit, Output, RowSource, Worker, Workers } from "./port.ts";
+import type { FromRun, Parse, Requests, Task, ToRun } from "./protocol.ts";
+
+const WORKERS = 2;
+const IDLE_MS = 10_000;
+/** The work of one unit: in a thread, and where it blocks the event loop. */
+const FUEL_MAX = 60_000_000;
+const INLINE_FUEL_MAX = 2_000_000;
+/** What one unit may hold of its request, rows, messages and reply; at most this share of the process's memory. */
+const MEMORY_BYTES_MAX = 2 ** 31;
+const MEMORY_SHARE = 1 / 4;
+/** The request is copied to the thread in pieces, one per turn. */
+const UPLOAD_BYTES = 4 << 20;
+
+interface PoolParts extends Pick<World, "clock" | "random" | "log" | "threads"> {
+  readonly parse: Parse;
+  /** The URL of the module that calls `serve` in a thread. */
+  readonly entry: () => Promise<string>;
+}
+
+export class WorkerPool implements Workers {
+  readonly #all: PooledWorker[];
+
+  constructor(parts: PoolParts) {
+    this.#all = Array.from({ length: WORKERS }, () => new PooledWorker(parts));
+  }
+
+  take(): Worker | undefined {
+    return this.#all.find(({ isTaken }) => !isTaken)?.take();
+  }
+
+  killScripts(caller: Caller): boolean {
+    return this.#all.filter((worker) => worker.killScript(caller)).length > 0;
+  }
+
+  close(): void {
+    for (const worker of this.#all) worker.endThread();
+  }
+}
+
+interface Running {
+  readonly id: number;
+  readonly caller: Caller;
+  readonly source: RowSource;
+  readonly upload: Iterator<Uint8Array, undefined>;
+  readonly ending: PromiseWithResolvers<Ending>;
+  output?: PromiseWithResolvers<Output | undefined>;
+  /** It has a script, and has not handed out all of its result, so it cannot have committed. */
+  isKillable: boolean;
+}
+
+class PooledWorker {
+  isTaken = false;
+  #thread: Thread<ToRun> | undefined;
+  #running: Running | undefined;
+  /** What has ended the last run, if it is not running. */
+  #failure: KvError | undefined;
+  #runs = 0;
+  #cancelIdle: Cancel | undefined;
+
+  constructor(private readonly parts: PoolParts) {}
+
+  take(): Worker {
+    let isOpen = this.isTaken = true;
+    this.#cancelIdle?.();
+    return {
+      run: (unit, source) => (assert(isOpen, "a closed worker runs nothing"), this.#run(unit, source)),
+      next: () => (assert(isOpen, "a closed worker has no result"), this.#next()),
+      close: () => {
+        if (!isOpen) return;
+        isOpen = this.isTaken = false;
+        this.#drop();
+        if (this.#thread) this.#cancelIdle = this.parts.clock.after(IDLE_MS, () => this.endThread());
+      },
+    };
+  }
+
+  killScript({ isAdmin, name }: Caller): boolean {
+    if (!this.#running?.isKillable || !isAdmin && name !== this.#running.caller.name) return false;
+    this.#refuse("refused", SCRIPT_KILLED);
+    return true;
+  }
+
+  endThread(): void {
+    this.#cancelIdle?.();
+    this.#thread?.close();
+    this.#thread = undefined;
+  }
+
+  get #memoryBytesMax(): number {
+    return Math.min(
+      MEMORY_BYTES_MAX,
+      Math.floor(MEMORY_SHARE * (this.parts.threads?.memoryBytes() ?? Infinity)),
+    );
+  }
+
+  #run(
+    { request, caller, config, isReadOnly, partRows, partBytes }: LargeUnit,
+    source: RowSource,
+  ): Promise<Ending> {
+    const { clock, random, threads } = this.parts, { msn, keyBytesMax, valueBytesMax, pieceBytes } = config;
+    assert(caller.isAdmin || caller instanceof UserRights, "a caller is an admin or a user");
+    const task: Task = {
+      ...{ isReadOnly, partRows, partBytes, config: { msn, keyBytesMax, valueBytesMax, pieceBytes } },
+      requestBytes: request.reduce((sum, { length }) => sum + length, 0),
+      user: caller instanceof UserRights ? caller.user : undefined,
+      nowMs: Math.floor(clock.wallMs()),
+      seed: random.bytes(16),
+      fuelMax: threads === undefined ? INLINE_FUEL_MAX : FUEL_MAX,
+      memoryBytesMax: this.#memoryBytesMax,
+    };
+    this.#drop();
+    const id = ++this.#runs, ending = Promise.withResolvers<Ending>();
+    this.#running = { id, caller, source, upload: piecesOf(request), ending, isKillable: false };
+    (this.#thread ??= this.#start()).post({ kind: "run", id, task });
+    return ending.promise;
+  }
+
+  #next(): Promise<Output | undefined> {
+    if (this.#running === undefined) return Promise.reject(known(this.#failure, "why the run has ended"));
+    this.#thread?.post({ kind: "next" });
+    return (this.#running.output = Promise.withResolvers()).promise;
+  }
+
+  #start(): Thread<ToRun> {
+    const { threads, clock, parse, entry, log } = this.parts, memoryBytesMax = this.#memoryBytesMax;
+    const message = (message: FromRun) => this.#receive(message);
+    return threads?.start<ToRun, FromRun>(entry(), memoryBytesMax, {
+      message,
+      died: (error, isOutOfMemory) => {
+        log("warn", "the thread of a large command has died, and will be replaced", { error });
+        this.endThread();
+        if (isOutOfMemory) this.#refuse("too-large", outOfMemory({ memoryBytesMax }));
+        else this.#refuse("internal", `the thread of the command has died: ${error.message}`);
+      },
+    }) ?? new InlineThread(clock, parse, message);
+  }
+
+  #receive(message: FromRun): void {
+    const running = this.#running;
+    if (running?.id !== message.id) return;
+    if (message.kind === "request") return void this.#respond(running, message);
+    if (message.kind === "output") {
+      running.isKillable &&= message.output !== undefined;
+      return running.output?.resolve(message.output);
+    }
+    const { conclusion } = message;
+    if (conclusion.kind !== "refused") return running.ending.resolve(conclusion);
+    if (conclusion.stack !== undefined) {
+      this.parts.log("error", "a command has failed, which is a bug in kv", { error: conclusion.stack });
+    }
+    this.#refuse(conclusion.code, conclusion.message);
+  }
+
+  async #respond(running: Running, { name, args }: FromRun & { kind: "request" }): Promise<void> {
+    const { source } = running, { clock } = this.parts;
+    const handlers: { [K in keyof Requests]: (...args: Parameters<Requests[K]>) => unknown } = {
+      upload: () => running.upload.next().value,
+      runsScript: () => running.isKillable = true,
+      subscribers: (channel, isSharded) => source.subscribers.count(channel, isSharded),
+      wants: (kind) => source.subscribers.wants(kind),
+      query: async (queries) => {
+        const sentMs = clock.wallMs(),
+          answers = await Promise.all(queries.map((query) => source.query(query)));
+        // A view would take all of its buffer along.
+        return { answers: answers.map((bytes) => new Uint8Array(bytes)), sentMs, atMs: clock.wallMs() };
+      },
+    };
+    try {
+      const value: unknown = await Reflect.apply(handlers[name], undefined, args);
+      if (running === this.#running) this.#thread?.post({ kind: "response", value });
+    } catch (error) {
+      if (running !== this.#running) return;
+      this.#drop();
+      running.ending.reject(error);
+    }
+  }
+
+  #refuse(code: KvError["code"], message: string): void {
+    const error = this.#failure = new KvError(code, `${message}; nothing was done`);
+    this.#running?.ending.resolve({ kind: "refused", error: errorToDetail(error) });
+    this.#running?.output?.reject(error);
+    this.#drop();
+  }
+
+  #drop(): void {
+    if (this.#running !== undefined) this.#thread?.post({ kind: "drop" });
+    this.#running = undefined;
+  }
+}
+
+function* piecesOf(request: readonly Uint8Array[]): Generator<Uint8Array, undefined> {
+  for (const bytes of request) {
+    for (let at = 0; at < bytes.length;) yield new Uint8Array(bytes.subarray(at, at += UPLOAD_BYTES));
+  }
+}

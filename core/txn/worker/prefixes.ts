@@ -1,0 +1,61 @@
+/** Lock escalation: a run that touches many keys locks what they begin with. */
+
+import type { RowName } from "../../keyspace/rows.ts";
+import { bytesFromBinary } from "../../platform/bytes.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { rangeOf } from "../../ring/keys.ts";
+
+/** So many keys are locked by name: of those that are declared, and of the others before each new prefix. */
+const DECLARED_MAX = 1000;
+const UNDECLARED_MAX = 32;
+/** After so many prefixes, each further one is as short as the user's rights allow. */
+const NARROW_MAX = 8;
+
+/** A prefix is locked in a slot by the first query that names it there. */
+export class Prefixes {
+  readonly #chosen: RowName[] = [];
+  #undeclared: RowName[] = [];
+
+  constructor(private readonly caller: Caller, private readonly declared: readonly RowName[]) {}
+
+  /** The prefix to lock for a key; undefined: its own name. */
+  lockFor(name: RowName, isDeclared: boolean): RowName | undefined {
+    const known = this.#chosen.findLast((prefix) => name.startsWith(prefix));
+    if (known !== undefined) return known;
+    if (isDeclared) {
+      return this.declared.length > DECLARED_MAX ? this.#choose(name, this.declared) : undefined;
+    }
+    return this.#undeclared.push(name) > UNDECLARED_MAX
+      ? this.#choose(name, this.#undeclared.splice(0))
+      : undefined;
+  }
+
+  /** The prefix to lock for a scan of this one. */
+  lockForScan(prefix: RowName): RowName {
+    const known = this.#chosen.findLast((other) => prefix.startsWith(other));
+    if (known !== undefined) return known;
+    return this.#choose(prefix, []) ?? this.#add(prefix);
+  }
+
+  #choose(name: RowName, others: readonly RowName[]): RowName | undefined {
+    if (!this.#mayRead(name)) return undefined;
+    let prefix = this.#chosen.length < NARROW_MAX ? name : name[0]!;
+    for (const other of prefix.length > 1 ? others : []) {
+      while (other[0] === name[0] && !other.startsWith(prefix)) prefix = prefix.slice(0, -1);
+    }
+    // Keys that are named after a counter soon differ in an earlier digit.
+    while (others.length > 0 && /\d/.test(prefix.at(-1)!)) prefix = prefix.slice(0, -1);
+    while (!this.#mayRead(prefix)) prefix = name.slice(0, prefix.length + 1);
+    return this.#add(prefix);
+  }
+
+  #add(prefix: RowName): RowName {
+    this.#chosen.push(prefix);
+    return prefix;
+  }
+
+  #mayRead(prefix: RowName): boolean {
+    const { from, until } = rangeOf(bytesFromBinary(prefix.slice(1)));
+    return this.caller.refusalOfAll(from, until) === undefined;
+  }
+}

@@ -1,0 +1,61 @@
+/** What passes between a node and the run of a large unit. All of it is plain data, which a thread can be sent. */
+
+import type { Refusal } from "../../keyspace/context.ts";
+import type { UserRights } from "../../ring/users.ts";
+import type { RunnableUnit } from "../batch.ts";
+import type { Ending, LargeUnit, Output, Query } from "./port.ts";
+
+/** With the responses to its requests, it determines a run. */
+export interface Task extends Omit<LargeUnit, "request" | "caller"> {
+  readonly requestBytes: number;
+  /** Undefined: an admin. */
+  readonly user: UserRights["user"] | undefined;
+  readonly nowMs: number;
+  /** 16 random bytes. */
+  readonly seed: Uint8Array;
+  readonly fuelMax: number;
+  readonly memoryBytesMax: number;
+}
+
+/** What a run can ask its node. Each call blocks it. */
+export interface Requests {
+  /** The unit's next bytes. */
+  upload(): Uint8Array;
+  /** From now on SCRIPT KILL ends the run. */
+  runsScript(): void;
+  /** The answers, and the node's wall clock before and after them. */
+  query(queries: readonly Query[]): { answers: Uint8Array[]; sentMs: number; atMs: number };
+  subscribers(channel: string, isSharded: boolean): number;
+  wants(kind: string): boolean;
+}
+
+export type Ask = <K extends keyof Requests>(
+  name: K,
+  ...args: Parameters<Requests[K]>
+) => ReturnType<Requests[K]>;
+
+/** Decodes a unit. */
+export type Parse = (request: Uint8Array) => { readonly unit: RunnableUnit; readonly isScripted: boolean };
+
+export type Conclusion =
+  | Exclude<Ending, { kind: "refused" }>
+  | {
+    readonly kind: "refused";
+    readonly code: Refusal["code"];
+    readonly message: string;
+    readonly stack?: string;
+  };
+
+/** A run that is busy ends at any message that it has not asked for. */
+export type ToRun =
+  | { readonly kind: "run"; readonly id: number; readonly task: Task }
+  | { readonly kind: "response"; readonly value: unknown }
+  | { readonly kind: "next" | "drop" };
+
+export type FromRun =
+  & { readonly id: number }
+  & (
+    | { readonly kind: "request"; readonly name: keyof Requests; readonly args: readonly unknown[] }
+    | { readonly kind: "concluded"; readonly conclusion: Conclusion }
+    | { readonly kind: "output"; readonly output: Output | undefined }
+  );

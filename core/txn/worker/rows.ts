@@ -1,0 +1,198 @@
+/** The rows as a large run sees them: its own writes, over the stored rows. A missing row blocks it, so it has no trials. */
+
+import type { ClockReading, Databases, Rows } from "../../keyspace/context.ts";
+import { garbageOf } from "../../keyspace/garbage.ts";
+import {
+  type Effect,
+  type Garbage,
+  type Row,
+  type RowHead,
+  type RowName,
+  rowName,
+  RowType,
+  Space,
+} from "../../keyspace/rows.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { fnv1a32Binary, slotOf } from "../../ring/keys.ts";
+import { checkLimits, checkRight, isValid } from "../key_checks.ts";
+import { bytesOf } from "../slot.ts";
+import { LargeDatabases } from "./databases.ts";
+import type { Task } from "./protocol.ts";
+import type { StoredRow } from "./queries.ts";
+import { ROW_OVERHEAD_BYTES, type StoredRows } from "./stored_rows.ts";
+
+const UNREAD = new Uint8Array(0);
+
+/** The net effects on one slot. */
+export interface SlotEffects {
+  readonly effects: Map<RowName, Effect>;
+  bytes: number;
+  growth: number;
+}
+
+/** What the rows need of their run. Both functions throw at a limit. */
+interface Hooks {
+  readonly caller: Caller;
+  readonly isReadOnly: boolean;
+  spend(fuel: number): void;
+  hold(bytes: number): void;
+}
+
+/** Rows are stored with expiry times by their slot's clock, and shown in Unix time. */
+export class LargeRows implements Rows {
+  /** By slot. */
+  readonly written = new Map<number, SlotEffects>();
+  readonly #databases: LargeDatabases;
+
+  constructor(
+    private readonly config: Task["config"],
+    private readonly stored: StoredRows,
+    private readonly run: Hooks,
+  ) {
+    this.#databases = new LargeDatabases(config.msn, stored, run.caller, run.spend);
+  }
+
+  missCount(): number {
+    return 0;
+  }
+
+  databases(): Databases {
+    return this.#databases;
+  }
+
+  read(space: number, key: string): Row | undefined {
+    return this.#keyRow(space, key, "value");
+  }
+
+  head(space: number, key: string): RowHead | undefined {
+    return this.#keyRow(space, key, "head");
+  }
+
+  write(space: number, key: string, row: Row | undefined): void {
+    if (row === undefined && !isValid(key)) return;
+    if (row !== undefined) checkLimits(this.config, space, key, row);
+    checkRight(this.run, space, key, true);
+    const slot = this.#slotOf(key);
+    if (row !== undefined && row.expiresAtMs !== 0) {
+      row = { ...row, expiresAtMs: Math.max(1, row.expiresAtMs + this.stored.clock(slot).offsetMs) };
+    }
+    this.#setKey(slot, { space, key, row, expired: false });
+  }
+
+  readPage(_: number, key: string, page: string, upcoming?: () => Iterable<string>): Uint8Array | undefined {
+    const slot = this.#slotOf(key), written = this.#effect(slot, rowName(Space.Pages, page));
+    this.run.spend(2);
+    return written === undefined ? this.stored.page(slot, page, upcoming) : written.row?.value;
+  }
+
+  writePage(space: number, key: string, page: string, value: Uint8Array | undefined): void {
+    checkRight(this.run, space, key, true);
+    this.#setInner(this.#slotOf(key), Space.Pages, page, value);
+  }
+
+  writeGarbage(space: number, key: string, { name, value }: Garbage): void {
+    checkRight(this.run, space, key, true);
+    this.#setInner(this.#slotOf(key), Space.Garbage, name, value);
+  }
+
+  shareSlot(a: string, b: string): boolean {
+    return this.#slotOf(a) === this.#slotOf(b);
+  }
+
+  clock(space: number, key: string): ClockReading {
+    const slot = this.#slotOf(key);
+    if (isValid(key)) {
+      checkRight(this.run, space, key, false);
+      // The wait for the lock must not count against a TTL.
+      this.stored.key(slot, rowName(space, key), "head");
+    }
+    return this.stored.clock(slot);
+  }
+
+  version(space: number, key: string): number {
+    return this.head(space, key) === undefined ? 0 : this.#changedLsn(space, key);
+  }
+
+  position(space: number, key: string): number {
+    this.head(space, key);
+    return isValid(key) ? this.stored.positions[this.#slotOf(key)]! : 0;
+  }
+
+  isUnchangedSince(space: number, key: string, position: number): boolean {
+    this.head(space, key);
+    return !isValid(key) || this.#changedLsn(space, key) <= position;
+  }
+
+  #changedLsn(space: number, key: string): number {
+    const slot = this.#slotOf(key), name = rowName(space, key);
+    return this.#effect(slot, name) === undefined ? this.stored.key(slot, name, "lsn").changedLsn : Infinity;
+  }
+
+  /** A key that has expired is deleted first. */
+  #keyRow(space: number, key: string, need: "head" | "value"): Row | undefined {
+    if (!isValid(key)) return undefined;
+    checkRight(this.run, space, key, false);
+    const slot = this.#slotOf(key), name = rowName(space, key), row = this.#row(slot, name, need);
+    this.run.spend(1);
+    if (row === undefined || row.expiresAtMs === 0) return row;
+    const { offsetMs, earliestMs } = this.stored.clock(slot), expiresAtMs = row.expiresAtMs - offsetMs;
+    if (expiresAtMs > earliestMs) return { ...row, expiresAtMs: Math.ceil(expiresAtMs) };
+    const garbage = row.type === RowType.String ? undefined : garbageOf(this.#row(slot, name, "value")!);
+    this.#setKey(slot, { space, key, row: undefined, expired: true });
+    if (garbage !== undefined) this.#setInner(slot, Space.Garbage, garbage.name, garbage.value);
+    return undefined;
+  }
+
+  #row(slot: number, name: RowName, need: "head" | "value"): Row | undefined {
+    const written = this.#effect(slot, name);
+    if (written !== undefined) return written.row;
+    const { type, expiresAtMs, value = UNREAD } = this.stored.key(slot, name, need);
+    return type === undefined ? undefined : { type, value, expiresAtMs };
+  }
+
+  #effect(slot: number, name: RowName): Effect | undefined {
+    return this.written.get(slot)?.effects.get(name);
+  }
+
+  #setKey(slot: number, effect: Effect): void {
+    const name = rowName(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
+    const before = this.#set(slot, name, effect, stored);
+    const existed = (before === undefined ? stored.type : before.row) !== undefined;
+    if (before === undefined && !existed) this.#databases.created(slot, name);
+    this.#databases.changeCount(effect.space, Number(effect.row !== undefined) - Number(existed));
+  }
+
+  #setInner(slot: number, space: number, key: string, value: Uint8Array | undefined): void {
+    const row = value && { type: RowType.String, value, expiresAtMs: 0 };
+    this.#set(
+      slot,
+      rowName(space, key),
+      { space, key, row, expired: false },
+      this.stored.cachedPage(slot, key),
+    );
+  }
+
+  /** Returns the effect that it replaces. */
+  #set(slot: number, name: RowName, effect: Effect, stored: StoredRow | undefined): Effect | undefined {
+    if (!this.written.has(slot)) this.written.set(slot, { effects: new Map(), bytes: 0, growth: 0 });
+    const written = this.written.get(slot)!, before = written.effects.get(name);
+    const bytes = bytesOf(effect) - (before === undefined ? 0 : bytesOf(before));
+    const storedSize = stored?.type === undefined ? 0 : 1 + stored.valueBytes;
+    written.effects.set(name, effect);
+    written.bytes += bytes;
+    if (effect.space !== Space.Garbage) {
+      written.growth += sizeOf(effect) - (before ? sizeOf(before) : storedSize);
+    }
+    this.run.spend(2 + (sizeOf(effect) >> 11));
+    this.run.hold(bytes + (before === undefined ? ROW_OVERHEAD_BYTES : 0));
+    return before;
+  }
+
+  #slotOf(key: string): number {
+    return slotOf(fnv1a32Binary(key), this.config.msn);
+  }
+}
+
+function sizeOf({ row }: Effect): number {
+  return row === undefined ? 0 : 1 + row.value.length;
+}

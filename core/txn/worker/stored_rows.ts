@@ -1,0 +1,198 @@
+/** The committed rows that a large run has fetched. It reads ahead, so that round trips are far fewer than rows. */
+
+import type { ClockReading } from "../../keyspace/context.ts";
+import { type RowName, rowName, Space } from "../../keyspace/rows.ts";
+import { ID_BYTES, pageName } from "../../keyspace/tree/names.ts";
+import { decodeUint, NUMBER_BYTES } from "../../keyspace/tree/page.ts";
+import { LruCache } from "../../platform/lru_cache.ts";
+import type { Caller } from "../../platform/ports.ts";
+import { fnv1a32Binary } from "../../ring/keys.ts";
+import { SCAN_END, scanPositionOf } from "../../storage/entries/key_index.ts";
+import { isValid, mayRead } from "../key_checks.ts";
+import { slotOfName } from "../names.ts";
+import type { Query } from "./port.ts";
+import { Prefixes } from "./prefixes.ts";
+import type { Ask, Task } from "./protocol.ts";
+import { type Answer, decodeAnswer, encodeQuestion, type Question, type StoredRow } from "./queries.ts";
+
+/** What a row takes in memory besides its name and value. */
+export const ROW_OVERHEAD_BYTES = 250;
+/** A miss also fetches further declared keys, until one slot has this many, or all have these bytes. */
+const DECLARED_PER_SLOT = 1000;
+const DECLARED_BYTES = 128 << 10;
+/** A miss under a prefix also looks at so many keys of its slot, which costs about as much as the round trip. */
+const SWEPT_KEYS = 256;
+const PAGES_AHEAD_MAX = 256;
+
+type Asked = Question & Omit<Query, "body">;
+
+export interface SlotClock extends ClockReading {
+  /** The slot's clock less Unix time. */
+  readonly offsetMs: number;
+}
+
+const ABSENT: StoredRow = {
+  name: "",
+  type: undefined,
+  expiresAtMs: 0,
+  changedLsn: Infinity,
+  valueBytes: 0,
+  value: undefined,
+};
+
+/** Whatever it returns is locked, and so stays as it is. */
+export class StoredRows {
+  /** By slot: a position in its log at which all fetched keys were as they are here. */
+  readonly positions: number[] = [];
+  readonly #keys = new Map<RowName, StoredRow>();
+  #keyBytes = 0;
+  /** By slot and page name. */
+  readonly #pages: LruCache<StoredRow>;
+  /** By slot and ID: how many pages the last miss has asked for. */
+  readonly #pagesAhead = new Map<string, number>();
+  /** By slot and prefix: each of its keys below this scan position is in `#keys`. */
+  readonly #swept: Map<RowName, number>[] = [];
+  readonly #clocks: SlotClock[] = [];
+  readonly #prefixes: Prefixes;
+  /** So many declared keys have been fetched. */
+  #declaredAt = 0;
+
+  /** @param hold accounts for memory */
+  constructor(
+    private readonly task: Task,
+    private readonly ask: Ask,
+    private readonly caller: Caller,
+    private readonly declared: readonly RowName[],
+    private readonly hold: (bytes: number) => void,
+  ) {
+    this.#prefixes = new Prefixes(caller, declared);
+    this.#pages = new LruCache(task.memoryBytesMax / 8, (row) => row.valueBytes);
+  }
+
+  /** `lsn`: the caller needs the `changedLsn` of an absent key too. */
+  key(slot: number, name: RowName, need: "head" | "value" | "lsn"): StoredRow {
+    let row = this.#known(slot, name);
+    if (row === undefined && this.#fetchDeclared()) row = this.#known(slot, name);
+    const lacksValue = need === "value" && row?.type !== undefined && row.value === undefined;
+    if (row !== undefined && !lacksValue && (need !== "lsn" || row !== ABSENT)) return row;
+    const prefix = row === undefined ? this.#prefixes.lockFor(name, false) : undefined;
+    const scan = prefix === undefined || !this.#hasRoom
+      ? undefined
+      : { prefix, from: this.#swept[slot]?.get(prefix) ?? 0, count: SWEPT_KEYS, values: true };
+    const keys = row === undefined && prefix === undefined ? [name] : [];
+    this.#fetchKeys([{ slot, keys, prefix, rows: [name], needsValue: need === "value", scan }]);
+    return this.#keys.get(name)!;
+  }
+
+  /** Its key must be locked. Without `upcoming`, the pages with nearby numbers come with it. */
+  page(slot: number, page: string, upcoming?: () => Iterable<string>): Uint8Array | undefined {
+    const known = this.cachedPage(slot, page);
+    if (known !== undefined) return known.value;
+    const id = page.slice(0, ID_BYTES), number = decodeUint(page, ID_BYTES, NUMBER_BYTES);
+    const count = Math.min(2 * (this.#pagesAhead.get(rowName(slot, id)) ?? 4), PAGES_AHEAD_MAX);
+    this.#pagesAhead.set(rowName(slot, id), count);
+    const likely = upcoming?.() ??
+      Array.from({ length: count }, (_, i) => pageName(id, number - number % count + i));
+    const ahead = Iterator.from(likely).take(count).filter((other) =>
+      other !== page && !this.cachedPage(slot, other)
+    );
+    const names = [page, ...ahead].map((name) => rowName(Space.Pages, name));
+    const { rows } = this.#fetch([{ slot, keys: [], rows: names, needsValue: true }])[0]!;
+    for (const row of rows) {
+      if (row.type === undefined || row.value !== undefined) {
+        this.#pages.set(rowName(slot, row.name.slice(1)), row);
+      }
+    }
+    return rows[0]!.value;
+  }
+
+  cachedPage(slot: number, page: string): StoredRow | undefined {
+    return this.#pages.get(rowName(slot, page));
+  }
+
+  /** One step of a scan in each of the slots. */
+  scan(prefix: RowName, cursors: readonly { slot: number; from: number }[], count: number): Answer[] {
+    const locked = this.#prefixes.lockForScan(prefix), values = this.#hasRoom;
+    return this.#fetchKeys(cursors.map(({ slot, from }) => (
+      { slot, keys: [], prefix: locked, rows: [], scan: { prefix, from, count, values } }
+    )));
+  }
+
+  /** It is read once, by a query of its own: waiting for a lock would widen the bounds of the skew. */
+  clock(slot: number): SlotClock {
+    if (this.#clocks[slot] !== undefined) return this.#clocks[slot];
+    const { answers, sentMs, atMs } = this.ask("query", [{
+      slot,
+      keys: [],
+      body: encodeQuestion({ rows: [] }),
+    }]);
+    const { nowMs, dueMs, offsetMs } = decodeAnswer(answers[0]!);
+    const earliestMs = Math.floor(nowMs - offsetMs), latestMs = Math.ceil(dueMs - offsetMs);
+    const skew = { leastMs: earliestMs - Math.ceil(atMs), mostMs: latestMs - Math.floor(sentMs) };
+    return this.#clocks[slot] = { earliestMs, latestMs, skew, offsetMs };
+  }
+
+  /** For rows that the run may not need. */
+  get #hasRoom(): boolean {
+    return this.#keyBytes < this.task.memoryBytesMax / 3;
+  }
+
+  #known(slot: number, name: RowName): StoredRow | undefined {
+    const row = this.#keys.get(name);
+    if (row !== undefined) return row;
+    for (const [prefix, until] of this.#swept[slot] ?? []) {
+      if (name.startsWith(prefix) && scanPositionOf(fnv1a32Binary(name, 1)) < until) return ABSENT;
+    }
+    return undefined;
+  }
+
+  /** Returns whether any were left. */
+  #fetchDeclared(): boolean {
+    const asked = new Map<string, Asked & { rows: RowName[] }>();
+    for (let bytes = 0; this.#declaredAt < this.declared.length && bytes < DECLARED_BYTES;) {
+      const name = this.declared[this.#declaredAt++]!, key = name.slice(1);
+      if (!isValid(key) || !mayRead(this.caller, key)) continue;
+      const slot = slotOfName(name, this.task.config.msn), prefix = this.#prefixes.lockFor(name, true);
+      const id = rowName(slot, prefix ?? ""), rows = asked.get(id)?.rows ?? [];
+      if (rows.length === 0) asked.set(id, { slot, prefix, rows, keys: prefix === undefined ? rows : [] });
+      bytes += name.length;
+      if (rows.push(name) === DECLARED_PER_SLOT) break;
+    }
+    if (asked.size > 0) this.#fetchKeys([...asked.values()]);
+    return asked.size > 0;
+  }
+
+  #fetchKeys(asked: readonly Asked[]): Answer[] {
+    const answers = this.#fetch(asked);
+    for (const [i, { slot, scan, needsValue }] of asked.entries()) {
+      const { rows, next } = answers[i]!, keepsValues = needsValue || this.#hasRoom;
+      for (const row of rows) {
+        const known = this.#keys.get(row.name);
+        if (known?.value !== undefined) continue;
+        if (!keepsValues) row.value = undefined;
+        const bytes = (known ? 0 : ROW_OVERHEAD_BYTES + row.name.length) + (row.value?.length ?? 0);
+        this.#keys.set(row.name, row);
+        this.#keyBytes += bytes;
+        this.hold(bytes);
+      }
+      if (scan === undefined || scan.count === 0 || scan.prefix !== asked[i]!.prefix) continue;
+      const swept = this.#swept[slot] ??= new Map();
+      if (scan.from === (swept.get(scan.prefix) ?? 0)) swept.set(scan.prefix, next || SCAN_END);
+    }
+    return answers;
+  }
+
+  #fetch(asked: readonly Asked[]): Answer[] {
+    const queries = asked.map(({ slot, keys, prefix, ...rest }) => ({
+      slot,
+      keys,
+      prefix,
+      body: encodeQuestion(rest),
+    }));
+    return this.ask("query", queries).answers.map((bytes, i) => {
+      const answer = decodeAnswer(bytes), { slot } = asked[i]!;
+      this.positions[slot] = Math.max(this.positions[slot] ?? 0, answer.committedLsn);
+      return answer;
+    });
+  }
+}
