@@ -8,6 +8,13 @@
 import * as _m0 from "../../../wire.ts";
 import { ErrorDetail } from "./kv.ts";
 
+export interface KillScriptsRequest {
+}
+
+export interface KillScriptsReply {
+  killed: number;
+}
+
 export interface ScanRequest {
   slots: number[];
   /** Where to continue in the first slot; 0: at its start. A position means the same in every replica. */
@@ -135,6 +142,64 @@ export interface ReleaseReply {
   epochs: number[];
   lsns: number[];
 }
+
+function createBaseKillScriptsRequest(): KillScriptsRequest {
+  return {};
+}
+
+export const KillScriptsRequest = {
+  encode(_: KillScriptsRequest, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: KillScriptsRequest): KillScriptsRequest {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKillScriptsRequest();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseKillScriptsReply(): KillScriptsReply {
+  return { killed: 0 };
+}
+
+export const KillScriptsReply = {
+  encode(message: KillScriptsReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.killed !== 0) {
+      writer.uint32(8).uint32(message.killed);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: KillScriptsReply): KillScriptsReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKillScriptsReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+
+          message.killed = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
 
 function createBaseScanRequest(): ScanRequest {
   return { slots: [], position: 0, db: 0, count: 0, pattern: undefined, type: undefined, flush: false };
@@ -1204,6 +1269,15 @@ export const DatabasesDefinition = {
       requestType: ReleaseRequest,
       requestStream: false,
       responseType: ReleaseReply,
+      responseStream: false,
+      options: {},
+    },
+    /** Ends the long scripts at this node that have not committed: the caller's own, or all for an admin. */
+    killScripts: {
+      name: "KillScripts",
+      requestType: KillScriptsRequest,
+      requestStream: false,
+      responseType: KillScriptsReply,
       responseStream: false,
       options: {},
     },
