@@ -84,7 +84,8 @@ export class Pages {
 
   #pageOf(stub: Stub, height: number): Page {
     const load = () => {
-      this.source.spend(stub.size >> 8);
+      // Before any piece is read: an ordinary run must give up at once on what it could not return.
+      this.source.spend(stub.size >> 7);
       return Page.decode(joinPieces(stub, this.source.read), height);
     };
     return height > 0 ? load() : Page.outline(stub.keyStart, load);
