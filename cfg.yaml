@@ -145,6 +145,12 @@
 # 262144. For data, standby, up.
 #pieceBytes: 262144
 
+# A Redis command that changes more keys and pages than this, or does as much work, runs in a worker
+# and is logged in parts. Lower it only for tests, so that small commands take the paths of large
+# ones.
+# Integer from 0 to 16384. Default 16384. For data, standby, up.
+#largeRows: 16384
+
 # Writes are refused while this many bytes wait to be stored, here or on the followers. Otherwise a
 # stalled disk would fill the memory.
 # Number of bytes from 65536 (64 KiB) to 1099511627776 (1 TiB), or a size with a unit, such as 64MiB

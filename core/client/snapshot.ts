@@ -38,6 +38,8 @@ export async function takeSnapshot(
       const failure = await stopAtCut(context, mirror, holdMs);
       if (failure === undefined) return { isOfOneMoment: true };
       if (isPermanent(failure)) throw failure;
+      // A node that is storing a large command has held nothing, and will be done.
+      if (failure instanceof KvError && failure.code === "overloaded") attempt--;
       if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
         const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
         throw new KvError("unavailable", `${message}: see kv status`, {}, { cause: failure });

@@ -17,6 +17,8 @@ export const Space = {
   Outbox: 20,
   /** Cluster-wide state of commands, such as the libraries of `FUNCTION LOAD`. Its keys hash to slots like a database's. */
   System: 21,
+  /** The effects of large units, until their slots have them. */
+  Staged: 22,
 } as const;
 
 /** The numbers are stored. Rows outside the databases are strings. */

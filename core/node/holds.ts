@@ -59,6 +59,11 @@ export class Holds {
     }
     const owners = slots.map((slot) => ownership.ownerAt(slot));
     for (const owner of owners) owner.checkLease();
+    const slot = owners.find((owner) => this.transactions.of(owner)?.deliversMuch)?.slot;
+    if (slot !== undefined) {
+      this.transactions.deferLargeCommits();
+      throw new KvError("overloaded", `slot ${slot} is storing a large command`, { slot });
+    }
     for (const owner of owners) owner.holdForBackup(true);
     const cancelTimeout = clock.after(holdMs, () => this.#end());
     return this.#hold = { id, owners, sinceMs: clock.monotonicMs(), cancelTimeout, isQuiet: false };

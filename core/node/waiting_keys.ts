@@ -4,7 +4,7 @@ import { DATABASES } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Caller } from "../platform/ports.ts";
 import { rangeOf } from "../ring/keys.ts";
-import { isGroup, type Name, spaceOf } from "../txn/names.ts";
+import { isGroup, isPrefix, type Name, spaceOf } from "../txn/names.ts";
 import type { Transactions } from "../txn/transactions.ts";
 import type { WaitingKeys } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -26,7 +26,7 @@ export function waitingKeys(
     holders: [...new Set(overdue.map(({ holder }) => holder))],
     named: named.map(({ name, wantedSinceMs }) => ({
       key: bytesFromBinary(name.slice(1)),
-      isPrefix: isGroup(name),
+      isPrefix: isGroup(name) || isPrefix(name),
       database: spaceOf(name),
       waitedMs: nowMs - wantedSinceMs,
     })),
@@ -37,5 +37,7 @@ function mayRead(caller: Caller, name: Name): boolean {
   if (spaceOf(name) >= DATABASES) return false;
   const key = bytesFromBinary(name.slice(1));
   const { from, until } = rangeOf(key);
-  return (isGroup(name) ? caller.refusalOfAll(from, until) : caller.refusal("read", key)) === undefined;
+  return (isGroup(name) || isPrefix(name)
+    ? caller.refusalOfAll(from, until)
+    : caller.refusal("read", key)) === undefined;
 }

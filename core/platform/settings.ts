@@ -209,6 +209,12 @@ export const SETTINGS = {
       "Long Redis values are stored in pieces of up to this size, and what counts as long follows from it. " +
       "Lower it only for tests, so that short values take the paths of long ones.",
   }, { default: 256 * KIB, min: 1, max: 256 * KIB, unit: "bytes" }),
+  largeRows: integer({
+    ...storage,
+    about:
+      "A Redis command that changes more keys and pages than this, or does as much work, runs in a worker and is " +
+      "logged in parts. Lower it only for tests, so that small commands take the paths of large ones.",
+  }, { default: 16_384, min: 0, max: 16_384 }),
   pendingBytesMax: integer({
     ...storage,
     about:

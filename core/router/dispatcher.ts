@@ -317,8 +317,11 @@ export class Dispatcher {
       if (lane.units[0] === unit) lane.progressMs = nowMs;
       if (unit.isScripted) this.routes.ran(unit);
       if (result?.$case === "done") unit.finish(result.done);
-      else if (result?.$case === "refused") unit.finish(refusal(errorFromDetail(result.refused)));
-      else lane.fail(unit, unknown("this version does not know the node's reply"));
+      else if (result?.$case === "refused") {
+        const error = errorFromDetail(result.refused);
+        if (error.code === "unavailable") lane.fail(unit, tryAgain(error.message));
+        else unit.finish(refusal(error));
+      } else lane.fail(unit, unknown("this version does not know the node's reply"));
     }
   }
 

@@ -1,7 +1,7 @@
 /** Decides whether a slot may use a key now, and sets in motion what it takes if not: a recall, or an ask. */
 
 import type { RowName } from "../keyspace/rows.ts";
-import { type Grantor, isOverdue } from "./grantor.ts";
+import { type Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
 import type { Holder } from "./holder.ts";
 import type { Name } from "./names.ts";
 import type { SlotParts } from "./slot.ts";
@@ -38,6 +38,16 @@ export class KeyAccess {
     if (slot !== this.parts.owner.slot) return this.holder.find(slot)?.isStuck(key, nowMs) ?? false;
     const delegation = this.grantor.delegationOf(key);
     return delegation !== undefined && isOverdue(delegation, this.parts);
+  }
+
+  /** Whether the key is missing because a large unit is at work. */
+  isBehindLarge(claim: Claim, nowMs: number): boolean {
+    if (claim.slot !== this.parts.owner.slot) {
+      return this.holder.find(claim.slot)?.isBehindLarge === true && !this.holds(claim) &&
+        !this.isStuck(claim, nowMs);
+    }
+    const delegation = this.grantor.delegationOf(claim.key);
+    return delegation !== undefined && isAtLargeUnit(delegation, this.parts);
   }
 
   #isHere({ key, slot, name }: Claim, priority: number): boolean {

@@ -8,6 +8,7 @@
 
 import { garbageFor, OPAQUE } from "../keyspace/garbage.ts";
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
+import type { Steps } from "../keyspace/steps.ts";
 import { ID_BYTES } from "../keyspace/tree/names.ts";
 import { decodeUint, NUMBER_BYTES } from "../keyspace/tree/page.ts";
 import { assert } from "../platform/assert.ts";
@@ -22,8 +23,11 @@ export const AHEAD_BYTES_MAX = 33 << 20;
 const RECORD_PIECES = 4;
 /** However small `pieceBytes` is. */
 const RECORDS_MAX = 64;
-/** A reply row that is in parts has this byte, which begins no protobuf message, and then their number. */
+/** A reply row that is in parts has this byte, which begins no protobuf message, and then their number in two. */
 const IN_PARTS = 0;
+const REPLY_PARTS_MAX = 1024;
+/** Beyond this, each part of a reply is read in a step of its own. */
+const READ_AT_ONCE_BYTES = 4 << 20;
 
 /** Whether all nodes can read paged strings, stubs, and what is written ahead. */
 export function allowsLongValues({ ownership }: SlotParts): boolean {
@@ -67,10 +71,9 @@ export function writeAhead(
     for (const intent of intents) rest.push({ ...intent, row: undefined });
   }
   if (reply !== undefined) {
-    const replyParts = bytesOf(reply) > pieceBytes >> 4 ? partsOf(reply, recordBytes) : [];
-    records.push(...replyParts.map((part) => [part]));
-    const head = { ...reply, row: { ...reply.row!, value: Uint8Array.of(IN_PARTS, replyParts.length) } };
-    rest.push(replyParts.length === 0 ? reply : head, ...staleParts(parts, reply.key, replyParts.length));
+    const split = splitReply(parts, reply, recordBytes);
+    records.push(...split.ahead.map((part) => [part]));
+    rest.push(...split.rest);
   }
   const mayUseReserve = !overlay.grows();
   const lsns = records.map((effects) => appender.appendEffects(() => effects, mayUseReserve));
@@ -78,19 +81,38 @@ export function writeAhead(
   return rest;
 }
 
+/** The rows of a reply: its parts, each for a record ahead, and the effects for the unit's own record. */
+export function splitReply(
+  parts: SlotParts,
+  reply: Effect,
+  partBytes: number,
+): { ahead: Effect[]; rest: Effect[] } {
+  const bytes = bytesOf(reply), isLong = bytes > Math.min(partBytes, parts.config.pieceBytes) >> 4;
+  const ahead = isLong ? partsOf(reply, Math.max(partBytes, Math.ceil(bytes / REPLY_PARTS_MAX))) : [];
+  const value = Uint8Array.of(IN_PARTS, ahead.length & 0xff, ahead.length >> 8);
+  const head = isLong ? { ...reply, row: { ...reply.row!, value } } : reply;
+  return { ahead, rest: [head, ...staleParts(parts, reply.key, ahead.length)] };
+}
+
 /** The value of a client's committed reply row, whole. Undefined if it is no longer kept. */
-export function readReply({ engine, owner: { slot } }: SlotParts, clientId: string): Uint8Array | undefined {
+export function* readReply(
+  { engine, owner: { slot } }: SlotParts,
+  clientId: string,
+): Steps<Uint8Array | undefined> {
   const head = engine.readRow(slot, Space.Replies, clientId);
   if (head?.value[0] !== IN_PARTS) return head?.value;
-  const values: Uint8Array[] = [];
-  while (values.length < head.value[1]!) {
-    const part = engine.readUncached(slot, partName(clientId, values.length), Space.Replies);
+  const names = Array.from({ length: head.value[1]! | head.value[2]! << 8 }, (_, i) => partName(clientId, i));
+  const sizes = names.map((name) => engine.rowInfo(slot, Space.Replies, name)?.valueBytes ?? 0);
+  const whole = new Uint8Array(sizes.reduce((sum, size) => sum + size, 0));
+  let at = 0;
+  for (const name of names) {
+    if (at > READ_AT_ONCE_BYTES) yield;
+    const part = engine.readUncached(slot, name, Space.Replies);
     // A newer one belongs to the client's next batch.
     if (part === undefined || part.version > head.version) return undefined;
-    values.push(part.value);
+    whole.set(part.value, at);
+    at += part.value.length;
   }
-  const whole = new Uint8Array(values.reduce((sum, { length }) => sum + length, 0));
-  values.reduce((at, value) => (whole.set(value, at), at + value.length), 0);
   return whole;
 }
 
@@ -118,7 +140,7 @@ function intentsFor(pages: readonly Effect[]): Effect[] {
 }
 
 function partName(clientId: string, index: number): string {
-  return clientId + String.fromCharCode(index);
+  return clientId + String.fromCharCode(index & 0xff, index >> 8);
 }
 
 function partsOf(reply: Effect, partBytes: number): Effect[] {

@@ -21,6 +21,10 @@ export interface RunnableUnit {
   readonly stay: boolean;
   /** If it is alone in its batch, it may pause between its steps. Otherwise a long unit is not done. */
   readonly isLong?: boolean | undefined;
+  /** It is known to be large without a run. */
+  readonly isLarge?: boolean | undefined;
+  /** Its request, for a worker. Without this it cannot become large. */
+  encoded?(): readonly Uint8Array[];
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
   run(context: Context): Uint8Array | Steps<Uint8Array>;
 }
@@ -69,6 +73,8 @@ export interface BatchWaiter {
    * result is no longer kept.
    */
   failed(error: KvError): void;
+  /** Before that, now and then: a large unit is at work, which the batch is or waits for. */
+  progress?(): void;
 }
 
 /** Where published messages go. */

@@ -4,7 +4,7 @@ import { type Effect, isKeySpace, type RowName, rowName, RowType, Space } from "
 import { assert, known } from "../platform/assert.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import { intersects, type KeyRange, type Name, overlapping } from "./names.ts";
+import { intersects, type KeyRange, type Name, NameMap, overlapping } from "./names.ts";
 import {
   bytesOf,
   committedRow,
@@ -17,7 +17,13 @@ import {
   viewOfForeignRow,
 } from "./slot.ts";
 import { notBeforeMs, timesOf } from "./grantor_clock.ts";
-import { type Exchange, type Fetch, type ForeignRow, Grant } from "../../proto/gen/kv/v1/txn.ts";
+import {
+  type Exchange,
+  type ExchangeReply,
+  type Fetch,
+  type ForeignRow,
+  Grant,
+} from "../../proto/gen/kv/v1/txn.ts";
 
 /** A recall is repeated this often while a unit waits for it. */
 const RECALL_MS = 10;
@@ -49,6 +55,12 @@ export function isOverdue({ endLsn, recalledMs, wantedSinceMs }: Delegation, { p
   return endLsn === Infinity && recalledMs - wantedSinceMs >= pace.scale(STUCK_MS);
 }
 
+/** Whether a large unit has it, whose holder is alive. That may take long, so those who wait move their deadlines. */
+export function isAtLargeUnit(delegation: Delegation, parts: SlotParts): boolean {
+  return delegation.holder >= parts.config.msn && delegation.endLsn === Infinity &&
+    !isOverdue(delegation, parts);
+}
+
 /** The oldest refused ask for a name. */
 interface Wish {
   readonly holder: number;
@@ -60,10 +72,10 @@ interface Wish {
 /** The grants are rows of the slot, so they survive failovers. This class indexes them by name. */
 export class Grantor {
   /** Of overlapping names, those with endLsn = Infinity have one holder. */
-  readonly #delegations = new Map<Name, Delegation[]>();
+  readonly #delegations = new NameMap<Delegation[]>();
   /** By holder: the epoch and time of its last logged exchange. */
   readonly #heard = new Map<number, { readonly epoch: number; readonly atMs: number }>();
-  readonly #wishes = new Map<Name, Wish>();
+  readonly #wishes = new NameMap<Wish>();
 
   constructor(private readonly parts: SlotParts) {
     for (const key of [...parts.engine.rowKeys(parts.owner.slot, Space.Grants)]) {
@@ -118,7 +130,10 @@ export class Grantor {
     const { ring } = this.parts.ownership;
     for (const delegation of this.delegationsIn({})) {
       const { epoch, atMs } = this.#heard.get(delegation.holder)!;
-      if (epoch < (ring?.slots[delegation.holder]?.epoch ?? 0) || nowMs - atMs >= SILENT_MS) {
+      if (
+        epoch < (ring?.slots[delegation.holder % this.parts.config.msn]?.epoch ?? 0) ||
+        nowMs - atMs >= SILENT_MS
+      ) {
         this.recall(delegation, Infinity);
       }
     }
@@ -160,10 +175,29 @@ export class Grantor {
         this.#rivals(readBinary(name), holder).some((each) => isOverdue(each, this.parts))
       );
       const shortage = engine.isShort && engine.shortage || undefined;
-      const exchangeReply = { id: exchange.id, grant, position, overdue, shortage, ...times };
+      const large = this.#largeFields(holder, exchange);
+      const exchangeReply = { id: exchange.id, grant, position, overdue, shortage, ...times, ...large };
       this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
     };
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });
+  }
+
+  #largeFields(holder: number, { asks }: Exchange): Pick<ExchangeReply, "isBehindLarge" | "roomBytes"> {
+    const { config, engine } = this.parts;
+    if (holder >= config.msn) {
+      return { roomBytes: Math.max(0, engine.freeBytes - config.reserveBytes / 2) };
+    }
+    // Each refusal leaves a wish.
+    const isBehindLarge = this.#wishes.size > 0 &&
+      asks.some(({ name }) =>
+        this.#rivals(readBinary(name), holder).some((each) => isAtLargeUnit(each, this.parts))
+      );
+    return isBehindLarge ? { isBehindLarge } : {};
+  }
+
+  /** A large holder keeps its names, and is at work. */
+  keptAlive(holder: number, nowMs: number): void {
+    for (const each of this.delegationsIn({})) if (each.holder === holder) each.wantedSinceMs = nowMs;
   }
 
   /** Sends committed rows, and the slot's clock. The holder decides whether they are recent enough. */
@@ -194,13 +228,13 @@ export class Grantor {
 
   /** Returns the holder's row after the exchange; undefined if the slot cannot log it now. */
   #apply(holder: number, before: Grant, exchange: Exchange): Grant | undefined {
-    const held = new Map(before.names.map((name) => [readBinary(name), true]));
+    const held = NameMap.of(before.names.map((name) => readBinary(name)));
     const effects = freshEffects(exchange, before);
     const keep = exchange.keep.map((name) => readBinary(name));
     const isHeld = ({ space, key }: Effect) =>
       !isKeySpace(space) || overlapping(held, rowName(space, key)).length > 0;
     const lost = compareMarks(before.id, exchange.base) < 0 || !effects.every(isHeld) ||
-      !keep.every((name) => held.has(name));
+      !keep.every((name) => held.has(name)) || held.size === 0 && effects.length > 0;
     const last = exchange.records.at(-1)?.position;
     const through = compareMarks(last, before.through) > 0 ? last : before.through;
     const grantOf = (names: Iterable<Name>): Grant => (

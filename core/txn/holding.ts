@@ -111,6 +111,11 @@ export class Holding {
     return this.#reply?.message.shortage;
   }
 
+  /** A large unit has a name that the grantor has last refused. */
+  get isBehindLarge(): boolean {
+    return this.#reply?.message.isBehindLarge === true;
+  }
+
   get isBacklogged(): boolean {
     return this.#unsentBytes > BACKLOG_BYTES_MAX;
   }

@@ -4,7 +4,7 @@ import { groupOf } from "../keyspace/groups.ts";
 import { type RowName, rowName } from "../keyspace/rows.ts";
 import type { Clock } from "../platform/ports.ts";
 import type { PendingRecords } from "../replication/pending.ts";
-import { isGroup, type Name, partOf } from "./names.ts";
+import { isGroup, isPrefix, type Name, partOf, startOf } from "./names.ts";
 
 /** Each may hold a Lua heap and a large reply. Further ones wait to begin. */
 const RUNNING_MAX = 4;
@@ -28,6 +28,10 @@ export class LongRun {
   }
 
   uses(name: Name, slot: number): boolean {
+    if (isPrefix(name)) {
+      const start = startOf(name);
+      return this.#used.values().some((key) => key.startsWith(start));
+    }
     return this.#used.has(isGroup(name) ? partOf(name, slot) : name);
   }
 }

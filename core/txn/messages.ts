@@ -9,6 +9,11 @@ import { LoggedMessages } from "../../proto/gen/kv/v1/txn.ts";
 /** The row in `Space.Replies` with the messages of the slot's last record that has any. No client ID is so short. */
 export const MESSAGES_KEY = "messages";
 
+/** What the commit record of a large unit holds of messages. */
+const LOGGED_BYTES_MAX = 2 << 20;
+/** An LSN that no log reaches. */
+const NO_RECORD = Number.MAX_SAFE_INTEGER;
+
 export interface Message {
   readonly channel: string;
   readonly payload: string;
@@ -25,6 +30,16 @@ export function messagesRow({ engine, owner }: SlotParts, published: readonly Me
   const previous =
     owner.appender.pending.lastOfRow(Space.Replies, MESSAGES_KEY, fnv1a32Binary(MESSAGES_KEY))?.lsn ??
       engine.rowInfo(owner.slot, Space.Replies, MESSAGES_KEY)?.version ?? 0;
+  return rowOf(previous, published);
+}
+
+/** Messages that do not fit are left out, and break the chain: a front end that misses them learns of a gap. */
+export function largeMessagesRow(parts: SlotParts, published: readonly Message[]): Effect {
+  const bytes = published.reduce((sum, message) => sum + bytesOfMessage(message), 0);
+  return bytes <= LOGGED_BYTES_MAX ? messagesRow(parts, published) : rowOf(NO_RECORD, []);
+}
+
+function rowOf(previous: number, published: readonly Message[]): Effect {
   const messages = published.map(({ channel, payload, isSharded }) => (
     { channel: bytesFromBinary(channel), payload: bytesFromBinary(payload), isSharded }
   ));

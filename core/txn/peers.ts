@@ -67,8 +67,8 @@ export class Peers {
     if (ring === undefined || this.#isClosed) return;
     const remote = this.#remote, wasEmpty = remote.size === 0;
     for (const message of queue) {
-      const owner = ring.slots[message.to]?.owner;
-      const address = ownerAddress(ring, message.to);
+      const slot = message.to % ring.slots.length, owner = ring.slots[slot]?.owner;
+      const address = ownerAddress(ring, slot);
       if (sameRef(owner, this.self)) this.receive(message);
       else if (address !== undefined) {
         (remote.get(address) ?? remote.set(address, []).get(address)!).push(message);
@@ -145,6 +145,12 @@ function sizeOf({ body }: SlotMessage): number {
       return FIELDS_BYTES + body.fetchReply.key.length + sizeOfRows(body.fetchReply.rows);
     case "recall":
       return FIELDS_BYTES + body.recall.name.length;
+    case "query":
+      return FIELDS_BYTES + body.query.body.length;
+    case "queryReply":
+      return FIELDS_BYTES + (body.queryReply.answer?.length ?? 0) +
+        3 * (body.queryReply.error?.message.length ?? 0);
+    case "keepAlive":
     case "offer":
     case undefined:
       return FIELDS_BYTES;

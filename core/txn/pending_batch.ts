@@ -9,16 +9,19 @@ import type { Waiter } from "../replication/write.ts";
 import { asKvError, errorFromDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
+import { inTurns } from "../storage/turns.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Claim, KeyAccess } from "./access.ts";
 import { readReply, writeAhead } from "./ahead.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
+import type { LargeHolders } from "./large/holders.ts";
+import { LargeRun } from "./large/run.ts";
 import { messagesRow } from "./messages.ts";
 import { ageOf, priorityOf } from "./pins.ts";
-import { isLong, MANY_NAMES, Run } from "./run.ts";
+import { isLong, MANY_NAMES, mayBeLarge, RECORD_ROWS_MAX, Run } from "./run.ts";
 import type { Miss } from "./run_rows.ts";
 import { SlicedRun } from "./sliced_run.ts";
-import { bytesOf, CONTENDED_MS_MAX, isFileFree, type SlotParts, STUCK_MS } from "./slot.ts";
+import { bytesOf, CONTENDED_MS_MAX, isFileFree, notDone, type SlotParts, STUCK_MS } from "./slot.ts";
 import type { Waiters, Waiting } from "./waiters.ts";
 import { BatchResults, type CommandResult } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -39,12 +42,16 @@ const GRANTS_MS = 500;
 /** A front end can inquire about its last batch for this long. */
 const REPLY_TTL_MS = 3_600_000;
 
+/** Its front end hears this often of a batch that is large, or waits for one. */
+const PROGRESS_MS = 250;
+
 const NO_EFFECTS: ReadonlyMap<number, Effect[]> = new Map();
 
 /** What a batch needs of its slot. */
 export interface BatchParts extends SlotParts {
   readonly access: KeyAccess;
   readonly waiters: Waiters;
+  readonly largeHolders: LargeHolders;
 }
 
 /** The batch has the age of its oldest unit: units of one batch must not wait for each other through other slots. */
@@ -58,6 +65,10 @@ export class PendingBatch implements Waiting {
   #activeMs: number;
   /** The run of a long unit, from its first slice until it is logged or dropped. */
   #sliced: SlicedRun | undefined;
+  /** Defined once its one unit has turned out large. Then it has no sliced run, and no pins. */
+  #large: LargeRun | undefined;
+  /** When it arrived, or last reported progress. */
+  #progressMs: number;
   #hasRecord = false;
   #polledMs = -Infinity;
   /** The fewest misses of the last run that a poll has found open. */
@@ -76,18 +87,20 @@ export class PendingBatch implements Waiting {
   ) {
     this.#ages = batch.units.map(({ age }) => parts.ages.of(age));
     this.priority = priorityOf(this.#ages.reduce((a, b) => Math.min(a, b), this.#ages[0] ?? 0), batch.slot);
-    this.#arrivedMs = this.#activeMs = nowMs;
+    this.#arrivedMs = this.#progressMs = this.#activeMs = nowMs;
     this.#hash = mix(batch.requestHash, fnv1a32Binary(batch.caller.name)) || 1;
   }
 
   fail(error: Error): void {
     this.#dropSliced();
+    this.#large?.close();
     this.waiter.failed(asKvError(error));
   }
 
   poll(nowMs: number): boolean {
     const { batch, parts: { owner } } = this;
-    const waitedMs = nowMs - this.#arrivedMs;
+    if (this.#large !== undefined) return this.#pollLarge(this.#large, nowMs);
+    const waitedMs = nowMs - this.#progressMs;
     const isTransaction = batch.kind === "transaction" || batch.kind === "reserve";
     const isOver = waitedMs >= CONTENDED_MS_MAX ||
       waitedMs >= TRANSACTION_WAIT_MS &&
@@ -109,7 +122,7 @@ export class PendingBatch implements Waiting {
       return this.#dropSliced(), true;
     }
     if (batch.kind === "inquiry") return this.#note(Outcome.NotDone, []);
-    if (isLong(batch)) return this.#runSlice(nowMs);
+    if (isLong(batch)) return this.#isKnownLarge ? this.#enlarge(nowMs) : this.#runSlice(nowMs);
     const run = this.#newRun().execute();
     // The other units of the batch need not wait for a long one.
     return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
@@ -163,10 +176,53 @@ export class PendingBatch implements Waiting {
     const run = this.#sliced.advance();
     this.#activeMs = this.parts.clock.monotonicMs();
     if (run === undefined) return false;
+    if (run.isLarge) return this.#enlarge(nowMs);
+    if (run.missedClaims.some((claim) => this.parts.access.isBehindLarge(claim, nowMs))) {
+      this.#progress(nowMs);
+    }
     const hasEnded = this.#ran(run, false, nowMs);
     // Otherwise it waits for a file lock, and need not run again.
     if (hasEnded || run.misses.length > 0) this.#dropSliced();
     return hasEnded;
+  }
+
+  get #isKnownLarge(): boolean {
+    const { batch: { kind, units }, parts } = this, unit = units[0]!;
+    // A single slot reads any number of keys without locking them.
+    const hasManyKeys = unit.keys.length > RECORD_ROWS_MAX && (kind === "write" || parts.config.msn > 1);
+    return (unit.isLarge === true || hasManyKeys) && mayBeLarge(parts, unit);
+  }
+
+  #enlarge(nowMs: number): boolean {
+    const { batch, priority, parts } = this,
+      hasId = batch.identity.clientId !== "",
+      replayer = this.#replayer();
+    assert(isLong(batch), "a large unit is alone in its batch");
+    this.#dropSliced();
+    parts.pins.release(this);
+    this.#large = new LargeRun(parts, parts.largeHolders, {
+      batch,
+      priority,
+      isSettled: () => hasId && parts.owner.appender.replyToRetry(batch.identity, this.#hash, replayer),
+      stamp: (results) => hasId ? this.#stamp(this.#outcomeOf(results)) : undefined,
+      replyRow: (value) => this.#replyRowOf(value),
+      reply: (results) => this.#reply(this.#outcomeOf(results), results),
+      fail: (error) => this.fail(error),
+    });
+    return this.#pollLarge(this.#large, nowMs);
+  }
+
+  #pollLarge(large: LargeRun, nowMs: number): boolean {
+    if (this.batch.isAbandoned()) throw this.#timedOut();
+    if (large.poll(nowMs)) return large.close(), true;
+    this.#progress(nowMs);
+    return false;
+  }
+
+  #progress(nowMs: number): void {
+    if (nowMs - this.#progressMs < PROGRESS_MS) return;
+    this.#progressMs = nowMs;
+    this.waiter.progress?.();
   }
 
   #dropSliced(): void {
@@ -302,12 +358,12 @@ export class PendingBatch implements Waiting {
   }
 
   #replyRow(results: readonly CommandResult[]): Effect {
+    return this.#replyRowOf(BatchResults.encode({ results: [...results] }).finish());
+  }
+
+  #replyRowOf(value: Uint8Array): Effect {
     const expiresAtMs = this.parts.ownership.clocks.expiryAfter(this.batch.slot, REPLY_TTL_MS);
-    const row = {
-      type: RowType.String,
-      value: BatchResults.encode({ results: [...results] }).finish(),
-      expiresAtMs,
-    };
+    const row = { type: RowType.String, value, expiresAtMs };
     return { space: Space.Replies, key: this.batch.identity.clientId, row, expired: false };
   }
 
@@ -336,21 +392,12 @@ export class PendingBatch implements Waiting {
   #replayer(): Waiter {
     const done = (outcome: number) => {
       if (outcome !== Outcome.Replied) return this.#reply(outcome, []);
-      const { slot, kind, identity: { clientId } } = this.batch;
-      let row: Uint8Array | undefined;
-      try {
-        row = readReply(this.parts, clientId);
-      } catch (error) {
-        return this.fail(error as Error);
-      }
-      if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
-      this.fail(
-        new KvError(
-          kind === "inquiry" ? "client-forgotten" : "outcome-unknown",
-          "the batch has run, but its reply is no longer kept",
-          { slot },
-        ),
-      );
+      const { parts, batch: { slot, kind, identity: { clientId } } } = this;
+      inTurns(parts.clock, readReply(parts, clientId)).then((row) => {
+        if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
+        const code = kind === "inquiry" ? "client-forgotten" : "outcome-unknown";
+        this.fail(new KvError(code, "the batch has run, but its reply is no longer kept", { slot }));
+      }, (error) => this.fail(error));
     };
     return { done, failed: (error) => this.fail(error) };
   }
@@ -385,9 +432,4 @@ function waitMsOf({ kind, units }: Batch, { pace }: SlotParts): number {
 
 function graceMs(claims: readonly Claim[]): number {
   return GRANTS_MS * Math.floor(claims.length / MANY_NAMES);
-}
-
-/** The record that a read depended on has an unknown outcome. The read itself has certainly done nothing. */
-function notDone(error: KvError): KvError {
-  return error.code === "outcome-unknown" ? new KvError("unavailable", error.message, error.fields) : error;
 }

@@ -3,7 +3,7 @@
 import { groupOf } from "../keyspace/groups.ts";
 import type { RowName } from "../keyspace/rows.ts";
 import { MSN_MAX } from "../platform/limits.ts";
-import { isGroup, type Name, partOf } from "./names.ts";
+import { isGroup, isPrefix, type Name, partOf, startOf } from "./names.ts";
 
 /** Above this an age would lose its last digits in a priority. */
 const AGE_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MSN_MAX) - 1;
@@ -71,6 +71,10 @@ export class Pins {
   /** Whether a pin that wins against `priority` lies on a key of this name in this slot. */
   defends(name: Name, slot: number, priority: number): boolean {
     if (this.#pinners.size === 0) return false;
+    if (isPrefix(name)) {
+      const start = startOf(name);
+      return this.#pinners.keys().some((key) => key.startsWith(start) && this.defends(key, slot, priority));
+    }
     for (const pinner of this.#pinners.get(isGroup(name) ? partOf(name, slot) : name) ?? []) {
       if (pinner.priority < priority) return true;
     }

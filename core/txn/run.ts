@@ -15,6 +15,7 @@ import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
 import type { Batch, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { checkChannel } from "./key_checks.ts";
+import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage, type Message } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
 import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
@@ -63,6 +64,11 @@ export function isLong({ units }: Batch): boolean {
   return units.length === 1 && units[0]!.isLong === true;
 }
 
+/** Whether the unit becomes large at a limit of ordinary runs. Otherwise it is refused there. */
+export function mayBeLarge(parts: SlotParts, unit: RunnableUnit): boolean {
+  return unit.encoded !== undefined && allowsLongValues(parts);
+}
+
 /** Runs are deterministic: budgets count work, not time. */
 export class Run implements RunHooks {
   readonly rows: RunRows;
@@ -82,6 +88,8 @@ export class Run implements RunHooks {
   isFinished = false;
   /** A unit is not done, and shares a key with a long one. */
   isBehindLong = false;
+  /** A unit is not done, because it is large. */
+  isLarge = false;
   readonly #steps = this.#executeAll();
   #replyBytes = 0;
   #publishedBytes = 0;
@@ -99,7 +107,7 @@ export class Run implements RunHooks {
   /** The connections whose first unit that is not done waits for a miss, with that unit's place. */
   #waiting: Map<number, number> | undefined;
   /** What the run had before the current unit. */
-  readonly #before = { messages: 0, published: 0, publishedBytes: 0, isEmpty: true };
+  readonly #before = { messages: 0, published: 0, publishedBytes: 0, rows: 0, isEmpty: true };
   readonly #context: Context;
 
   /**
@@ -267,6 +275,7 @@ export class Run implements RunHooks {
 
   #savepoint(): void {
     this.rows.overlay.savepoint();
+    this.#before.rows = this.rows.overlay.size;
     this.#before.messages = this.messages.length;
     this.#before.published = this.published.length;
     this.#before.publishedBytes = this.#publishedBytes;
@@ -292,6 +301,10 @@ export class Run implements RunHooks {
   #conclude(outcome: Uint8Array | Abort): Attempted {
     const { rows } = this, before = this.#before;
     const overflow = this.#overflow(outcome instanceof Uint8Array ? outcome.length : 0);
+    if (this.#isOverLimit(outcome, overflow) && mayBeLarge(this.parts, this.#unit!)) {
+      this.#rollBack();
+      return this.#large();
+    }
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
       this.#replyBytes += outcome.length + 8;
       for (const claim of rows.claims.all) this.claims.push(claim);
@@ -305,6 +318,32 @@ export class Run implements RunHooks {
     if (outcome instanceof Refusal) return refused(outcome.code, outcome.message);
     // It may fit into a record of its own.
     return overflow !== undefined && before.isEmpty ? refused("too-large", overflow) : {};
+  }
+
+  /** Whether the current unit by itself is too much for an ordinary run. A limit that is final, its worker finds again. */
+  #isOverLimit(outcome: Uint8Array | Abort, overflow: string | undefined): boolean {
+    if (outcome instanceof Refusal) return outcome.code === "too-large";
+    if (outcome instanceof Redirect || outcome instanceof ScriptMissing) return false;
+    return overflow !== undefined && this.#before.isEmpty ||
+      isLargeWork(
+        this.parts.config,
+        this.rows.overlay.size - this.#before.rows,
+        this.#fuel - this.#unitStart,
+      );
+  }
+
+  /** A batch has one write ID, so a unit that shares it must first come again alone. */
+  #large(): Attempted {
+    this.isLarge = true;
+    return { isLong: true };
+  }
+
+  /** Whether grants and further trials would cost more than a worker. */
+  #missesTooMuch(names: number): boolean {
+    const { config, reruns } = this.parts;
+    if (config.msn > 1 && isLargeClaim(config, names)) return true;
+    // The keys of later units change as those before them are done.
+    return this.misses.length === 0 && reruns.isUnsettled(this.ages[this.#index]!, this.rows.claims.all);
   }
 
   *#concludeAfter(steps: Steps<Uint8Array>): Steps<Attempted> {
@@ -352,7 +391,12 @@ export class Run implements RunHooks {
     const bytes = new Map<number, number>();
     for (const { slot, name } of names.values()) bytes.set(slot, (bytes.get(slot) ?? 0) + name.length);
     bytes.delete(this.parts.owner.slot);
-    if (names.size > RECORD_ROWS_MAX || bytes.values().some((sum) => sum > NAME_BYTES_MAX)) {
+    const hasLongNames = bytes.values().some((sum) => sum > NAME_BYTES_MAX);
+    const isOverLimit = names.size > RECORD_ROWS_MAX || hasLongNames;
+    if (mayBeLarge(this.parts, this.#unit!) && (isOverLimit || this.#missesTooMuch(names.size))) {
+      return this.#large();
+    }
+    if (isOverLimit) {
       const limit = `${RECORD_ROWS_MAX} keys, or ${NAME_BYTES_MAX} bytes of key names in one slot`;
       return refused("too-large", `the command touches more than ${limit}`);
     }
@@ -365,8 +409,11 @@ export class Run implements RunHooks {
     // A long run has pinned its keys already.
     this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
     if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
+    const nowMs = this.parts.clock.monotonicMs();
     const isBehindLong = this.beganMs === undefined &&
-      claims.some(({ key, slot }) => this.parts.longRuns.use(key, slot));
+      claims.some((claim) =>
+        this.parts.longRuns.use(claim.key, claim.slot) || this.access.isBehindLarge(claim, nowMs)
+      );
     this.isBehindLong ||= isBehindLong;
     if (isBehindLong) return { isBehindLong };
     (this.#waiting ??= new Map()).set(connection, this.#index);
@@ -398,7 +445,7 @@ export class Run implements RunHooks {
     for (const key of keys) {
       const slot = slotOfName(key, msn);
       const delegation = slot === here ? grantor.delegationOf(key) : undefined;
-      if (delegation?.endLsn === Infinity) return delegation.holder;
+      if (delegation?.endLsn === Infinity && delegation.holder < msn) return delegation.holder;
       hasAny ||= slot === here || holder.find(slot)?.has(key) === true;
       lowest = Math.min(lowest, slot);
     }

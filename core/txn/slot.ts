@@ -3,6 +3,7 @@
 import { type Effect, RowType } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import type { Config } from "../platform/config.ts";
+import { KvError } from "../platform/errors.ts";
 import type { World } from "../platform/ports.ts";
 import type { AppendedRow } from "../replication/appender.ts";
 import type { Ownership } from "../replication/ownership.ts";
@@ -10,6 +11,8 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { Subscribers } from "./batch.ts";
+import type { LargeQueue } from "./large/queue.ts";
+import type { Reruns } from "./large/reruns.ts";
 import type { Pace } from "./pace.ts";
 import type { LongRuns, Turns } from "./long_runs.ts";
 import type { Ages, Pins } from "./pins.ts";
@@ -22,7 +25,11 @@ export type MessageBody = NonNullable<SlotMessage["body"]>;
 export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
   readonly engine: Engine;
   readonly ownership: Pick<Ownership, "ring" | "clocks" | "owners">;
-  readonly config: Pick<Config, "msn" | "keyBytesMax" | "valueBytesMax" | "pieceBytes">;
+  readonly config: Pick<
+    Config,
+    "msn" | "keyBytesMax" | "valueBytesMax" | "pieceBytes" | "largeRows" | "reserveBytes"
+  >;
+  readonly largeQueue: LargeQueue;
   readonly ages: Ages;
   readonly pace: Pace;
   readonly turns: Turns;
@@ -40,6 +47,7 @@ export interface NodeParts extends Pick<World, "clock" | "random" | "log"> {
 export interface SlotParts extends NodeParts {
   readonly owner: SlotOwner;
   readonly pins: Pins;
+  readonly reruns: Reruns;
   readonly longRuns: LongRuns;
   /** Something has changed that a waiting unit or an exchange may depend on. Takes effect in a microtask. */
   readonly wake: () => void;
@@ -120,4 +128,9 @@ export function viewOfForeignRow({ name, value, type, expiresAtMs, expired }: Fo
 /** About what an effect takes in a record or a message. */
 export function bytesOf({ key, row }: Effect): number {
   return 32 + key.length + (row?.value.length ?? 0);
+}
+
+/** The record that a unit depended on has an unknown outcome. The unit itself has certainly done nothing. */
+export function notDone(error: KvError): KvError {
+  return error.code === "outcome-unknown" ? new KvError("unavailable", error.message, error.fields) : error;
 }

@@ -7,8 +7,11 @@ import type { SlotOwner } from "../replication/slot_owner.ts";
 import { KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
 import { type BatchParts, PendingBatch } from "./pending_batch.ts";
-import { type Delegation, Grantor, isOverdue } from "./grantor.ts";
+import { type Delegation, Grantor, isAtLargeUnit, isOverdue } from "./grantor.ts";
 import { Holder } from "./holder.ts";
+import { replyToQuery } from "./large/answers.ts";
+import { LargeHolders } from "./large/holders.ts";
+import { Reruns } from "./large/reruns.ts";
 import { LongRuns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { ageOf, Pins, priorityOf } from "./pins.ts";
@@ -51,9 +54,21 @@ export class SlotTransactions {
     private readonly activate: (slot: SlotTransactions) => void,
   ) {
     const longRuns = new LongRuns(node.turns, owner.slot, owner.appender.pending);
-    const parts = { ...node, owner, pins: new Pins(), longRuns, wake: () => this.#wake() };
+    const parts = {
+      ...node,
+      owner,
+      pins: new Pins(),
+      reruns: new Reruns(),
+      longRuns,
+      wake: () => this.#wake(),
+    };
     const access = new KeyAccess(parts, new Grantor(parts), new Holder(parts));
-    this.#parts = { ...parts, access, waiters: new Waiters(parts.pins) };
+    this.#parts = {
+      ...parts,
+      access,
+      waiters: new Waiters(parts.pins),
+      largeHolders: new LargeHolders(parts),
+    };
     if (!this.#isIdle) this.#wake();
   }
 
@@ -64,7 +79,13 @@ export class SlotTransactions {
 
   /** Other slots have committed all effects of this slot's records. */
   get isDelivered(): boolean {
-    return Iterator.from(this.#parts.access.holder.holdings).every(({ isDelivered }) => isDelivered);
+    return Iterator.from(this.#parts.access.holder.holdings).every(({ isDelivered }) => isDelivered) &&
+      this.#parts.largeHolders.isDelivered;
+  }
+
+  /** It will not be so for a while. */
+  get deliversMuch(): boolean {
+    return this.#parts.largeHolders.deliversMuch;
   }
 
   /** The memory that rows from other nodes take. */
@@ -106,9 +127,7 @@ export class SlotTransactions {
       const waitMs = access.isStuck(claim, nowMs) ? STUCK_MS : CONTENDED_MS_MAX;
       if (nowMs < Math.min(waiter.untilMs, sinceMs + waitMs)) return false;
       const holder = access.grantor.delegationOf(key)?.holder;
-      const why = holder === undefined
-        ? "older transactions need it"
-        : `a transaction at slot ${holder} has it`;
+      const why = holder === undefined ? "older transactions need it" : `${this.#unitAt(holder)} has it`;
       throw new KvError("unavailable", `the key cannot be used now: ${why}; nothing was done`, { slot });
     };
     const waiting: Waiting = {
@@ -136,13 +155,15 @@ export class SlotTransactions {
     let away = grantor.delegationsIn(range).filter((each) => !grantor.hasEnded(each));
     if (away.length === 0) return undefined;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const [priority, untilMs] = [priorityOf(ages.stamp(), slot), clock.monotonicMs() + SETTLE_MS_MAX];
+    const priority = priorityOf(ages.stamp(), slot);
+    let untilMs = clock.monotonicMs() + SETTLE_MS_MAX;
     const poll = (nowMs: number) => {
       away = away.filter((each) => !grantor.hasEnded(each));
       if (away[0] === undefined) return resolve(), true;
+      if (isAtLargeUnit(away[0], this.#parts)) untilMs = nowMs + SETTLE_MS_MAX;
       if (nowMs >= untilMs || !isWanted()) {
-        const message = `keys of slot ${slot} are in a transaction at slot ${
-          away[0].holder
+        const message = `keys of slot ${slot} are in ${
+          this.#unitAt(away[0].holder)
         }, which has not returned them`;
         throw new KvError("unavailable", message, { slot });
       }
@@ -154,6 +175,11 @@ export class SlotTransactions {
     return promise;
   }
 
+  #unitAt(holder: number): string {
+    const { msn } = this.#parts.config;
+    return `${holder < msn ? "a transaction" : "a large command"} at slot ${holder % msn}`;
+  }
+
   /** The delegations that have been recalled in vain for a while. */
   overdue(nowMs: number): Delegation[] {
     return this.#parts.access.grantor.delegationsIn({}).filter((each) =>
@@ -161,9 +187,18 @@ export class SlotTransactions {
     );
   }
 
-  receive({ from, body }: SlotMessage): void {
-    const { access: { grantor, holder }, clock, waiters } = this.#parts;
+  receive(message: SlotMessage): void {
+    const { access: { grantor, holder }, clock, waiters, largeHolders } = this.#parts;
+    const { from, to, body } = message;
+    if (to !== this.owner.slot) {
+      largeHolders.of(to).receive(message, clock.monotonicMs());
+      return this.#wake();
+    }
     switch (body?.$case) {
+      case "query":
+        return replyToQuery(this.#parts, from, body.query);
+      case "keepAlive":
+        return grantor.keptAlive(from, clock.monotonicMs());
       case "exchange":
         if (waiters.size > 0) {
           for (const { priority } of body.exchange.asks) waiters.endReservations(ageOf(priority));
@@ -221,13 +256,16 @@ export class SlotTransactions {
     }
     access.holder.tick(nowMs);
     this.#advance(nowMs);
-    this.#isResting = !access.grantor.isEmpty && waiters.size === 0 && access.holder.isIdle;
+    this.#isResting = !access.grantor.isEmpty && waiters.size === 0 && this.#holdsNothing;
     return !this.#isIdle;
   }
 
   get #isIdle(): boolean {
-    const { access } = this.#parts;
-    return this.isOpen && access.holder.isIdle;
+    return this.isOpen && this.#holdsNothing;
+  }
+
+  get #holdsNothing(): boolean {
+    return this.#parts.access.holder.isIdle && this.#parts.largeHolders.isIdle;
   }
 
   /** Commits call back in the middle of the owner's bookkeeping, so nothing runs before the next microtask. */
@@ -251,5 +289,6 @@ export class SlotTransactions {
     waiters.poll(nowMs);
     access.grantor.offerFreeNames(nowMs);
     for (const holding of access.holder.holdings) holding.flush(nowMs);
+    this.#parts.largeHolders.advance(nowMs);
   }
 }

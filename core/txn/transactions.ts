@@ -9,6 +9,8 @@ import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts"
 import { asKvError } from "../rpc/errors.ts";
 import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
+import { HOLDERS_PER_SLOT } from "./large/holders.ts";
+import { DEFERRED_MS, LargeQueue } from "./large/queue.ts";
 import { Turns } from "./long_runs.ts";
 import type { KeyRange } from "./names.ts";
 import { Pace } from "./pace.ts";
@@ -61,6 +63,7 @@ export class Transactions {
     this.#peers = new Peers(parts, self, () => ownership.ring, ages, (message) => this.#receive(message));
     this.#node = {
       ...parts,
+      largeQueue: new LargeQueue(),
       ages,
       pace: new Pace(),
       turns: new Turns(parts.clock),
@@ -128,7 +131,9 @@ export class Transactions {
   began(owner: SlotOwner): void {
     const { engine, clock } = this.parts;
     try {
-      if (engine.rowCount(owner.slot, Space.Outbox) + engine.rowCount(owner.slot, Space.Grants) > 0) {
+      if (
+        [Space.Outbox, Space.Grants, Space.Staged].some((space) => engine.rowCount(owner.slot, space) > 0)
+      ) {
         this.of(owner);
       }
     } catch (error) {
@@ -141,8 +146,17 @@ export class Transactions {
   overdue(): (Delegation & { readonly slot: number })[] {
     const nowMs = this.parts.clock.monotonicMs();
     return [...this.#active].flatMap((each) =>
-      each.overdue(nowMs).map((found) => ({ ...found, slot: each.owner.slot }))
+      each.overdue(nowMs).map((found) => ({
+        ...found,
+        holder: found.holder % this.parts.config.msn,
+        slot: each.owner.slot,
+      }))
     );
+  }
+
+  /** Has large units wait with their commits, so that a backup's next hold finds no delivery in its way. */
+  deferLargeCommits(): void {
+    this.#node.largeQueue.deferredUntilMs = this.parts.clock.monotonicMs() + DEFERRED_MS;
   }
 
   stop(): void {
@@ -162,8 +176,9 @@ export class Transactions {
 
   #receive(message: SlotMessage): void {
     const { ownership, config, log } = this.parts;
-    const owner = ownership.owners.get(message.to);
-    if (owner === undefined || message.from >= config.msn || message.from === message.to || this.#isStopped) {
+    const owner = ownership.owners.get(message.to % config.msn);
+    const isKnown = Math.max(message.from, message.to) < (1 + HOLDERS_PER_SLOT) * config.msn;
+    if (owner === undefined || !isKnown || message.from === message.to || this.#isStopped) {
       return;
     }
     try {

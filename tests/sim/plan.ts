@@ -202,6 +202,8 @@ export function drawProfile(seed: SeededRandom, random = seed.fork("plan")): str
 const SINGLE_SLOT_SHARE = 0.25;
 /** In these runs ordinary values are paged, stored in pieces and written ahead. */
 const SMALL_PIECES_SHARE = 0.25;
+/** In these, ordinary Redis commands are large, and staged in parts of a row each. */
+const SMALL_PARTS_SHARE = 0.25;
 
 export function drawLayout(seed: SeededRandom): Layout {
   return seed.fork("layout").chance(SINGLE_SLOT_SHARE) ? "single-slot" : "sharded";
@@ -226,9 +228,15 @@ function withDrawnPieces(plan: Plan, random: SeededRandom): Plan {
   };
 }
 
+function withDrawnParts(plan: Plan, random: SeededRandom): Plan {
+  if (!random.chance(SMALL_PARTS_SHARE)) return plan;
+  return { ...plan, config: { ...plan.config, largeRows: random.pick([0, 1, 1, 2]) } };
+}
+
 /** Draws a plan from the seed. `faults`: all kinds of fault to choose from. */
 export function drawPlan(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
-  const plan = withDrawnPieces(drawSharded(seed, operations, faults), seed.fork("pieces"));
+  const drawn = withDrawnPieces(drawSharded(seed, operations, faults), seed.fork("pieces"));
+  const plan = withDrawnParts(drawn, seed.fork("parts"));
   if (drawLayout(seed) === "sharded") return plan;
   const standbys = Math.min(3, plan.dataNodes + plan.standbys - 1);
   return { ...plan, dataNodes: 1, standbys, config: { ...plan.config, msn: MSN_OF["single-slot"] } };

@@ -38,6 +38,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     this.isLong = unit.isLong ?? false;
   }
 
+  encoded(): readonly Uint8Array[] {
+    return [RedisUnit.encode(this.unit).finish()];
+  }
+
   run(context: Context): Uint8Array | Steps<Uint8Array> {
     const { unit } = this, calls = this.#calls;
     if (!unit.multi && calls.length === 0) return positionsOf(context.rows, unit.watched);

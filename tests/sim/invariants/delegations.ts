@@ -4,7 +4,7 @@ import { Space } from "../../../core/keyspace/rows.ts";
 import type { DataNode } from "../../../core/node/data_node.ts";
 import { readBinary } from "../../../core/platform/bytes.ts";
 import { KvError } from "../../../core/platform/errors.ts";
-import { type Name, overlapping } from "../../../core/txn/names.ts";
+import { type Name, NameMap, overlapping } from "../../../core/txn/names.ts";
 import { Grant } from "../../../proto/gen/kv/v1/txn.ts";
 
 /** Reads the rows themselves, not what the transaction layer remembers of them. */
@@ -22,7 +22,7 @@ export class Delegations {
       if (view?.owner === undefined || view.log.committedLsn === this.#checkedLsns[slot]) continue;
       if (!view.owner.canServe) continue;
       this.#checkedLsns[slot] = view.log.committedLsn;
-      const holders = new Map<Name, string>();
+      const holders = new NameMap<string>();
       for (const [name, holder] of grantsOf(node, slot) ?? []) {
         const other = overlapping(holders, name).map((each) => holders.get(each)).find((each) =>
           each !== holder
@@ -36,16 +36,18 @@ export class Delegations {
     return found;
   }
 
-  /** Invariant 17: the grants and outbox rows that these nodes' slots still have. */
+  /** Invariant 17: the grants, outbox rows and staged rows that these nodes' slots still have. */
   leftovers(nodes: readonly DataNode[]): string[] {
     return nodes.flatMap((node) =>
       Array.from({ length: this.msn }, (_, slot) => slot).flatMap((slot) => {
         const grants = node.replica(slot)?.owner === undefined ? undefined : grantsOf(node, slot);
         if (grants === undefined) return [];
-        const rows = node.storage.rowCount(slot, Space.Outbox);
+        const rows = node.storage.rowCount(slot, Space.Outbox),
+          staged = node.storage.rowCount(slot, Space.Staged);
         return [
           ...grants.map(([name, holder]) => `slot ${slot} has granted ${name.slice(1)} to slot ${holder}`),
           ...rows > 0 ? [`slot ${slot} has ${rows} outbox rows`] : [],
+          ...staged > 0 ? [`slot ${slot} has ${staged} staged rows`] : [],
         ];
       })
     );

@@ -16,6 +16,7 @@
  */
 
 import { CATCH_UP_MUTANTS } from "./catch_up.ts";
+import { LARGE_MUTANTS } from "./large.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLLECTION_MUTANTS,
   ...LONG_VALUE_MUTANTS,
   ...CATCH_UP_MUTANTS,
+  ...LARGE_MUTANTS,
   ...CLOCK_MUTANTS,
   {
     name: "an in-sync replica is discarded",

@@ -10,7 +10,8 @@ import { SimTransport } from "../../sim/world/transport.ts";
 
 export async function cluster(config: Partial<Config & EngineLimits> = {}, wallApartMs = 0) {
   const script = () => Promise.resolve();
-  const shape = { masters: 1, dataNodes: 2, standbys: 1, wallApartMs };
+  const dataNodes = config.msn === 1 ? 1 : 2;
+  const shape = { masters: 1, dataNodes, standbys: 3 - dataNodes, wallApartMs };
   const stage = new Stage({ name: "node", about: "", ...shape, config, script });
   stage.start(...stage.cluster.names);
   const { rings, network, scheduler, clients } = stage.cluster;

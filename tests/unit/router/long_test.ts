@@ -32,13 +32,13 @@ Deno.test("long scripts: other keys of their slot and other scripts go on, and t
   assertEquals(order, ["2", "1", "long"]);
 });
 
-Deno.test("long scripts: an error after a pause has its line, and a step cannot outlast a lease", async () => {
+Deno.test("long scripts: an error after a pause has its line, and a step that would outlast a lease moves to a worker", async () => {
   await resetScripting();
   const { run, connect } = await world();
   const failing = "for i = 1, 2e6 do end\nredis.call('incr', 'a', 'b')";
   assertMatch(await run(evaluate(connect(), failing)), /Wrong number of args.*user_script:2\.$/);
-  const unpausable = "pcall(function() while true do end end)";
-  assertMatch(await run(evaluate(connect(), unpausable)), /limit of 300000 units.*one pcall/);
+  const unpausable = "return pcall(function() for i = 1, 4e7 do end end)";
+  assertEquals(await run(evaluate(connect(), unpausable)), "1");
   assertMatch(await run(evaluate(connect(), "coroutine.yield()")), /attempt to yield across/);
 });
 

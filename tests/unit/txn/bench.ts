@@ -16,6 +16,7 @@ import { RecentRecords } from "../../../core/storage/log/recent.ts";
 import { bareRecord, RecordKind } from "../../../core/storage/log/record.ts";
 import type { Batch, BatchReply, RunnableUnit } from "../../../core/txn/batch.ts";
 import { Pace } from "../../../core/txn/pace.ts";
+import { LargeQueue } from "../../../core/txn/large/queue.ts";
 import { Turns } from "../../../core/txn/long_runs.ts";
 import { Ages } from "../../../core/txn/pins.ts";
 import { SlotTransactions } from "../../../core/txn/slot_transactions.ts";
@@ -100,7 +101,16 @@ export class Node {
         random: seeded(1),
         log: (_level, message) => void this.logged.push(message),
         ownership: { ring: undefined, clocks, owners: new Map() },
-        config: { msn: 13, keyBytesMax: 100, valueBytesMax: 2 << 20, pieceBytes: 256 << 10 },
+        config: {
+          msn: 13,
+          keyBytesMax: 100,
+          valueBytesMax: 2 << 20,
+          pieceBytes: 256 << 10,
+          largeRows: 16_384,
+          reserveBytes: 0,
+        },
+        workers: { take: () => undefined, killScripts: () => false, close: () => {} },
+        largeQueue: new LargeQueue(),
         ages: this.bench.ages,
         pace: this.pace,
         subscribers: () => ({ count: () => 0, publish: () => {}, wants: () => false, notify: () => {} }),

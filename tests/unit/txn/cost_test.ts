@@ -1,6 +1,6 @@
 /** A command costs runs, fetches and memory in proportion to what it touches. No node has a replica of another's slots. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { world } from "../router/world.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { ForeignRows } from "../../../core/txn/foreign_rows.ts";
@@ -135,23 +135,23 @@ Deno.test("a pop over many long queues fetches the pages of one", async () => {
   }
 });
 
-Deno.test("limits end a command as it grows", async (t) => {
+Deno.test("limits end an ordinary run as it grows, and a worker takes over", async (t) => {
   const { costOf, each, stage } = await costWorld();
   const far = named("v", 600).filter((key) => stage.ownerOf(key) !== stage.ownerOf("home")).slice(0, 70);
   for (const key of ["home", ...far]) await each([["SET", key, "x".repeat(MIB)]]);
   const loop = (
     body: string,
-  ): Call[] => [["EVAL", `local t = {} for i = 1, 500 do ${body} end return t`, 1, "home"]];
+  ): Call[] => [["EVAL", `local t = {} for i = 1, 42 do ${body} end return t`, 1, "home"]];
   const tooLarge: Record<string, Call[]> = {
-    "the replies of a MULTI": range(500).map(() => ["GET", "home"]),
-    "the rows of a MULTI": range(500).map((i) => ["COPY", "home", `new${i}`]),
+    "the replies of a MULTI": range(42).map(() => ["GET", "home"]),
+    "the rows of a MULTI": range(42).map((i) => ["COPY", "home", `new${i}`]),
     "messages": loop("redis.call('PUBLISH', 'c', redis.call('GET', KEYS[1]))"),
-    "the reply of MGET": [["MGET", ...range(500).map(() => "home")]],
+    "the reply of MGET": [["MGET", ...range(42).map(() => "home")]],
   };
   for (const [name, calls] of Object.entries(tooLarge)) {
     await t.step(name, async () => {
       const { reply, overlay, read, runs } = await costOf(calls);
-      assertMatch(reply, /exceeds? the limit of \d+ bytes/);
+      assertEquals(reply.split(" ").length, 42, reply.slice(0, 200));
       assert(
         Math.max(overlay, read / runs) <= 38 * MIB,
         `${overlay} bytes written, ${read} read in ${runs} runs`,
@@ -166,7 +166,7 @@ Deno.test("limits end a command as it grows", async (t) => {
       "home",
       ...far,
     ]]);
-    assertMatch(reply, /reads more than \d+ bytes from other nodes/);
+    assertEquals(reply, "nil");
   });
   await t.step("DEL fetches no large value", async () => {
     const { reply, fetched } = await costOf([[

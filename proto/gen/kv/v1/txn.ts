@@ -17,6 +17,7 @@ export interface SlotMessages {
   clock: number;
 }
 
+/** `from` and `to` are slots, or from ring level 4 on the holder numbers of large units: a slot plus a multiple of msn. */
 export interface SlotMessage {
   from: number;
   to: number;
@@ -27,6 +28,9 @@ export interface SlotMessage {
     | { $case: "fetch"; fetch: Fetch }
     | { $case: "fetchReply"; fetchReply: FetchReply }
     | { $case: "offer"; offer: Offer }
+    | { $case: "keepAlive"; keepAlive: KeepAlive }
+    | { $case: "query"; query: HolderQuery }
+    | { $case: "queryReply"; queryReply: QueryReply }
     | undefined;
 }
 
@@ -67,6 +71,27 @@ export interface Ask {
 
 /** Grantor to holder: a name that it was refused is free now. */
 export interface Offer {
+}
+
+/** Large holder to grantor: it keeps a recalled name, and is at work. */
+export interface KeepAlive {
+}
+
+/** Large holder to grantor: reads committed rows under names that it holds. */
+export interface HolderQuery {
+  id:
+    | Mark
+    | undefined;
+  /** The grantor's log has the grants from here on. */
+  lsn: number;
+  body: Uint8Array;
+}
+
+/** With neither an answer nor an error: ask again. */
+export interface QueryReply {
+  id: Mark | undefined;
+  answer?: Uint8Array | undefined;
+  error: ErrorDetail | undefined;
 }
 
 /** Holder to grantor: writes rows back, returns names and asks for others, all in one record. */
@@ -117,6 +142,14 @@ export interface ExchangeReply {
   offsetMs: number;
   /** Refused names whose present holder has not returned them for a while. */
   overdue: Uint8Array[];
+  /** A large unit that is at work has a refused name. */
+  isBehindLarge?:
+    | boolean
+    | undefined;
+  /** For a large holder: what the grantor's disk can still take. */
+  roomBytes?:
+    | number
+    | undefined;
   /** Present while the grantor's disk is full: the reason to give for refusing commands that would grow its data. */
   shortage?: string | undefined;
 }
@@ -294,6 +327,15 @@ export const SlotMessage = {
       case "offer":
         Offer.encode(message.body.offer, writer.uint32(66).fork()).ldelim();
         break;
+      case "keepAlive":
+        KeepAlive.encode(message.body.keepAlive, writer.uint32(74).fork()).ldelim();
+        break;
+      case "query":
+        HolderQuery.encode(message.body.query, writer.uint32(82).fork()).ldelim();
+        break;
+      case "queryReply":
+        QueryReply.encode(message.body.queryReply, writer.uint32(90).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -360,6 +402,27 @@ export const SlotMessage = {
           }
 
           message.body = { $case: "offer", offer: Offer.decode(reader, reader.uint32(), message.body?.$case === "offer" ? message.body.offer : undefined) };
+          continue;
+        case 9:
+          if (tag !== 74) {
+            break;
+          }
+
+          message.body = { $case: "keepAlive", keepAlive: KeepAlive.decode(reader, reader.uint32(), message.body?.$case === "keepAlive" ? message.body.keepAlive : undefined) };
+          continue;
+        case 10:
+          if (tag !== 82) {
+            break;
+          }
+
+          message.body = { $case: "query", query: HolderQuery.decode(reader, reader.uint32(), message.body?.$case === "query" ? message.body.query : undefined) };
+          continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+
+          message.body = { $case: "queryReply", queryReply: QueryReply.decode(reader, reader.uint32(), message.body?.$case === "queryReply" ? message.body.queryReply : undefined) };
           continue;
       }
       reader.skip(tag);
@@ -639,6 +702,138 @@ export const Offer = {
   },
 };
 
+function createBaseKeepAlive(): KeepAlive {
+  return {};
+}
+
+export const KeepAlive = {
+  encode(_: KeepAlive, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: KeepAlive): KeepAlive {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKeepAlive();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseHolderQuery(): HolderQuery {
+  return { id: undefined, lsn: 0, body: _m0.EMPTY_BYTES };
+}
+
+export const HolderQuery = {
+  encode(message: HolderQuery, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== undefined) {
+      Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.lsn !== 0) {
+      writer.uint32(16).uint64(message.lsn);
+    }
+    if (message.body.length !== 0) {
+      writer.uint32(26).bytes(message.body);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: HolderQuery): HolderQuery {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseHolderQuery();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = Mark.decode(reader, reader.uint32(), message.id);
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.lsn = reader.uint64();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.body = reader.bytes();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseQueryReply(): QueryReply {
+  return { id: undefined, answer: undefined, error: undefined };
+}
+
+export const QueryReply = {
+  encode(message: QueryReply, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.id !== undefined) {
+      Mark.encode(message.id, writer.uint32(10).fork()).ldelim();
+    }
+    if (message.answer !== undefined) {
+      writer.uint32(18).bytes(message.answer);
+    }
+    if (message.error !== undefined) {
+      ErrorDetail.encode(message.error, writer.uint32(26).fork()).ldelim();
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: QueryReply): QueryReply {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseQueryReply();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.id = Mark.decode(reader, reader.uint32(), message.id);
+          continue;
+        case 2:
+          if (tag !== 18) {
+            break;
+          }
+
+          message.answer = reader.bytes();
+          continue;
+        case 3:
+          if (tag !== 26) {
+            break;
+          }
+
+          message.error = ErrorDetail.decode(reader, reader.uint32(), message.error);
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
 function createBaseExchange(): Exchange {
   return { id: undefined, base: undefined, records: [], more: false, keep: [], asks: [], sentMs: 0 };
 }
@@ -821,6 +1016,8 @@ function createBaseExchangeReply(): ExchangeReply {
     dueMs: 0,
     offsetMs: 0,
     overdue: [],
+    isBehindLarge: undefined,
+    roomBytes: undefined,
     shortage: undefined,
   };
 }
@@ -850,6 +1047,12 @@ export const ExchangeReply = {
     }
     for (const v of message.overdue) {
       writer.uint32(66).bytes(v!);
+    }
+    if (message.isBehindLarge !== undefined) {
+      writer.uint32(96).bool(message.isBehindLarge);
+    }
+    if (message.roomBytes !== undefined) {
+      writer.uint32(105).double(message.roomBytes);
     }
     if (message.shortage !== undefined) {
       writer.uint32(122).string(message.shortage);
@@ -920,6 +1123,20 @@ export const ExchangeReply = {
 
           reader.countElement();
           message.overdue.push(reader.bytes());
+          continue;
+        case 12:
+          if (tag !== 96) {
+            break;
+          }
+
+          message.isBehindLarge = reader.bool();
+          continue;
+        case 13:
+          if (tag !== 105) {
+            break;
+          }
+
+          message.roomBytes = reader.double();
           continue;
         case 15:
           if (tag !== 122) {

@@ -1,0 +1,143 @@
+/** One holder number of a slot. It holds the names of one large unit, and delivers what that has committed. */
+
+import { assert } from "../../platform/assert.ts";
+import { readBinary } from "../../platform/bytes.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { SlotParts } from "../slot.ts";
+import { LargeHolding } from "./holding.ts";
+import { Queries } from "./queries.ts";
+import { Staged } from "./staged.ts";
+import { PARTS_IN_FLIGHT } from "./thresholds.ts";
+import type { SlotMessage } from "../../../proto/gen/kv/v1/txn.ts";
+
+/**
+ * - `free`: nothing is staged.
+ * - `taken`: a unit runs, or stages.
+ * - `ending`: the names stay until the log has decided whether there is a commit row. A new owner begins here.
+ * - `delivering`: each grantor gets its parts, if any, and with the last one its names.
+ * - `clearing`: the staged rows are deleted.
+ */
+type State = "free" | "taken" | "ending" | "delivering" | "clearing";
+
+/** After its unit has ended it goes by the slot's rows alone, so a new owner does just what its predecessor would have. */
+export class LargeHolder {
+  readonly staged: Staged;
+  /** While it is taken: when another unit last asked for one of its names. */
+  recalledMs = -Infinity;
+  /** While it delivers: how many parts its unit had. */
+  partCount = 0;
+  #state: State = "ending";
+  readonly #holdings = new Map<number, LargeHolding>();
+  /** Defined while it is taken. */
+  #queries: Queries | undefined;
+  #isWounded = false;
+
+  constructor(private readonly parts: SlotParts, number: number) {
+    this.staged = new Staged(parts, number);
+    this.advance(parts.clock.monotonicMs());
+  }
+
+  get isFree(): boolean {
+    return this.#state === "free";
+  }
+
+  get isIdle(): boolean {
+    return this.isFree && this.#holdings.size === 0;
+  }
+
+  /** The grantors have all that it may have committed. */
+  get isDelivered(): boolean {
+    return this.#state !== "ending" && this.#state !== "delivering";
+  }
+
+  /** Its unit must give up its names, and begin again. */
+  get mustRestart(): boolean {
+    return this.#isWounded || this.#holdings.values().some(({ isLost }) => isLost);
+  }
+
+  /** Whether it will be free without the help of a slot that does not reply. */
+  isMoving(nowMs: number): boolean {
+    return !this.#holdings.values().some((each) => !each.isDelivered && each.isStuck(nowMs));
+  }
+
+  /** It must be given back with {@link end}. */
+  take(priority: number): Queries {
+    assert(this.isFree, "a holder number serves one unit at a time");
+    this.#state = "taken";
+    this.#isWounded = false;
+    this.recalledMs = -Infinity;
+    this.staged.failure = undefined;
+    return this.#queries = new Queries(this.parts, priority, (grantor) => this.of(grantor));
+  }
+
+  /** The unit has appended its commit row, or never will. */
+  end(): void {
+    this.#state = "ending";
+    this.#queries = undefined;
+    this.parts.wake();
+  }
+
+  of(grantor: number): LargeHolding {
+    let holding = this.#holdings.get(grantor);
+    if (holding === undefined) {
+      this.#holdings.set(grantor, holding = new LargeHolding(this.parts, this.staged, grantor));
+    }
+    return holding;
+  }
+
+  receive({ from, body }: SlotMessage, nowMs: number): void {
+    switch (body?.$case) {
+      case "exchangeReply":
+        return this.#holdings.get(from)?.replied(body.exchangeReply, nowMs);
+      case "queryReply":
+        return this.#queries?.replied(body.queryReply, nowMs);
+      case "offer":
+        return this.#holdings.get(from)?.offered();
+      case "recall":
+        return this.#recalled(this.of(from), readBinary(body.recall.name), body.recall.priority, nowMs);
+    }
+  }
+
+  /** A unit that waits for no name is in no deadlock, so even older ones wait for it. */
+  #recalled(holding: LargeHolding, name: string, priority: number, nowMs: number): void {
+    holding.recalled(name, nowMs);
+    if (this.#queries === undefined || !holding.holds(name)) return;
+    this.recalledMs = nowMs;
+    this.#isWounded ||= priority <= this.#queries.priority &&
+      this.#holdings.values().some(({ isRefused }) => isRefused);
+  }
+
+  advance(nowMs: number): void {
+    try {
+      if (this.#state === "ending" && this.staged.pendingRecords === 0) this.#release();
+      if (this.#state === "ending") return;
+      this.#queries?.flush(nowMs);
+      this.#exchange(nowMs);
+      if (this.#state === "delivering" && this.#holdings.values().every(({ isDelivered }) => isDelivered)) {
+        this.#state = "clearing";
+      }
+      if (this.#state === "clearing" && this.staged.pendingRecords === 0 && this.staged.clear()) {
+        this.#state = "free";
+      }
+    } catch (error) {
+      // The storage reports its own failures, and the next tick tries again.
+      if (!(error instanceof KvError)) throw error;
+    }
+  }
+
+  #release(): void {
+    const parts = this.staged.committedParts(), byGrantor = Map.groupBy(parts, ({ grantor }) => grantor);
+    for (const grantor of byGrantor.keys()) this.of(grantor);
+    for (const [grantor, holding] of this.#holdings) holding.release(byGrantor.get(grantor) ?? []);
+    this.partCount = parts.length;
+    this.#state = "delivering";
+  }
+
+  #exchange(nowMs: number): void {
+    let weight = this.#holdings.values().reduce((sum, holding) => sum + holding.weightInFlight(nowMs), 0);
+    for (const [grantor, holding] of this.#holdings) {
+      weight += holding.flush(nowMs, weight < PARTS_IN_FLIGHT);
+      if (this.#state !== "taken" && holding.isQuiet && holding.isDelivered) this.#holdings.delete(grantor);
+    }
+  }
+}

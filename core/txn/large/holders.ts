@@ -1,0 +1,63 @@
+/** The holder numbers of one slot: `slot + i * msn`, for `i` from 1 on. */
+
+import type { SlotParts } from "../slot.ts";
+import { LargeHolder } from "./holder.ts";
+import { Staged } from "./staged.ts";
+import { PARTS_IN_FLIGHT } from "./thresholds.ts";
+
+export const HOLDERS_PER_SLOT = 4;
+/** A backup's hold waits for the delivery of so many parts. */
+const FEW_PARTS = 4 * PARTS_IN_FLIGHT;
+
+/** Reads the slot's staged rows when it is made, which may throw KvError. */
+export class LargeHolders {
+  /** An idle holder is dropped. */
+  readonly #holders = new Map<number, LargeHolder>();
+
+  constructor(private readonly parts: SlotParts) {
+    for (const number of Staged.holdersIn(parts)) this.of(number);
+  }
+
+  get isIdle(): boolean {
+    return this.#holders.size === 0;
+  }
+
+  get isDelivered(): boolean {
+    return this.#holders.values().every(({ isDelivered }) => isDelivered);
+  }
+
+  get deliversMuch(): boolean {
+    const nowMs = this.parts.clock.monotonicMs();
+    return this.#holders.values().some((each) =>
+      !each.isDelivered && each.partCount > FEW_PARTS && each.isMoving(nowMs)
+    );
+  }
+
+  /** Whether a number is free, or will be. */
+  isMoving(nowMs: number): boolean {
+    return this.#holders.size < HOLDERS_PER_SLOT ||
+      this.#holders.values().some((each) => each.isMoving(nowMs));
+  }
+
+  /** Valid in this turn. */
+  free(): LargeHolder | undefined {
+    for (let i = 1; i <= HOLDERS_PER_SLOT; i++) {
+      const holder = this.of(this.parts.owner.slot + i * this.parts.config.msn);
+      if (holder.isFree) return holder;
+    }
+    return undefined;
+  }
+
+  of(number: number): LargeHolder {
+    let holder = this.#holders.get(number);
+    if (holder === undefined) this.#holders.set(number, holder = new LargeHolder(this.parts, number));
+    return holder;
+  }
+
+  advance(nowMs: number): void {
+    for (const [number, holder] of this.#holders) {
+      holder.advance(nowMs);
+      if (holder.isIdle) this.#holders.delete(number);
+    }
+  }
+}

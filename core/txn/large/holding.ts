@@ -1,0 +1,209 @@
+/** What a large holder has from one grantor: names, parts that it has yet to deliver, and the exchanges that carry both. */
+
+import { assert } from "../../platform/assert.ts";
+import { bytesFromBinary, readBinary } from "../../platform/bytes.ts";
+import { NAME_BYTES_MAX } from "../holding.ts";
+import { commonPrefixes, isPrefix, type Name, NameMap } from "../names.ts";
+import { compareMarks, type MessageBody, NO_MARK, type SlotParts, STUCK_MS } from "../slot.ts";
+import type { Part, Staged } from "./staged.ts";
+import type { Exchange, ExchangeReply } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** An exchange without a reply is sent again after this time. */
+const RESEND_MS = 200;
+/** Likewise a refused ask, unless an offer comes first. The grantor must not forget it meanwhile. */
+const ASK_AGAIN_MS = 30;
+/** The grantor compares each key that is used with all prefixes that it has granted. */
+const PREFIXES_MAX = 16;
+/** Recalls of a name that stays are answered this often. */
+const KEEP_ALIVE_MS = 100;
+
+interface InFlight {
+  readonly exchange: Exchange;
+  /** Of its parts. */
+  readonly weight: number;
+  /** The names have been released since it was sent, so what it is granted is not used. */
+  isOutdated: boolean;
+  sentMs: number;
+}
+
+/** In memory only. Names are gained one by one, and end together. */
+export class LargeHolding {
+  /** The grantor's last reply. */
+  reply: ExchangeReply | undefined;
+  /** The grantor has lost data since names were last released. */
+  isLost = false;
+  /** Each is in the grantor's committed row for this holder, under this epoch. */
+  readonly #held = new NameMap<true>();
+  readonly #asks = new NameMap<true>();
+  /** Of both. */
+  #nameBytes = 0;
+  #priority = Infinity;
+  #isRefused = false;
+  #askAtMs = 0;
+  /** In the order of the log. A committed commit row covers them, and no name is held or asked for. */
+  #undelivered: readonly Part[] = [];
+  /** A complete exchange without asks is due. An ask would inherit a released name ahead of older waiters. */
+  #isDue = false;
+  #inFlight: InFlight | undefined;
+  #keptAliveMs = -Infinity;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly staged: Staged,
+    readonly grantor: number,
+  ) {}
+
+  get isQuiet(): boolean {
+    return this.#inFlight === undefined && !this.#isDue;
+  }
+
+  get isDelivered(): boolean {
+    return this.#undelivered.length === 0;
+  }
+
+  /** It waits for a name that another unit has. */
+  get isRefused(): boolean {
+    return this.#isRefused;
+  }
+
+  /** Returns whether the name is held, and asks for it if not. */
+  acquire(name: Name, priority: number): boolean {
+    assert(this.isDelivered, "a holder number serves one unit at a time");
+    if (this.#held.covers(name)) return true;
+    if (this.#asks.covers(name)) return false;
+    this.#priority = priority;
+    this.#asks.set(name, true);
+    this.#nameBytes += name.length;
+    const prefixes = this.#held.prefixes.size + this.#asks.prefixes.size;
+    if (this.#nameBytes > NAME_BYTES_MAX || isPrefix(name) && prefixes > PREFIXES_MAX) this.#widen();
+    return false;
+  }
+
+  /** Each exchange lists all names, so too many are replaced by what they begin with. */
+  #widen(): void {
+    const lengthMax = this.#nameBytes > 2 * NAME_BYTES_MAX ? 0 : Infinity;
+    const prefixes = commonPrefixes([...this.#held.keys(), ...this.#asks.keys()], lengthMax);
+    this.#asks.clear();
+    for (const name of prefixes) if (!this.#held.covers(name)) this.#asks.set(name, true);
+  }
+
+  holds(name: Name): boolean {
+    return this.#held.has(name);
+  }
+
+  /** Ends all names, once the grantor has these parts. */
+  release(parts: readonly Part[]): void {
+    this.#isDue ||= this.#nameBytes + parts.length > 0;
+    this.#undelivered = parts;
+    this.#held.clear();
+    this.#asks.clear();
+    this.#nameBytes = this.#askAtMs = 0;
+    this.#isRefused = this.isLost = false;
+    if (this.#inFlight !== undefined) this.#inFlight.isOutdated = true;
+  }
+
+  /** Has an exchange sent, for its reply. */
+  refresh(): void {
+    this.#isDue = true;
+  }
+
+  recalled(name: Name, nowMs: number): void {
+    if (!this.#held.has(name) && this.isDelivered) {
+      // A former owner of the slot held it. Any complete exchange ends it.
+      this.#isDue ||= this.#inFlight === undefined;
+    } else if (nowMs - this.#keptAliveMs >= KEEP_ALIVE_MS && !this.#isSilent(nowMs)) {
+      this.#keptAliveMs = nowMs;
+      this.send({ $case: "keepAlive", keepAlive: {} });
+    }
+  }
+
+  offered(): void {
+    this.#askAtMs = 0;
+  }
+
+  /** Whether it waits for a grantor, or for a name's present holder, that does not reply. */
+  isStuck(nowMs: number): boolean {
+    return this.#isSilent(nowMs) || this.#isRefused && this.reply!.overdue.length > 0;
+  }
+
+  #isSilent(nowMs: number): boolean {
+    return nowMs - (this.#inFlight?.exchange.sentMs ?? nowMs) >= this.parts.pace.scale(STUCK_MS);
+  }
+
+  /** Of the parts on their way. A grantor that does not reply must not hold up the others. */
+  weightInFlight(nowMs: number): number {
+    return this.#inFlight === undefined || this.#isSilent(nowMs) ? 0 : this.#inFlight.weight;
+  }
+
+  /** Repeats the exchange in flight, or starts one that is due. Returns the weight of the parts that it has read. */
+  flush(nowMs: number, maySendParts: boolean): number {
+    if (this.#inFlight !== undefined) {
+      if (nowMs - this.#inFlight.sentMs >= this.parts.pace.stretch(RESEND_MS)) {
+        this.#transmit(this.#inFlight, nowMs);
+      }
+      return 0;
+    }
+    if (this.#isDue ? !this.isDelivered && !maySendParts : this.#asks.size === 0 || nowMs < this.#askAtMs) {
+      return 0;
+    }
+    const { records, weight } = this.staged.read(this.#undelivered);
+    if (records.length === 0 && !this.isDelivered) return 0;
+    const asked = this.#isDue ? [] : [...this.#asks.keys()];
+    const exchange: Exchange = {
+      id: { epoch: this.parts.owner.epoch, number: this.parts.nextExchange() },
+      base: this.reply?.grant?.id ?? NO_MARK,
+      records,
+      more: records.length < this.#undelivered.length,
+      keep: [...this.#held.keys()].map(bytesFromBinary),
+      asks: asked.map((name) => ({ name: bytesFromBinary(name), priority: this.#priority })),
+      sentMs: nowMs,
+    };
+    this.#isDue = exchange.more;
+    this.#transmit(this.#inFlight = { exchange, weight, isOutdated: false, sentMs: nowMs }, nowMs);
+    return weight;
+  }
+
+  replied(reply: ExchangeReply, nowMs: number): void {
+    const inFlight = this.#inFlight, { grant } = reply;
+    if (inFlight === undefined || grant === undefined || compareMarks(reply.id, inFlight.exchange.id) !== 0) {
+      return;
+    }
+    this.#inFlight = undefined;
+    this.reply = reply;
+    if (grant.lost) return this.#lose();
+    // A former owner of the slot may have come further.
+    this.#undelivered = this.#undelivered.filter(({ position }) => compareMarks(position, grant.through) > 0);
+    if (inFlight.isOutdated || inFlight.exchange.asks.length === 0) return;
+    const granted = new Set(grant.names.map((name) => readBinary(name)));
+    const asked = inFlight.exchange.asks.map(({ name }) => readBinary(name));
+    for (const name of asked.filter((name) => granted.has(name))) {
+      this.#asks.delete(name);
+      this.#held.set(name, true);
+    }
+    this.#isRefused = asked.some((name) => !granted.has(name));
+    if (this.#isRefused) this.#askAtMs = nowMs + ASK_AGAIN_MS;
+  }
+
+  send(body: MessageBody): void {
+    this.parts.send(this.staged.holder, this.grantor, body);
+  }
+
+  /** The grantor has lost data, by a forced owner or an unclean election. */
+  #lose(): void {
+    const dropped = this.#undelivered, hadNames = this.#held.size > 0;
+    this.release([]);
+    this.isLost = hadNames;
+    if (dropped.length === 0) return;
+    this.parts.log("error", "a slot has lost data, so writes of a large command to its keys are dropped", {
+      slot: this.grantor,
+      holder: this.parts.owner.slot,
+      parts: dropped.length,
+      keys: JSON.stringify(this.staged.someKeys(dropped)),
+    });
+  }
+
+  #transmit(inFlight: InFlight, nowMs: number): void {
+    inFlight.sentMs = nowMs;
+    this.send({ $case: "exchange", exchange: inFlight.exchange });
+  }
+}

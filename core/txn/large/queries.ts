@@ -1,0 +1,88 @@
+/** The queries of one run of a large unit: each waits for its names, and then for its grantor's answer. */
+
+import { errorFromDetail } from "../../rpc/errors.ts";
+import { type Name, prefixName } from "../names.ts";
+import { type SlotParts, STUCK_MS } from "../slot.ts";
+import type { Query } from "../worker/port.ts";
+import type { LargeHolding } from "./holding.ts";
+import type { QueryReply } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** So many are in flight. It also bounds what this node's own slots answer in one turn. */
+const IN_FLIGHT_MAX = 8;
+/** A query is sent again after the first time without a reply, and after the second if the reply had no answer. */
+const [RESEND_MS, RETRY_MS] = [250, 2];
+
+interface Open {
+  readonly query: Query;
+  readonly holding: LargeHolding;
+  readonly answer: PromiseWithResolvers<Uint8Array>;
+  /** Those that are not known to be held. */
+  readonly names: Name[];
+  /** Undefined until it is sent. */
+  silentSinceMs: number | undefined;
+  dueMs: number;
+}
+
+/** When the run is dropped, so is this, and its promises never settle. */
+export class Queries {
+  /** By their numbers. */
+  readonly #open = new Map<number, Open>();
+  #inFlight = 0;
+
+  constructor(
+    private readonly parts: SlotParts,
+    readonly priority: number,
+    private readonly holdingOf: (grantor: number) => LargeHolding,
+  ) {}
+
+  /** See `RowSource.query`. */
+  ask(query: Query): Promise<Uint8Array> {
+    const holding = this.holdingOf(query.slot), answer = Promise.withResolvers<Uint8Array>();
+    const all = query.prefix === undefined ? query.keys : [prefixName(query.prefix), ...query.keys];
+    const names = all.filter((name) => !holding.acquire(name, this.priority));
+    this.#open.set(this.parts.nextExchange(), {
+      query,
+      holding,
+      answer,
+      names,
+      silentSinceMs: undefined,
+      dueMs: 0,
+    });
+    this.parts.wake();
+    return answer.promise;
+  }
+
+  /** A query that waits for a slot which does not reply. */
+  stuck(nowMs: number): Query | undefined {
+    return this.#open.values().find(({ holding, names, silentSinceMs = nowMs }) =>
+      names.length > 0 ? holding.isStuck(nowMs) : nowMs - silentSinceMs >= this.parts.pace.scale(STUCK_MS)
+    )?.query;
+  }
+
+  flush(nowMs: number): void {
+    for (const [number, open] of this.#open) {
+      const { holding, names, query: { body } } = open;
+      while (names.length > 0 && holding.acquire(names.at(-1)!, this.priority)) names.pop();
+      if (names.length > 0 || nowMs < open.dueMs) continue;
+      if (open.silentSinceMs === undefined) {
+        if (this.#inFlight >= IN_FLIGHT_MAX) continue;
+        this.#inFlight++;
+        open.silentSinceMs = nowMs;
+      }
+      open.dueMs = nowMs + this.parts.pace.stretch(RESEND_MS);
+      const id = { epoch: this.parts.owner.epoch, number };
+      holding.send({ $case: "query", query: { id, lsn: holding.reply?.position?.number ?? 0, body } });
+    }
+  }
+
+  replied({ id, answer, error }: QueryReply, nowMs: number): void {
+    const { owner, clock, wake } = this.parts;
+    const open = id?.epoch === owner.epoch ? this.#open.get(id.number) : undefined;
+    if (open === undefined) return;
+    if (error !== undefined) open.answer.reject(errorFromDetail(error));
+    else if (answer !== undefined) open.answer.resolve(answer);
+    else return void Object.assign(open, { silentSinceMs: nowMs, dueMs: nowMs + RETRY_MS });
+    this.#open.delete(id!.number);
+    clock.afterTurn(() => (this.#inFlight--, wake()));
+  }
+}

@@ -1,0 +1,70 @@
+/** The reply and the messages of a large unit, as they come from its worker. */
+
+import type { Clock } from "../../platform/ports.ts";
+import type { Subscribers } from "../batch.ts";
+import type { Message } from "../messages.ts";
+import type { KeyEvent, Output } from "../worker/port.ts";
+import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
+import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** So many keyspace events are sent in one turn. */
+const EVENTS_PER_TURN = 4096;
+/** Protobuf's tag of field 1 with a length: `BatchResults.results`, and `CommandResult.done`. */
+const FIRST_FIELD = 0x0a;
+
+/** The reply is copied once, chunk by chunk, since a copy of all of it would outlast a lease. */
+export class LargeResult {
+  /** `results` as an encoded `BatchResults`. They share their memory. */
+  readonly encoded: Uint8Array;
+  readonly results: readonly CommandResult[];
+  readonly published: Message[] = [];
+  readonly #messages: (Message | KeyEvent)[] = [];
+  #filled: number;
+
+  constructor(replyBytes: number) {
+    const inner = fieldHead(replyBytes), head = [...fieldHead(inner.length + replyBytes), ...inner];
+    this.encoded = new Uint8Array(head.length + replyBytes);
+    this.encoded.set(head);
+    this.#filled = head.length;
+    this.results = [{ result: { $case: "done", done: this.encoded.subarray(head.length) } }];
+  }
+
+  get isComplete(): boolean {
+    return this.#filled === this.encoded.length;
+  }
+
+  add(output: Exclude<Output, { kind: "part" }>): void {
+    if (output.kind === "reply") {
+      this.encoded.set(output.bytes, this.#filled);
+      this.#filled += output.bytes.length;
+      return;
+    }
+    for (const message of output.messages) {
+      this.#messages.push(message);
+      if ("channel" in message) this.published.push(message);
+    }
+  }
+
+  /** Published messages go in this turn, ahead of those of later records. So do the first events. */
+  async sendMessages(to: Subscribers, record: Omit<MessagePlace, "index">, clock: Clock): Promise<void> {
+    const notify = ({ kind, event, db, key }: KeyEvent) => to.notify(kind, event, db, key);
+    const later: KeyEvent[] = [];
+    let index = 0;
+    for (const [i, each] of this.#messages.entries()) {
+      if ("channel" in each) {
+        to.publish(each.channel, each.payload, each.isSharded, { ...record, index: index++ });
+      } else if (i < EVENTS_PER_TURN) notify(each);
+      else later.push(each);
+    }
+    for (let from = 0; from < later.length; from += EVENTS_PER_TURN) {
+      await clock.sleep(0);
+      later.slice(from, from + EVENTS_PER_TURN).forEach(notify);
+    }
+  }
+}
+
+function fieldHead(length: number): number[] {
+  const bytes = [FIRST_FIELD];
+  for (; length >= 0x80; length >>>= 7) bytes.push(length & 0x7f | 0x80);
+  return [...bytes, length];
+}

@@ -1,0 +1,25 @@
+/** A committed part that does not fit its grantor's disk would keep its keys locked. So room is checked before the commit. */
+
+import { KvError } from "../../platform/errors.ts";
+import type { Done } from "../worker/port.ts";
+import type { LargeHolder } from "./holder.ts";
+
+/** Goes by the grantors' last replies. Throws KvError `disk-full`. */
+export function checkRoom(holder: LargeHolder, slots: Done["slots"]): void {
+  // A node may replicate all slots, and writes each byte to its log and to a data file.
+  const neededBytes = 2 * stagedBytes(slots);
+  for (const [slot, { growth }] of slots) {
+    const { shortage, roomBytes = Infinity } = holder.of(slot).reply ?? {};
+    const why = roomBytes < neededBytes
+      ? `the disk of slot ${slot} is full: the command needs ${neededBytes} bytes, and ${roomBytes} are left`
+      : growth > 0 && shortage;
+    if (why) {
+      throw new KvError("disk-full", `${why}; free some space, and writes resume automatically`, { slot });
+    }
+  }
+}
+
+/** About the size of all parts. */
+export function stagedBytes(slots: Done["slots"]): number {
+  return slots.values().reduce((sum, { bytes }) => sum + bytes, 0);
+}

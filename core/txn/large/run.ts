@@ -1,0 +1,271 @@
+/** A large unit, from its wait for a worker to its commit record. See README.md. */
+
+import type { Effect } from "../../keyspace/rows.ts";
+import type { Steps } from "../../keyspace/steps.ts";
+import { assert } from "../../platform/assert.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Stamp } from "../../replication/appender.ts";
+import { asKvError, errorToDetail } from "../../rpc/errors.ts";
+import { splitReply } from "../ahead.ts";
+import type { Batch } from "../batch.ts";
+import { largeMessagesRow } from "../messages.ts";
+import { ageOf } from "../pins.ts";
+import { bytesOf, notDone, type SlotParts } from "../slot.ts";
+import type { Done, Query, Worker } from "../worker/port.ts";
+import type { LargeHolder } from "./holder.ts";
+import type { LargeHolders } from "./holders.ts";
+import type { Queries } from "./queries.ts";
+import { DEFERRED_MS } from "./queue.ts";
+import { LargeResult } from "./result.ts";
+import { checkRoom, stagedBytes } from "./room.ts";
+import { PARTS_IN_FLIGHT, partSizeOf } from "./thresholds.ts";
+import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
+
+/** While it waits for a slot that does not reply, it keeps its names this long, unless somebody wants them. */
+const KEEPS_NAMES_MS = 2000;
+/** It fails after waiting this long for such a slot, or for its own to be served. A failover takes less. */
+const STALLED_MS_MAX = 5000;
+
+/** The worker has died or was killed, or a value is lost. */
+class Refused extends Error {
+  constructor(readonly reason: KvError) {
+    super(reason.message);
+  }
+}
+
+/** What a large run needs of its batch. */
+export interface LargeBatch {
+  readonly batch: Batch;
+  readonly priority: number;
+  /** Replies, and returns true, if an inquiry has settled the write ID. */
+  isSettled(): boolean;
+  stamp(results: readonly CommandResult[]): Stamp | undefined;
+  replyRow(value: Uint8Array): Effect;
+  reply(results: readonly CommandResult[]): void;
+  fail(error: KvError): void;
+}
+
+/** Each `yield` waits for the next poll, which checks the write ID and the names before it goes on. It must be closed. */
+export class LargeRun {
+  #steps = this.#attempt();
+  #worker: Worker | undefined;
+  #taken: { readonly holder: LargeHolder; readonly queries: Queries } | undefined;
+  /** Set by a step that waits for an unavailable slot, for this poll. */
+  #obstacle: KvError | undefined;
+  #stalledSinceMs: number | undefined;
+
+  constructor(
+    private readonly parts: SlotParts,
+    private readonly holders: LargeHolders,
+    private readonly pending: LargeBatch,
+  ) {}
+
+  /** Returns whether it has ended: its reply is sent, or waits for the log. Throws KvError if nothing was done. */
+  poll(nowMs: number): boolean {
+    if (this.pending.isSettled()) return true;
+    const failure = this.#taken?.holder.staged.failure;
+    if (failure !== undefined) throw notDone(failure);
+    const stuck = this.#taken?.queries.stuck(nowMs);
+    if (this.#taken?.holder.mustRestart) this.#restart();
+    else if (stuck !== undefined && this.#isInTheWay(nowMs)) this.#restart(stuck);
+    this.#obstacle = stuck && unanswered(stuck.slot);
+    try {
+      if (this.#steps.next().done) return true;
+    } catch (error) {
+      if (error instanceof Refused) return this.#refuse(error.reason);
+      throw error;
+    }
+    this.#stalledSinceMs = this.#obstacle && (this.#stalledSinceMs ?? nowMs);
+    if (nowMs - (this.#stalledSinceMs ?? nowMs) < this.parts.pace.scale(STALLED_MS_MAX)) return false;
+    return this.#refuse(this.#obstacle!);
+  }
+
+  #refuse(error: KvError): true {
+    // After an error of the batch its front end would send it again, and each attempt would move the deadline.
+    this.pending.reply([{ result: { $case: "refused", refused: errorToDetail(error) } }]);
+    return true;
+  }
+
+  close(): void {
+    this.parts.largeQueue.leave(this.pending);
+    this.#giveWorkerBack();
+    this.#taken?.holder.end();
+    this.#taken = undefined;
+  }
+
+  #giveWorkerBack(): void {
+    if (this.#worker !== undefined) this.parts.largeQueue.giveBack(this.#worker);
+    this.#worker = undefined;
+  }
+
+  /** One dead slot must stop neither the keys of all others, nor a worker. */
+  #isInTheWay(nowMs: number): boolean {
+    const sinceMs = this.#stalledSinceMs ?? nowMs;
+    return this.#worker !== undefined &&
+      (this.#taken!.holder.recalledMs >= sinceMs || nowMs - sinceMs >= KEEPS_NAMES_MS);
+  }
+
+  #restart(stuck?: Query): void {
+    this.close();
+    this.#steps = this.#attempt(stuck);
+  }
+
+  *#attempt(stuck?: Query): Steps<void> {
+    const { parts: { config, subscribers }, pending } = this, { caller, kind, units } = pending.batch;
+    if (stuck !== undefined) yield* this.#probe(stuck);
+    const { holder, queries } = yield* this.#admit(true);
+    const unit = {
+      request: units[0]!.encoded!(),
+      caller,
+      isReadOnly: kind === "read",
+      config,
+      ...partSizeOf(config),
+    };
+    const source = { query: (query: Query) => queries.ask(query), subscribers: subscribers() };
+    const ending = yield* this.#settled(this.#worker!.run(unit, source));
+    if (ending.kind === "done") return yield* this.#finish(holder, ending);
+    yield* this.#replyUnlogged([{
+      result: ending.kind === "refused"
+        ? { $case: "refused", refused: ending.error }
+        : { $case: "notDone", notDone: { age: ageOf(pending.priority), needsScript: true } },
+    }]);
+  }
+
+  /** Waits, without other names, until the query that was stuck has an answer. */
+  *#probe(stuck: Query): Steps<void> {
+    const { queries } = yield* this.#admit(false), obstacle = unanswered(stuck.slot);
+    for (const _ of this.#settled(queries.ask(stuck))) yield void (this.#obstacle = obstacle);
+    this.close();
+  }
+
+  *#admit(needsWorker: boolean): Steps<{ holder: LargeHolder; queries: Queries }> {
+    const { parts: { largeQueue, workers, wake, clock, owner }, holders, pending } = this;
+    for (;; yield) {
+      const holder = holders.free();
+      if (holder === undefined) {
+        largeQueue.leave(pending);
+        this.#obstacle = holders.isMoving(clock.monotonicMs())
+          ? owner.writeRefusal()
+          : undelivered(owner.slot);
+      } else if (!needsWorker || (this.#worker = largeQueue.take(pending, workers, wake)) !== undefined) {
+        return this.#taken = { holder, queries: holder.take(pending.priority) };
+      }
+    }
+  }
+
+  /** Stages what the worker has made, and commits it. */
+  *#finish(holder: LargeHolder, { slots, replyBytes, messageCount }: Done): Steps<void> {
+    const result = new LargeResult(replyBytes);
+    const mayUseReserve = slots.values().reduce((sum, { growth }) => sum + growth, 0) <= 0;
+    checkRoom(holder, slots);
+    for (let output; (output = yield* this.#settled(this.#worker!.next())) !== undefined;) {
+      if (output.kind !== "part") result.add(output);
+      else {
+        yield* this.#untilStageable(holder);
+        holder.staged.stage(output.slot, output.bytes, mayUseReserve);
+      }
+    }
+    assert(result.isComplete, "a worker gives all of the reply");
+    this.#giveWorkerBack();
+    if (slots.size + messageCount === 0) return yield* this.#replyUnlogged(result.results);
+    const isLogged = this.pending.batch.kind === "write" && replyBytes > 0;
+    const replyRows = isLogged ? yield* this.#stageReply(holder, result, mayUseReserve) : [];
+    while (holder.staged.pendingRecords > 0) yield;
+    if (stagedBytes(slots) > this.#windowBytes) yield* this.#recheckRoom(holder, slots);
+    yield* this.#untilCommittable();
+    this.#commit(holder, result, replyRows, mayUseReserve);
+  }
+
+  /** Returns the effects for the commit record. */
+  *#stageReply(holder: LargeHolder, { encoded }: LargeResult, mayUseReserve: boolean): Steps<Effect[]> {
+    const { owner: { appender }, config } = this.parts;
+    const { ahead, rest } = splitReply(
+      this.parts,
+      this.pending.replyRow(encoded),
+      partSizeOf(config).partBytes,
+    );
+    for (const part of ahead) {
+      yield* this.#untilStageable(holder);
+      holder.staged.track(appender.appendEffects(() => [part], mayUseReserve), bytesOf(part));
+    }
+    return rest;
+  }
+
+  /** Staging has taken time, and room. */
+  *#recheckRoom(holder: LargeHolder, slots: Done["slots"]): Steps<void> {
+    const holdings = [...slots.keys()].map((slot) => holder.of(slot));
+    for (const holding of holdings) holding.refresh();
+    for (const holding of holdings) {
+      while (!holding.isQuiet && !holding.isStuck(this.parts.clock.monotonicMs())) yield;
+    }
+    checkRoom(holder, slots);
+  }
+
+  #commit({ staged }: LargeHolder, result: LargeResult, replyRows: Effect[], mayUseReserve: boolean): void {
+    const { parts: { owner: { appender, slot, epoch }, subscribers, clock }, pending } = this;
+    assert(
+      staged.pendingRecords === 0 && staged.failure === undefined,
+      "all parts commit before their commit row",
+    );
+    const effects = [staged.commitRow, ...replyRows];
+    if (result.published.length > 0) effects.push(largeMessagesRow(this.parts, result.published));
+    const lsn = appender.appendEffects(() => effects, mayUseReserve, pending.stamp(result.results));
+    staged.track(lsn);
+    appender.whenCommitted(lsn, {
+      done: () => {
+        void result.sendMessages(subscribers(), { slot, epoch, lsn }, clock);
+        pending.reply(result.results);
+      },
+      failed: (error) => pending.fail(pending.batch.kind === "read" ? notDone(error) : error),
+    });
+  }
+
+  /** The lease shows that no successor has ended the names before the last query was answered. */
+  *#replyUnlogged(results: readonly CommandResult[]): Steps<void> {
+    const { parts: { owner }, pending } = this;
+    while ((this.#obstacle = owner.readRefusal()) !== undefined) yield;
+    owner.whenReadable(0, {
+      done: () => pending.reply(results),
+      failed: (error) => pending.fail(notDone(error)),
+    });
+  }
+
+  get #windowBytes(): number {
+    return PARTS_IN_FLIGHT * partSizeOf(this.parts.config).partBytes;
+  }
+
+  *#untilStageable({ staged }: LargeHolder): Steps<void> {
+    while (
+      (this.#obstacle = this.parts.owner.writeRefusal()) !== undefined ||
+      staged.pendingBytes >= this.#windowBytes
+    ) yield;
+  }
+
+  *#untilCommittable(): Steps<void> {
+    const { clock, largeQueue, owner } = this.parts, latestMs = clock.monotonicMs() + DEFERRED_MS;
+    while (clock.monotonicMs() < Math.min(latestMs, largeQueue.deferredUntilMs)) yield;
+    while ((this.#obstacle = owner.writeRefusal()) !== undefined) yield;
+  }
+
+  *#settled<T>(promise: Promise<T>): Steps<T> {
+    let outcome = undefined as PromiseSettledResult<T> | undefined;
+    void Promise.allSettled([promise]).then(([settled]) => (outcome = settled, this.parts.wake()));
+    while (outcome === undefined) yield;
+    if (outcome.status === "rejected") throw new Refused(asKvError(outcome.reason));
+    return outcome.value;
+  }
+}
+
+function unanswered(slot: number): KvError {
+  const why = `slot ${slot}, or a slot that uses its keys, does not reply`;
+  return new KvError("unavailable", `a large command cannot have its keys: ${why}; nothing was done`, {
+    slot,
+  });
+}
+
+function undelivered(slot: number): KvError {
+  const why = "its earlier ones wait for a slot that does not reply";
+  return new KvError("unavailable", `slot ${slot} takes no large command now: ${why}; nothing was done`, {
+    slot,
+  });
+}

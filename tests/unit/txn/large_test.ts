@@ -1,0 +1,164 @@
+/** Large units on a simulated cluster, with parts of one row: each step of the protocol, and a failure in each. */
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
+import { Space } from "../../../core/keyspace/rows.ts";
+import type { DataNode } from "../../../core/node/data_node.ts";
+import { KvError } from "../../../core/platform/errors.ts";
+import { databases } from "../../../core/rpc/messages.ts";
+import { redis } from "../../../core/rpc/server_messages.ts";
+import { commonPrefixes, NameMap, overlapping, prefixName } from "../../../core/txn/names.ts";
+import { BatchKind } from "../../../proto/gen/kv/v1/redis.ts";
+import { Delegations } from "../../sim/invariants/delegations.ts";
+import type { Machine } from "../../sim/machine.ts";
+import { world } from "../router/world.ts";
+
+const KEYS = Array.from({ length: 150 }, (_, i) => `key${i}`);
+const INCREMENT = KEYS.map((key) => `INCR ${key}`).join("; "), READ = `MGET ${KEYS.join(" ")}`;
+const all = (value: number | string, separator = " ") => KEYS.map(() => value).join(separator);
+
+async function largeWorld(config: Parameters<typeof world>[0] = {}) {
+  const base = await world({ largeRows: 8, ...config }), { stage } = base, { cluster } = stage;
+  const slots = [...cluster.rings.ring!.slots.keys()];
+  const ownerOf = (slot: number) =>
+    cluster.machineOf(cluster.rings.ring!.slots[slot]!.owner?.id) as Machine<DataNode>;
+  const keysIn = (
+    slot: number,
+    space: number,
+  ) => [...ownerOf(slot)?.program?.storage.rowKeys(slot, space) ?? []];
+  const rows = (space: number) => slots.flatMap((slot) => keysIn(slot, space));
+  const leftovers = () =>
+    new Delegations(slots.length).leftovers([
+      ...new Set(slots.flatMap((slot) => ownerOf(slot)?.program ?? [])),
+    ]);
+  const steps = {
+    locking: () => rows(Space.Grants).some((holder) => Number(holder) >= slots.length),
+    staging: () => rows(Space.Staged).length > 0,
+    committed: () => rows(Space.Staged).some((key) => !key.includes(" ")),
+    delivering: () => rows(0).length > KEYS.length / 2,
+    clearing: () => rows(0).length === KEYS.length,
+  };
+  return {
+    ...base,
+    rows,
+    /** Sends the increments, and lets them come to this step. */
+    async begin(step: keyof typeof steps) {
+      const reply = base.connect().send(INCREMENT);
+      await stage.until(step, steps[step]);
+      const { slot } = base.batches.at(-1)!, host = ownerOf(slot);
+      return { reply, slot, host, grantor: slots.map(ownerOf).find((each) => each !== host)! };
+    },
+    async assertClean() {
+      await stage.until("no name and no part is left", () => leftovers().length === 0);
+      assertEquals(cluster.violations, []);
+    },
+  };
+}
+
+for (const [msn, victim] of [[1, "host"], [13, "host"], [13, "grantor"]] as const) {
+  Deno.test(`a large unit takes effect once, at whichever step its ${victim} dies: ${msn} slots`, async () => {
+    for (const step of ["locking", "staging", "committed", "delivering", "clearing"] as const) {
+      const { begin, run, call, assertClean } = await largeWorld({ msn });
+      const begun = await begin(step);
+      begun[victim].kill("power");
+      assertEquals(await run(begun.reply), all(1, "; "), step);
+      assertEquals(await call(READ), all(1), step);
+      await assertClean();
+    }
+  });
+}
+
+Deno.test("a large unit does nothing after an inquiry has found it not done", async () => {
+  const { begin, run, call, batches, transport, rows, assertClean } = await largeWorld({ msn: 1 });
+  const { reply, host } = await begin("locking");
+  const batch = { ...batches.at(-1)!, kind: BatchKind.INQUIRY, units: [] }, events: unknown[] = [];
+  transport.stream(host.program!.address, redis.run, {
+    message: (each) => void events.push(...each.events.map(({ body }) => body?.$case)),
+    closed: () => {},
+  }).send({ requests: [{ id: 1, body: { $case: "batch", batch } }] });
+  assertEquals(await run(reply), all(1, "; "));
+  assertEquals([events, batches.at(-1)!.sequence], [["neverRuns"], batch.sequence + 1]);
+  assertEquals([await call(READ), rows(0).length], [all(1), KEYS.length]);
+  await assertClean();
+});
+
+Deno.test("while a large unit is delivered, its keys wait, other keys do not, and a backup is told", async () => {
+  const { begin, run, call, rows, transport, client } = await largeWorld({ msn: 1 });
+  const { host } = await begin("committed");
+  assertEquals(await call("SET other 1"), "OK");
+  const hold = transport.call(
+    host.program!.address,
+    databases.hold,
+    { id: 1, slots: [0], holdMs: 250 },
+    1000,
+  );
+  await assertRejects(() => run(hold), KvError, "is storing a large command");
+  assert(rows(0).length < KEYS.length);
+  const counted = client.count("key");
+  assertEquals([await call(`GET ${KEYS.at(-1)}`), await run(counted)], ["1", KEYS.length]);
+});
+
+Deno.test("large scripts that lock keys in opposite orders all finish", async () => {
+  await resetScripting();
+  const { connect, run, call, assertClean } = await largeWorld({ largeRows: 0 });
+  const script = "for _, key in ipairs(ARGV) do redis.call('incr', key) end return 1",
+    keys = KEYS.slice(0, 6);
+  const replies = keys.map((_, i) =>
+    connect().send("", { calls: [["eval", script, "1", `own${i}`, ...i % 2 ? keys : keys.toReversed()]] })
+  );
+  assertEquals(await run(Promise.all(replies)), keys.map(() => "1"));
+  assertEquals(await call(`MGET ${keys.join(" ")}`), "6 6 6 6 6 6");
+  await assertClean();
+});
+
+Deno.test("a script that names its keys after the time finishes", async () => {
+  await resetScripting();
+  const { connect, run, assertClean } = await largeWorld({ largeRows: 16_384 });
+  const script =
+    "local t = redis.call('time') for i = 1, 9 do redis.call('incr', t[1] .. t[2] .. i) end return 1";
+  assertEquals(await run(connect().send("", { calls: [["eval", script, "0"]] })), "1");
+  await assertClean();
+});
+
+Deno.test("a large unit that needs a dead slot gives its other keys back, and fails", async () => {
+  const { begin, run, call, stage } = await largeWorld({ copies: 1 });
+  const { reply, host, grantor } = await begin("locking");
+  let hasEnded = false;
+  void reply.then(() => hasEnded = true);
+  const near = KEYS.find((key) => stage.ownerOf(key) === host);
+  grantor.kill("power");
+  await stage.pass(100);
+  assertEquals([await call(`GET ${near}`), hasEnded], ["nil", false]);
+  assertMatch(await run(reply), /^TRYAGAIN .*does not reply/);
+});
+
+Deno.test("a grantor's full disk refuses a large unit that grows it, and takes one that deletes", async () => {
+  const { begin, run, call, stage, assertClean } = await largeWorld({ copies: 1, reserveBytes: 64 << 20 });
+  const { reply, grantor } = await begin("clearing"),
+    far = KEYS.find((key) => stage.ownerOf(key) === grantor);
+  await run(reply);
+  grantor.disk!.full(60 << 20);
+  assertMatch(await call(`APPEND ${far} ${"x".repeat(1 << 20)}`), /disk .* is full/);
+  assertMatch(await call(`MSET ${KEYS.join(" longer ")} longer`), /disk .* is full/);
+  assertEquals([await call(READ), await call(`DEL ${KEYS.join(" ")}`)], [all(1), "150"]);
+  await assertClean();
+});
+
+Deno.test("a large unit publishes once, and in order", async () => {
+  const { connect, run, call, stage } = await largeWorld({ msn: 1 }), listener = connect();
+  await run(listener.subscribe("channel", "news"));
+  await call(`PUBLISH news first; ${INCREMENT}; PUBLISH news last`);
+  await stage.pass(200);
+  assertEquals([listener.messages, listener.gaps], [["news first", "news last"], []]);
+});
+
+Deno.test("a prefix overlaps the keys, groups and prefixes that share a key with it", () => {
+  const [key, group, prefix] = ["\0q:a:1", "\x80q:a:", prefixName("\0q:a:2")];
+  const names = NameMap.of([key, group, prefix, "\0q", "\x01q:a:2"]);
+  assertEquals(overlapping(names, prefixName("\0q:")), [key, group, prefix]);
+  assertEquals(overlapping(names, prefixName("\0q:a:22")), [group, prefix]);
+  assertEquals(overlapping(names, "\0q:a:22"), [group, prefix]);
+  assertEquals(overlapping(names, group), [key, group, prefix]);
+  assertEquals(overlapping(names, prefixName("\x01")), ["\x01q:a:2"]);
+  assertEquals(commonPrefixes([key, prefix, "\x01x"], Infinity), ["\0q:a:", "\x01x"].map(prefixName));
+});
