@@ -145,7 +145,7 @@ Deno.test("limits end an ordinary run as it grows, and a worker takes over", asy
   const tooLarge: Record<string, Call[]> = {
     "the replies of a MULTI": range(42).map(() => ["GET", "home"]),
     "the rows of a MULTI": range(42).map((i) => ["COPY", "home", `new${i}`]),
-    "messages": loop("redis.call('PUBLISH', 'c', redis.call('GET', KEYS[1]))"),
+    "messages": loop("t[i] = redis.call('PUBLISH', 'c', redis.call('GET', KEYS[1]))"),
     "the reply of MGET": [["MGET", ...range(42).map(() => "home")]],
   };
   for (const [name, calls] of Object.entries(tooLarge)) {
