@@ -217,6 +217,8 @@ export interface Databases {
   scan(request: ScanRequest, options?: CallOptions): Promise<ScanReply>;
   /** By database. Rejects with "forbidden" unless the caller may read all keys. */
   sizes(request: Omit<SizesRequest, "slots">, options?: CallOptions): Promise<DatabaseSize[]>;
+  /** Ends the long scripts that have not committed, and returns their number. Only an admin ends those of others. */
+  killScripts(options?: CallOptions): Promise<number>;
   /** As `Client.watch`. Every write of a collection is a put. Older servers, too, serve database 0. */
   watch(db: number, what: Key | { readonly prefix: Key }, options?: CallOptions): AsyncIterable<Change>;
 }

@@ -11,7 +11,7 @@ import {
 } from "./owners.ts";
 import { KvError } from "../platform/errors.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
-import { type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { LARGE_LEVEL, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { databases } from "../rpc/messages.ts";
 import type { BrowsedEntry, ScanReply, ScanRequest, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
 
@@ -49,6 +49,16 @@ export async function sizes(
     }
   });
   return totals;
+}
+
+/** See `Databases.killScripts`. At older nodes, a script ends by itself within seconds. */
+export async function killScripts(context: CallContext): Promise<number> {
+  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  if (level < LARGE_LEVEL) return 0;
+  const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [...slots.keys()], deadlineMs);
+  const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
+  if (killed === 0 && failure !== undefined) throw failure;
+  return killed;
 }
 
 /** See `Databases.browse`. */

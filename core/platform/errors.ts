@@ -62,5 +62,3 @@ export function messageOf(error: unknown): string {
 
 /** A refusal whose message begins so reaches Redis clients as `-OOM`. */
 export const OUT_OF_MEMORY = "out of memory";
-/** Clients know the words from Redis. */
-export const SCRIPT_KILLED = "Script killed by user with SCRIPT KILL";

@@ -25,6 +25,8 @@ export interface RunnableUnit {
   readonly isLarge?: boolean | undefined;
   /** Its request, for a worker. Without this it cannot become large. */
   encoded?(): readonly Uint8Array[];
+  /** Whether SCRIPT KILL applies to it. */
+  hasScript?(): boolean;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
   run(context: Context): Uint8Array | Steps<Uint8Array>;
 }
@@ -75,6 +77,12 @@ export interface BatchWaiter {
   failed(error: KvError): void;
   /** Before that, now and then: a large unit is at work, which the batch is or waits for. */
   progress?(): void;
+}
+
+export interface Message {
+  readonly channel: string;
+  readonly payload: string;
+  readonly isSharded: boolean;
 }
 
 /** Where published messages go. */

@@ -3,6 +3,7 @@
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { fnv1a32Binary } from "../ring/keys.ts";
+import type { Message } from "./batch.ts";
 import type { SlotParts } from "./slot.ts";
 import { LoggedMessages } from "../../proto/gen/kv/v1/txn.ts";
 
@@ -13,12 +14,6 @@ export const MESSAGES_KEY = "messages";
 const LOGGED_BYTES_MAX = 2 << 20;
 /** An LSN that no log reaches. */
 const NO_RECORD = Number.MAX_SAFE_INTEGER;
-
-export interface Message {
-  readonly channel: string;
-  readonly payload: string;
-  readonly isSharded: boolean;
-}
 
 /** About what a message takes in a record. */
 export function bytesOfMessage({ channel, payload }: Message): number {

@@ -3,10 +3,11 @@
 import { type Effect, RowType, Space } from "../keyspace/rows.ts";
 import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
+import type { Caller } from "../platform/ports.ts";
 import { UNSERVED_WAIT_MS } from "../platform/timing.ts";
 import type { Stamp } from "../replication/appender.ts";
 import type { Waiter } from "../replication/write.ts";
-import { asKvError, errorFromDetail } from "../rpc/errors.ts";
+import { asKvError, errorFromDetail, errorToDetail } from "../rpc/errors.ts";
 import { mix } from "../storage/entries/sessions.ts";
 import { Outcome } from "../storage/log/record.ts";
 import { inTurns } from "../storage/turns.ts";
@@ -126,6 +127,17 @@ export class PendingBatch implements Waiting {
     const run = this.#newRun().execute();
     // The other units of the batch need not wait for a long one.
     return this.#ran(run, isLast || run.isBehindLong && !isTransaction, nowMs);
+  }
+
+  /** A batch that still waits has no record, so its writes are dropped. */
+  killScript({ isAdmin, name }: Caller): boolean {
+    const { batch } = this;
+    if (!isLong(batch) || !batch.units[0]!.hasScript?.() || !isAdmin && name !== batch.caller.name) return false;
+    this.#dropSliced();
+    this.#large?.close();
+    const error = new KvError("refused", "Script killed by user with SCRIPT KILL; nothing was done");
+    this.#reply(Outcome.Replied, [{ result: { $case: "refused", refused: errorToDetail(error) } }]);
+    return true;
   }
 
   /** When a front end's batch stops waiting. */

@@ -3,6 +3,7 @@
 import type { RowName } from "../keyspace/rows.ts";
 import { readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
+import type { Caller } from "../platform/ports.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { KeyAccess } from "./access.ts";
 import type { Batch, BatchWaiter } from "./batch.ts";
@@ -108,6 +109,11 @@ export class SlotTransactions {
       pending.fail(error as Error);
     }
     if (!this.#isIdle) this.#wake();
+  }
+
+  killScripts(caller: Caller): number {
+    this.#parts.wake();
+    return this.#parts.waiters.killScripts(caller);
   }
 
   /** Whether a native operation may use the key now. `priority` is Infinity unless it has waited. */

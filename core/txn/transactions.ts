@@ -7,6 +7,7 @@ import type { Ownership } from "../replication/ownership.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { type NodeRef, TRANSACTIONS_LEVEL, upgradeFirst } from "../ring/ring.ts";
 import { asKvError } from "../rpc/errors.ts";
+import { databases } from "../rpc/messages.ts";
 import type { Batch, BatchWaiter, Subscribers } from "./batch.ts";
 import type { Delegation } from "./grantor.ts";
 import { HOLDERS_PER_SLOT } from "./large/holders.ts";
@@ -76,6 +77,7 @@ export class Transactions {
   }
 
   bind(services: Services): void {
+    services.unary(databases.killScripts, (_, caller) => Promise.resolve({ killed: this.#slots.reduce((sum, slot) => sum + (slot?.killScripts(caller) ?? 0), 0) }));
     services.stream(delegation.deliver, (replies) => ({
       message: ({ messages, clock }) => {
         this.#node.ages.heard(clock);

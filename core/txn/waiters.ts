@@ -1,6 +1,7 @@
 /** Everything that waits at one slot: batches, native operations, lists, and the pins that outlast a batch. */
 
 import type { RowName } from "../keyspace/rows.ts";
+import type { Caller } from "../platform/ports.ts";
 import { ageOf, type Pinner, type Pins } from "./pins.ts";
 
 export interface Waiting extends Pinner {
@@ -10,6 +11,8 @@ export interface Waiting extends Pinner {
   poll(nowMs: number): boolean;
   /** The slot is no longer served here. */
   fail(error: Error): void;
+  /** Ends it if it is a long script that this caller may kill. Returns whether it has. */
+  killScript?(caller: Caller): boolean;
 }
 
 /** Polled oldest first, so that what one releases goes to the next oldest. */
@@ -61,6 +64,13 @@ export class Waiters {
       ended.add(waiting);
     }
     if (ended.size > 0) this.#remove((waiting) => ended.has(waiting));
+  }
+
+  /** Returns their number. */
+  killScripts(caller: Caller): number {
+    const { size } = this;
+    this.#remove((waiting) => waiting.killScript?.(caller) === true);
+    return size - this.size;
   }
 
   failAll(error: Error): void {

@@ -68,10 +68,7 @@ Deno.test("databases: scanned, counted, saved, restored and flushed", async () =
     "*1",
     "key7",
   ]);
-  assertMatch(
-    (await redis(`EVAL "return redis.call('keys', '*')" 0`))[0]!,
-    /does not allow KEYS in a script/,
-  );
+  assertEquals(await redis(`EVAL "return redis.call('keys', '*')" 0`), ["*1", "key7"]);
   assertMatch((await kv("export")).err, /function libraries. Only kv backup and/);
   const saved = await kv("backup", file);
   assertEquals(saved.code, 0, saved.err);

@@ -112,8 +112,9 @@ function flushScripts(session: ClientSession, args: Args): Reply {
   return OK;
 }
 
-/** A script ends by itself when it has used up its budget, so there is never one to kill. */
-function kill(): never {
+/** Unlike in Redis, a script that has written can be killed too: its writes are private until it commits. */
+async function kill({ account }: CommandContext): Promise<Reply> {
+  if (await account.client.databases.killScripts() > 0) return OK;
   throw new CommandError("NOTBUSY No scripts in execution right now.");
 }
 

@@ -5,7 +5,8 @@ import { copyOf, readBinary } from "../../platform/bytes.ts";
 import { LruCache } from "../../platform/lru_cache.ts";
 import type { Ownership } from "../../replication/ownership.ts";
 import type { Engine } from "../../storage/engine.ts";
-import { type Message, MESSAGES_KEY } from "../../txn/messages.ts";
+import type { Message } from "../../txn/batch.ts";
+import { MESSAGES_KEY } from "../../txn/messages.ts";
 import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
 import { LoggedMessages } from "../../../proto/gen/kv/v1/txn.ts";
 

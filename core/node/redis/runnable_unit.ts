@@ -50,18 +50,18 @@ export class RunnableRedisUnit implements RunnableUnit {
     return isSteps(result) ? this.#encodeAfter(result) : encodeCompletion(result, unit.multi);
   }
 
+  hasScript(): boolean {
+    return this.#calls.some(([name]) => commandNamed(name)?.isScripted);
+  }
+
   *#encodeAfter(steps: Steps<Completion>): Steps<Uint8Array> {
     return encodeCompletion(yield* steps, this.unit.multi);
   }
 }
 
 /** Decodes a large unit at its worker. */
-export function parseUnit(request: Uint8Array): { unit: RunnableUnit; isScripted: boolean } {
-  const unit = RedisUnit.decode(request);
-  return {
-    unit: new RunnableRedisUnit(unit),
-    isScripted: unit.calls.some(({ args }) => commandNamed(args[0])?.isScripted),
-  };
+export function parseUnit(request: Uint8Array): RunnableUnit {
+  return new RunnableRedisUnit(RedisUnit.decode(request));
 }
 
 function positionsOf(rows: Rows, watched: RedisUnit["watched"]): Uint8Array {

@@ -1,8 +1,7 @@
 /** The reply and the messages of a large unit, as they come from its worker. */
 
 import type { Clock } from "../../platform/ports.ts";
-import type { Subscribers } from "../batch.ts";
-import type { Message } from "../messages.ts";
+import type { Message, Subscribers } from "../batch.ts";
 import type { KeyEvent, Output } from "../worker/port.ts";
 import type { MessagePlace } from "../../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";

@@ -7,8 +7,9 @@ import { finished } from "../../keyspace/steps.ts";
 import { messageOf, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import { type Caller, MEMBER } from "../../platform/ports.ts";
 import { UserRights } from "../../ring/users.ts";
+import type { Message } from "../batch.ts";
 import { checkChannel } from "../key_checks.ts";
-import { bytesOfMessage, type Message } from "../messages.ts";
+import { bytesOfMessage } from "../messages.ts";
 import { bytesOf, toForeignRow } from "../slot.ts";
 import type { KeyEvent, Output } from "./port.ts";
 import type { Ask, Conclusion, Parse, Task } from "./protocol.ts";
@@ -77,8 +78,7 @@ export class Execution {
 
   run(parse: Parse): Conclusion | Interrupted {
     try {
-      const { unit, isScripted } = parse(this.#request());
-      if (isScripted) this.ask("runsScript");
+      const unit = parse(this.#request());
       const ask: Ask = (name, ...args) => (this.spend(REQUEST_FUEL), this.ask(name, ...args));
       const stored = new StoredRows(this.task, ask, this.caller, unit.keys, this.hold);
       const rows = new LargeRows(this.task.config, stored, this);

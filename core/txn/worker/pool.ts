@@ -1,8 +1,8 @@
 /** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
 
 import { assert, known } from "../../platform/assert.ts";
-import { KvError, SCRIPT_KILLED } from "../../platform/errors.ts";
-import type { Caller, Cancel, Thread, World } from "../../platform/ports.ts";
+import { KvError } from "../../platform/errors.ts";
+import type { Cancel, Thread, World } from "../../platform/ports.ts";
 import { UserRights } from "../../ring/users.ts";
 import { errorToDetail } from "../../rpc/errors.ts";
 import { outOfMemory } from "./execution.ts";
@@ -38,10 +38,6 @@ export class WorkerPool implements Workers {
     return this.#all.find(({ isTaken }) => !isTaken)?.take();
   }
 
-  killScripts(caller: Caller): boolean {
-    return this.#all.filter((worker) => worker.killScript(caller)).length > 0;
-  }
-
   close(): void {
     for (const worker of this.#all) worker.endThread();
   }
@@ -49,13 +45,10 @@ export class WorkerPool implements Workers {
 
 interface Running {
   readonly id: number;
-  readonly caller: Caller;
   readonly source: RowSource;
   readonly upload: Iterator<Uint8Array, undefined>;
   readonly ending: PromiseWithResolvers<Ending>;
   output?: PromiseWithResolvers<Output | undefined>;
-  /** It has a script, and has not handed out all of its result, so it cannot have committed. */
-  isKillable: boolean;
 }
 
 class PooledWorker {
@@ -82,12 +75,6 @@ class PooledWorker {
         if (this.#thread) this.#cancelIdle = this.parts.clock.after(IDLE_MS, () => this.endThread());
       },
     };
-  }
-
-  killScript({ isAdmin, name }: Caller): boolean {
-    if (!this.#running?.isKillable || !isAdmin && name !== this.#running.caller.name) return false;
-    this.#refuse("refused", SCRIPT_KILLED);
-    return true;
   }
 
   endThread(): void {
@@ -120,7 +107,7 @@ class PooledWorker {
     };
     this.#drop();
     const id = ++this.#runs, ending = Promise.withResolvers<Ending>();
-    this.#running = { id, caller, source, upload: piecesOf(request), ending, isKillable: false };
+    this.#running = { id, source, upload: piecesOf(request), ending };
     (this.#thread ??= this.#start()).post({ kind: "run", id, task });
     return ending.promise;
   }
@@ -149,10 +136,7 @@ class PooledWorker {
     const running = this.#running;
     if (running?.id !== message.id) return;
     if (message.kind === "request") return void this.#respond(running, message);
-    if (message.kind === "output") {
-      running.isKillable &&= message.output !== undefined;
-      return running.output?.resolve(message.output);
-    }
+    if (message.kind === "output") return running.output?.resolve(message.output);
     const { conclusion } = message;
     if (conclusion.kind !== "refused") return running.ending.resolve(conclusion);
     if (conclusion.stack !== undefined) {
@@ -165,7 +149,6 @@ class PooledWorker {
     const { source } = running, { clock } = this.parts;
     const handlers: { [K in keyof Requests]: (...args: Parameters<Requests[K]>) => unknown } = {
       upload: () => running.upload.next().value,
-      runsScript: () => running.isKillable = true,
       subscribers: (channel, isSharded) => source.subscribers.count(channel, isSharded),
       wants: (kind) => source.subscribers.wants(kind),
       query: async (queries) => {

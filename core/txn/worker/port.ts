@@ -3,8 +3,7 @@
 import type { RowName } from "../../keyspace/rows.ts";
 import type { Config } from "../../platform/config.ts";
 import type { Caller } from "../../platform/ports.ts";
-import type { Subscribers } from "../batch.ts";
-import type { Message } from "../messages.ts";
+import type { Message, Subscribers } from "../batch.ts";
 import type { ErrorDetail } from "../../../proto/gen/kv/v1/kv.ts";
 
 export interface LargeUnit {
@@ -83,7 +82,5 @@ export interface Worker {
 export interface Workers {
   /** Undefined while all are taken. */
   take(): Worker | undefined;
-  /** Has the runs of scripts end as `refused`. Returns whether there was one that the caller may end. */
-  killScripts(caller: Caller): boolean;
   close(): void;
 }

@@ -21,8 +21,6 @@ export interface Task extends Omit<LargeUnit, "request" | "caller"> {
 export interface Requests {
   /** The unit's next bytes. */
   upload(): Uint8Array;
-  /** From now on SCRIPT KILL ends the run. */
-  runsScript(): void;
   /** The answers, and the node's wall clock before and after them. */
   query(queries: readonly Query[]): { answers: Uint8Array[]; sentMs: number; atMs: number };
   subscribers(channel: string, isSharded: boolean): number;
@@ -35,7 +33,7 @@ export type Ask = <K extends keyof Requests>(
 ) => ReturnType<Requests[K]>;
 
 /** Decodes a unit. */
-export type Parse = (request: Uint8Array) => { readonly unit: RunnableUnit; readonly isScripted: boolean };
+export type Parse = (request: Uint8Array) => RunnableUnit;
 
 export type Conclusion =
   | Exclude<Ending, { kind: "refused" }>

@@ -197,7 +197,7 @@ const ROWS: readonly Row[] = [
   [
     "an undeclared key needs no right",
     "run_rows.ts",
-    "this.#checkRight(space, key, writes);",
+    "checkRight(this.run, space, key, writes);",
     "",
     "a user reads a forbidden key",
   ],
