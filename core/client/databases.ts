@@ -55,7 +55,13 @@ export async function sizes(
 export async function killScripts(context: CallContext): Promise<number> {
   const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
   if (level < LARGE_LEVEL) return 0;
-  const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [...slots.keys()], deadlineMs);
+  const { parts, failure } = await askOwners(
+    context,
+    databases.killScripts,
+    () => ({}),
+    [...slots.keys()],
+    deadlineMs,
+  );
   const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
   if (killed === 0 && failure !== undefined) throw failure;
   return killed;

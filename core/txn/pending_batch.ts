@@ -132,7 +132,9 @@ export class PendingBatch implements Waiting {
   /** A batch that still waits has no record, so its writes are dropped. */
   killScript({ isAdmin, name }: Caller): boolean {
     const { batch } = this;
-    if (!isLong(batch) || !batch.units[0]!.hasScript?.() || !isAdmin && name !== batch.caller.name) return false;
+    if (!isLong(batch) || !batch.units[0]!.hasScript?.() || !isAdmin && name !== batch.caller.name) {
+      return false;
+    }
     this.#dropSliced();
     this.#large?.close();
     const error = new KvError("refused", "Script killed by user with SCRIPT KILL; nothing was done");

@@ -77,7 +77,13 @@ export class Transactions {
   }
 
   bind(services: Services): void {
-    services.unary(databases.killScripts, (_, caller) => Promise.resolve({ killed: this.#slots.reduce((sum, slot) => sum + (slot?.killScripts(caller) ?? 0), 0) }));
+    services.unary(
+      databases.killScripts,
+      (_, caller) =>
+        Promise.resolve({
+          killed: this.#slots.reduce((sum, slot) => sum + (slot?.killScripts(caller) ?? 0), 0),
+        }),
+    );
     services.stream(delegation.deliver, (replies) => ({
       message: ({ messages, clock }) => {
         this.#node.ages.heard(clock);

@@ -33,6 +33,12 @@ for i = 2, #ARGV, 3 do
 end
 return lists`;
 
+/** The same, but a key that KEYS does not find counts as absent. So a phantom shows as a stale read. */
+const SCANNING_SCRIPT = `
+local function find(key)
+  return #redis.call('KEYS', key .. '*') > 0 and redis.call('GET', key)
+end${SCRIPT.replaceAll("redis.call('GET', ", "find(")}`;
+
 type Command = readonly [string, ...string[]];
 
 /** A command in a MULTI, and what takes its reply. */
@@ -95,7 +101,7 @@ const watch: Way<Redis> = async (redis, attempt, random) => {
 };
 
 /** Declares all of its keys, or only the first. */
-const script: Way<Redis> = async (redis, attempt, random) => {
+const scriptOf = (text: string): Way<Redis> => async (redis, attempt, random) => {
   const { steps, element } = attempt;
   const declared = keysOf(steps).slice(0, random.number() < 0.3 ? undefined : 1);
   const words = steps.flatMap((
@@ -103,11 +109,16 @@ const script: Way<Redis> = async (redis, attempt, random) => {
   ) => [appends ? "append" : "read", keys[0], keys[1] ?? ""]);
   for (const { list, appends } of steps) if (appends) attempt.willAppend(list);
   const lists = valuesOf(
-    await redis.send("EVAL", SCRIPT, String(declared.length), ...declared, element, ...words),
+    await redis.send("EVAL", text, String(declared.length), ...declared, element, ...words),
   );
   steps.forEach((step, i) => attempt.read(step, [lists[i]]));
   return true;
 };
+
+const script = scriptOf(SCRIPT);
+
+/** It needs every slot, so it is not among the usual ways. */
+export const scanningScript: Way<Redis> = scriptOf(SCANNING_SCRIPT);
 
 const mget: Way<Redis> = async (redis, attempt) => {
   const values = [...valuesOf(await redis.send("MGET", ...keysOf(attempt.steps)))];

@@ -2,8 +2,8 @@
  * What ten times the keys, members, bytes of a value or Redis connections cost a data node: CPU time per operation,
  * memory, and the time to restart after `kill -9`. Prints a table with the factors. The flags give the larger sizes.
  *
- *     deno task bench:growth [--only keys,members,bytes,connections] [--keys 10000000] [--members 1000000]
- *                            [--bytes 100000000] [--connections 5000] [--seconds 1]
+ *     deno task bench:growth [--only keys,members,large,bytes,connections] [--keys 10000000] [--members 1000000]
+ *                            [--large 1000000] [--bytes 100000000] [--connections 5000] [--seconds 1]
  *
  * The data lie in the temporary directory. The keys need about 2 GB of page cache, or gets wait for the disk.
  */
@@ -22,6 +22,7 @@ import { commandLoad, prepareWith, RANDOM_KEY } from "./peers/redis_loads.ts";
 import { SET } from "./peers/workloads.ts";
 import { buildGo } from "./program.ts";
 import { cpuPerCommand, fill, usesAt } from "./growth/collections.ts";
+import { cpuOfLarge, largeCommandsAt } from "./growth/large.ts";
 import { cpuPerExchange, valueUsesAt } from "./growth/values.ts";
 import { countFlag, hardware, listFlag, markdownTable, rounded, secondsFlag } from "./report.ts";
 import { interruption } from "./signals.ts";
@@ -65,6 +66,14 @@ async function* members(node: BenchCluster, size: number): Probes {
   }
 }
 
+/** One command on all members, or on as many keys. */
+async function* large(node: BenchCluster, size: number): Probes {
+  using connection = await Connection.open(node.redisPort);
+  for (const [name, command] of largeCommandsAt(size)) {
+    yield [name, () => cpuOfLarge(node, connection, command)];
+  }
+}
+
 /** One string, and one element. */
 async function* bytes(node: BenchCluster, size: number): Probes {
   for (const [name, next] of valueUsesAt(size)) {
@@ -90,6 +99,7 @@ async function* connections(node: BenchCluster, size: number): Probes {
 const PARTS: Readonly<Record<string, readonly [Part, large: number]>> = {
   keys: [keys, 10_000_000],
   members: [members, 1_000_000],
+  large: [large, 1_000_000],
   bytes: [bytes, 100_000_000],
   connections: [connections, 5000],
 };

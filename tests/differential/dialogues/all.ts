@@ -1,6 +1,7 @@
 /** Every dialogue that has a transcript. */
 
 import { CONDITIONS } from "./conditions.ts";
+import { DATABASES } from "./databases.ts";
 import { drawnDialogues } from "./drawn.ts";
 import { FRONT_END } from "./front_end.ts";
 import { LARGE } from "./large.ts";
@@ -10,5 +11,5 @@ import { SCRIPTING } from "./scripting.ts";
 /** These need only a keyspace. */
 export const OF_KEYSPACE = [...await drawnDialogues(), CONDITIONS, LARGE, LUA];
 /** These need a front end and its cluster. */
-export const OF_CLUSTER = [FRONT_END, SCRIPTING];
+export const OF_CLUSTER = [FRONT_END, SCRIPTING, DATABASES];
 export const DIALOGUES = [...OF_KEYSPACE, ...OF_CLUSTER];

@@ -19,6 +19,7 @@ import { CATCH_UP_MUTANTS } from "./catch_up.ts";
 import { LARGE_MUTANTS } from "./large.ts";
 import { CLOCK_MUTANTS } from "./clocks.ts";
 import { COLLECTION_MUTANTS } from "./collections.ts";
+import { DATABASE_MUTANTS } from "./databases.ts";
 import { LONG_VALUE_MUTANTS } from "./long_values.ts";
 import type { Mutant } from "./mutant.ts";
 import { ROUTER_MUTANTS } from "./router.ts";
@@ -29,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ROUTER_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...LONG_VALUE_MUTANTS,
+  ...DATABASE_MUTANTS,
   ...CATCH_UP_MUTANTS,
   ...LARGE_MUTANTS,
   ...CLOCK_MUTANTS,

@@ -2,7 +2,7 @@
 
 import { type Attempt, Ledger, type List } from "../../../core/workload/ledger.ts";
 import { NATIVE_WAYS } from "../../../core/workload/native.ts";
-import { type Redis, REDIS_WAYS } from "../../../core/workload/redis.ts";
+import { type Redis, REDIS_WAYS, scanningScript } from "../../../core/workload/redis.ts";
 import { anomalyText, type PipelinePlace, type Transaction } from "../../../core/check/serializable.ts";
 import { messageOf } from "../../../core/platform/errors.ts";
 import { TIMEOUTS_MS, type WorkloadClient } from "../client.ts";
@@ -125,6 +125,7 @@ export class TransactionLoad {
     const { name, client, random, workload: { trace } } = by;
     let text = "";
     const { outcome, error } = await this.#ledger.run(`${name} by ${way}`, steps, (attempt) => {
+      const scans = way === "script" && attempt.id % 4 === 0;
       text = `${name}: T${attempt.id} by ${way}`;
       trace?.(`${text}: ${steps.map(({ list, appends }) => list.name + (appends ? "+" : "")).join(" ")}`);
       return this.calls.track(
@@ -133,7 +134,8 @@ export class TransactionLoad {
           ? NATIVE_WAYS[way]({ client, timeoutMs }, attempt, random)
           : pipelined !== undefined
           ? REDIS_WAYS[way](pipelined.redis, attempt, random)
-          : this.calls.withRedis(by, (redis) => REDIS_WAYS[way](redis, attempt, random)),
+          : this.calls.withRedis(by, (redis) =>
+            (scans ? scanningScript : REDIS_WAYS[way])(redis, attempt, random)),
       );
     }, pipelined?.place);
     trace?.(`${text} -> ${outcome}${error === undefined ? "" : `: ${messageOf(error)}`}`);

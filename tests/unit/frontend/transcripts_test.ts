@@ -13,9 +13,9 @@ import { ALL_COMMANDS } from "../../../core/frontend/catalog.ts";
 import { resetScripting } from "../../../core/keyspace/redis/scripting/runtime.ts";
 import { bytesFromBinary, readBinary } from "../../../core/platform/bytes.ts";
 
-async function connect(): Promise<Target> {
+async function connect(config = {}): Promise<Target> {
   await resetScripting();
-  const { stage, run } = await cluster();
+  const { stage, run } = await cluster(config);
   await stage.pass(2000);
   const machine = stage.cluster.clients[0]!;
   const [{ world, workload }, address] = [machine.program!, `${machine.name}:6379`];
@@ -38,6 +38,7 @@ async function connect(): Promise<Target> {
 for (const dialogue of OF_CLUSTER) {
   Deno.test(`transcript: ${dialogue.name}`, async () => {
     await replay(dialogue, readTranscript(dialogue), await connect());
+    await replay(dialogue, readTranscript(dialogue), await connect({ msn: 1 }));
   });
 }
 

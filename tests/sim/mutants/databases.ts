@@ -1,0 +1,57 @@
+/** Mutants of the commands on whole databases within a unit. */
+
+import { type Mutant, mutantsOf } from "./mutant.ts";
+
+export const DATABASE_MUTANTS: readonly Mutant[] = mutantsOf("core", {
+  test: "tests/unit/txn/databases_test.ts",
+}, [
+  [
+    "a unit's scan takes no lock",
+    "txn/worker/stored_rows.ts",
+    "prefix: locked,",
+    "prefix: locked && undefined,",
+    "it misses a key that another slot holds",
+  ],
+  [
+    "a unit's scan ignores the overlay",
+    "txn/run_databases.ts",
+    "split(owner.slot).own",
+    "split(-1).own",
+    "it misses its own writes",
+  ],
+  [
+    "a unit's scan in a worker ignores its writes",
+    "txn/worker/databases.ts",
+    ".concat(created)",
+    "",
+    "it misses its own writes",
+  ],
+  [
+    "a unit's scan ignores uncommitted records",
+    "txn/run_databases.ts",
+    "pending.oldest;",
+    "pending.newest?.next;",
+    "it misses writes before it in the log",
+  ],
+  [
+    "a unit's scan does not wait for the commit",
+    "txn/run_databases.ts",
+    "rows.pendingLsn, record.lsn",
+    "rows.pendingLsn, 0",
+    "it shows a write that may be lost",
+  ],
+  [
+    "a unit's scan includes forbidden keys",
+    "txn/key_checks.ts",
+    "return caller.isAdmin ||",
+    "return key !== '' ||",
+    "it fails on keys of other users",
+  ],
+  [
+    "a unit's flush leaks pages",
+    "keyspace/redis/databases.ts",
+    "if (discardPages(session, key, db)) ",
+    "",
+    "the disk fills",
+  ],
+]);

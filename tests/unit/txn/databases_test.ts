@@ -1,0 +1,66 @@
+/** Commands on whole databases within a unit, on a simulated cluster. */
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { openSession } from "../../../core/keyspace/redis/session.ts";
+import { Space } from "../../../core/keyspace/rows.ts";
+import { RunnableRedisUnit } from "../../../core/node/redis/runnable_unit.ts";
+import { UserRights } from "../../../core/ring/users.ts";
+import { RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
+import { KeyAccess } from "../../../proto/gen/kv/v1/ring.ts";
+import { plain } from "../keyspace/memory.ts";
+import { bytesOf } from "../storage/world.ts";
+import { command, world } from "./world.ts";
+
+const rules = [{ prefix: bytesOf("a"), access: KeyAccess.WRITE }];
+const USER = { caller: new UserRights({ name: "ann", admin: false, tokenHash: "", rules }) };
+
+async function databases(msn: number) {
+  const base = await world({ msn });
+  const send = async (text: string, more = {}) => {
+    const calls = text.split("; ").map((call) => ({ args: call.split(" ") }));
+    const fields = { calls, multi: true, protocol: 2, stay: true, isLong: msn > 1 };
+    const unit = new RunnableRedisUnit({ ...RedisUnit.decode(bytesOf("")), ...fields });
+    return ((await base.complete(0, unit, more)).text.match(/(:\d+|[ab]\d)(?=\r\n)/g) ?? []).sort().join(" ");
+  };
+  return { ...base, begin: send, multi: (text: string, more = {}) => base.run(send(text, more)) };
+}
+
+for (const msn of [1, 13]) {
+  Deno.test(`a unit scans its own writes, and only keys that its user may read: ${msn} slots`, async () => {
+    const { multi } = await databases(msn);
+    await multi("MSET a1 x a2 x b1 x");
+    assertEquals(await multi("SET a3 x; GETDEL a1; SET b2 x; KEYS *; DBSIZE"), ":4 a2 a3 b1 b2");
+    assertEquals(await multi("KEYS *; SCAN 0 COUNT 99; DBSIZE", USER), ":2 a2 a2 a3 a3");
+    await assertRejects(() => multi("DEL a2; FLUSHDB", USER), Error, "may not");
+    assertEquals(await multi("GETDEL a3; RANDOMKEY", USER), "a2");
+  });
+
+  Deno.test(`a flush within a unit leaves no page: ${msn} slots`, async () => {
+    const { multi, countRows, stage } = await databases(msn);
+    await multi(`RPUSH a1${" element".repeat(2000)}`);
+    await stage.until("the list has pages", () => countRows(Space.Pages) > 0);
+    assertEquals(await multi("FLUSHALL; DBSIZE"), ":0");
+    await stage.until("all is deleted", () => countRows(Space.Pages) + countRows(0) === 0);
+  });
+}
+
+Deno.test("in a single slot a scan sees uncommitted records, waits for them, and logs nothing", async () => {
+  const { begin, run, complete, countRows, nodeOf } = await databases(1);
+  const lsn = () => nodeOf(0)!.program!.storage.slot(0).committedLsn, before = lsn();
+  void begin("SET a1 x");
+  assertEquals(countRows(0), 0);
+  const count = command([], (context) => plain(openSession(context, 0, 2).call(["dbsize"])));
+  assertEquals(await run(complete(0, count).then(({ text }) => [text, countRows(0)])), ["1", 1]);
+  assertEquals(lsn(), before + 1);
+});
+
+Deno.test("a count over all slots never sees a rename in part", async () => {
+  const { begin, run, multi } = await databases(13);
+  await multi("SET k0 x");
+  for (let i = 0; i < 10; i++) {
+    const [, count] = await run(Promise.all([begin(`RENAME k${i} k${i + 1}`), begin("DBSIZE")]));
+    assertEquals(count, ":1");
+    assert((await run(begin(`SET a${i} x`).then(() => begin("KEYS a*")))).includes(`a${i}`));
+    await multi(`DEL a${i}`);
+  }
+});

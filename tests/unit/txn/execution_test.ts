@@ -1,0 +1,70 @@
+/** The run of a large unit over the rows of a real engine: its round trips, its locks and its limits. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { Context } from "../../../core/keyspace/context.ts";
+import { defaultConfig } from "../../../core/platform/config.ts";
+import type { SlotParts } from "../../../core/txn/slot.ts";
+import { answerQuery } from "../../../core/txn/worker/answer.ts";
+import { Execution } from "../../../core/txn/worker/execution.ts";
+import type { Query } from "../../../core/txn/worker/port.ts";
+import type { Ask, Task } from "../../../core/txn/worker/protocol.ts";
+import { command, numberAt, store, world } from "./world.ts";
+
+const KEYS = Array.from({ length: 20_000 }, (_, i) => `job:${i}`), STORED = 2000;
+const TASK: Task = {
+  ...{ config: { ...defaultConfig(), msn: 1 }, isReadOnly: false, partRows: 100, partBytes: 1 << 20 },
+  ...{ requestBytes: 0, user: undefined, nowMs: 0, seed: new Uint8Array(16) },
+  ...{ fuelMax: 1e6, memoryBytesMax: 1 << 30 },
+};
+
+async function execute(declared: string[], work: (context: Context) => unknown, more: Partial<Task> = {}) {
+  const { run, complete, nodeOf } = await world({ msn: 1 });
+  await run(
+    complete(0, command([], (context) => KEYS.slice(-STORED).forEach((key) => store(context, key, 1)))),
+  );
+  const clocks = { now: () => 0, expiryAfter: () => 0, offsetMs: () => 0 };
+  const parts = {
+    engine: nodeOf(0)!.program!.storage,
+    owner: { slot: 0, committedLsn: 1 },
+    ownership: { clocks },
+  };
+  const asked: Query[] = [];
+  const ask = (_: "query", queries: Query[]) => {
+    asked.push(...queries);
+    return { answers: queries.map(({ body }) => answerQuery(parts as unknown as SlotParts, body)) };
+  };
+  const execution = new Execution({ ...TASK, ...more }, ask as unknown as Ask, () => false);
+  return { asked, conclusion: JSON.stringify(execution.run(() => command(declared, work))) };
+}
+
+Deno.test("20,000 keys take few round trips under their prefix, declared or not, stored or absent", async () => {
+  for (const declared of [KEYS, []]) {
+    let sum = 0;
+    const { asked } = await execute(
+      declared,
+      (context) => KEYS.forEach((key) => sum += numberAt(context, key)),
+    );
+    assertEquals(sum, STORED);
+    assert(asked.length < 50, `${asked.length} queries`);
+    assertEquals(new Set(asked.flatMap(({ prefix }) => prefix ?? [])), new Set(["\0job:"]));
+  }
+});
+
+Deno.test("a blind write locks its key, and a scan its prefix", async () => {
+  const { asked } = await execute(
+    [],
+    (context) => (store(context, "k", 1), context.rows.databases().keys(0, "a")),
+  );
+  assertEquals(asked.map(({ keys, prefix }) => prefix ?? keys), [["\0k"], "\0a"]);
+});
+
+Deno.test("a run ends at its memory and at its fuel, and a row that it rewrites counts once", async () => {
+  const fill = (context: Context) => KEYS.forEach((key) => store(context, key, 1)),
+    small = { memoryBytesMax: 1 << 20 };
+  assertMatch((await execute([], fill, small)).conclusion, /out of memory.* 1 MiB/);
+  assertMatch((await execute([], fill, { fuelMax: 5000 })).conclusion, /5000 units of work/);
+  assertMatch(
+    (await execute([], (context) => KEYS.forEach((key) => store(context, "k", key)), small)).conclusion,
+    /"done"/,
+  );
+});
