@@ -13,7 +13,7 @@ import type { FromRun, Parse, Requests, Task, ToRun } from "./protocol.ts";
 const WORKERS = 2;
 const IDLE_MS = 10_000;
 /** The work of one unit: in a thread, and where it blocks the event loop. */
-const FUEL_MAX = 60_000_000;
+const FUEL_MAX = 120_000_000;
 const INLINE_FUEL_MAX = 2_000_000;
 /** What one unit may hold of its request, rows, messages and reply; at most this share of the process's memory. */
 const MEMORY_BYTES_MAX = 2 ** 31;

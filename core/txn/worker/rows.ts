@@ -43,6 +43,7 @@ export class LargeRows implements Rows {
   /** By slot. */
   readonly written = new Map<number, SlotEffects>();
   readonly #databases: LargeDatabases;
+  #last = { space: -1, key: "", name: "" };
 
   constructor(
     private readonly config: Task["config"],
@@ -124,7 +125,7 @@ export class LargeRows implements Rows {
   }
 
   #changedLsn(space: number, key: string): number {
-    const slot = this.#slotOf(key), name = rowName(space, key);
+    const slot = this.#slotOf(key), name = this.#nameOf(space, key);
     return this.#effect(slot, name) === undefined ? this.stored.key(slot, name, "lsn").changedLsn : Infinity;
   }
 
@@ -132,7 +133,7 @@ export class LargeRows implements Rows {
   #keyRow(space: number, key: string, need: "head" | "value"): Row | undefined {
     if (!isValid(key)) return undefined;
     checkRight(this.run, space, key, false);
-    const slot = this.#slotOf(key), name = rowName(space, key), row = this.#row(slot, name, need);
+    const slot = this.#slotOf(key), name = this.#nameOf(space, key), row = this.#row(slot, name, need);
     this.run.spend(1);
     if (row === undefined || row.expiresAtMs === 0) return row;
     const { offsetMs, earliestMs } = this.stored.clock(slot), expiresAtMs = row.expiresAtMs - offsetMs;
@@ -155,7 +156,7 @@ export class LargeRows implements Rows {
   }
 
   #setKey(slot: number, effect: Effect): void {
-    const name = rowName(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
+    const name = this.#nameOf(effect.space, effect.key), stored = this.stored.key(slot, name, "head");
     const before = this.#set(slot, name, effect, stored);
     const existed = (before === undefined ? stored.type : before.row) !== undefined;
     if (before === undefined && !existed) this.#databases.created(slot, name);
@@ -186,6 +187,14 @@ export class LargeRows implements Rows {
     this.run.spend(2 + (sizeOf(effect) >> 11));
     this.run.hold(bytes + (before === undefined ? ROW_OVERHEAD_BYTES : 0));
     return before;
+  }
+
+  /** Most accesses repeat the last key, and V8 would flatten and hash each new string. */
+  #nameOf(space: number, key: string): RowName {
+    if (this.#last.key !== key || this.#last.space !== space) {
+      this.#last = { space, key, name: rowName(space, key) };
+    }
+    return this.#last.name;
   }
 
   #slotOf(key: string): number {
