@@ -45,6 +45,8 @@ const REPLY_TTL_MS = 3_600_000;
 
 /** Its front end hears this often of a batch that is large, or waits for one. */
 const PROGRESS_MS = 250;
+/** A run sees the time of an earlier one that is at most this old. */
+const KEPT_TIME_MS_MAX = 1000;
 
 const NO_EFFECTS: ReadonlyMap<number, Effect[]> = new Map();
 
@@ -70,6 +72,8 @@ export class PendingBatch implements Waiting {
   #large: LargeRun | undefined;
   /** When it arrived, or last reported progress. */
   #progressMs: number;
+  /** The Unix time of its last run, if that is to be kept. */
+  #keptTimeMs = -Infinity;
   #hasRecord = false;
   #polledMs = -Infinity;
   /** The fewest misses of the last run that a poll has found open. */
@@ -155,7 +159,9 @@ export class PendingBatch implements Waiting {
   }
 
   #newRun(): Run {
-    return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority);
+    const wallMs = Math.floor(this.parts.clock.wallMs());
+    const nowMs = Math.abs(wallMs - this.#keptTimeMs) < KEPT_TIME_MS_MAX ? this.#keptTimeMs : wallMs;
+    return new Run(this.parts, this.parts.access, this.batch, this.#ages, this.#drawn, this.priority, nowMs);
   }
 
   /** Repeats the requests for what the last run has missed. Returns whether all of it can be had now. */
@@ -252,6 +258,7 @@ export class PendingBatch implements Waiting {
       return this.#finish(run, isStuck, nowMs);
     }
     [this.#misses, this.#missed, this.#openMisses] = [run.misses, run.missedClaims, run.misses.length];
+    if (run.keepsTime) this.#keptTimeMs = run.nowMs;
     // A unit that waits for an unavailable slot must not keep other keys from their users.
     if (isStuck) pins.release(this);
     else for (const { key, slot } of [...run.claims, ...run.missedClaims]) pins.add(this, key, slot);

@@ -15,6 +15,7 @@ import { AHEAD_BYTES_MAX, allowsLongValues, bytesAhead } from "./ahead.ts";
 import type { Batch, Message, RunnableUnit, Subscribers } from "./batch.ts";
 import { NAME_BYTES_MAX } from "./holding.ts";
 import { checkChannel } from "./key_checks.ts";
+import { TRIALS } from "./large/reruns.ts";
 import { isLargeClaim, isLargeWork } from "./large/thresholds.ts";
 import { bytesOfMessage } from "./messages.ts";
 import { type Name, partOf, slotOfName } from "./names.ts";
@@ -35,6 +36,8 @@ export const MANY_NAMES = 1000;
 const TRIAL_FUEL_MAX = 5000;
 /** A long unit lets the event loop turn after this much work. */
 const SLICE_FUEL = 5000;
+/** A long unit that touches more keys is large. */
+const SLICED_KEYS_MAX = 32_768;
 const FUEL_PER_STEP = 0.125;
 /** After this much work the rest of a batch is not done, so that other clients get their turn. */
 const BATCH_FUEL = 10_000;
@@ -57,6 +60,7 @@ type Attempted = Required<CommandResult> | Partial<NotDone>;
 /** One instance of each: they are thrown often, and never shown. */
 const MISSED = new Abort("a row is missing");
 const TOO_LARGE = new Abort("the run does not fit into a record");
+const TOO_MANY = new Refusal("too-large", "the command touches too many keys");
 const TOO_LONG = new Abort("the command is long");
 
 /** Whether the batch is one long unit, whose runs pause. */
@@ -90,6 +94,8 @@ export class Run implements RunHooks {
   isBehindLong = false;
   /** A unit is not done, because it is large. */
   isLarge = false;
+  /** A unit may name its keys after the time, so the next run should have the same `nowMs`. */
+  keepsTime = false;
   readonly #steps = this.#executeAll();
   #replyBytes = 0;
   #publishedBytes = 0;
@@ -121,6 +127,7 @@ export class Run implements RunHooks {
     private readonly ages: readonly number[],
     private readonly drawn: number[][],
     readonly priority: number,
+    readonly nowMs: number,
   ) {
     this.isReadOnly = batch.kind === "read" || batch.kind === "reserve";
     this.reserves = batch.kind === "reserve";
@@ -338,12 +345,17 @@ export class Run implements RunHooks {
     return { isLong: true };
   }
 
-  /** Whether grants and further trials would cost more than a worker. */
-  #missesTooMuch(names: number): boolean {
-    const { config, reruns } = this.parts;
-    if (config.msn > 1 && isLargeClaim(config, names)) return true;
-    // The keys of later units change as those before them are done.
-    return this.misses.length === 0 && reruns.isUnsettled(this.ages[this.#index]!, this.rows.claims.all);
+  /** Whether so many grants or fetches would cost more than a worker. */
+  #missesTooMuch(count: number): boolean {
+    return this.parts.config.msn > 1 && isLargeClaim(this.parts.config, count);
+  }
+
+  /** Whether a run that pauses should leave the rest to a worker. Each key costs it a claim and a pin. */
+  get #touchesTooMuch(): boolean {
+    const { claims, misses } = this.rows;
+    // A key that is read and written is missed twice.
+    return (claims.all.length > SLICED_KEYS_MAX || this.#missesTooMuch(misses.length / 2)) &&
+      mayBeLarge(this.parts, this.#unit!);
   }
 
   *#concludeAfter(steps: Steps<Uint8Array>): Steps<Attempted> {
@@ -362,6 +374,7 @@ export class Run implements RunHooks {
       const step = steps.next();
       if (step.done) return step.value;
       if (!this.#endsSlice(sliceStart)) continue;
+      if (this.#touchesTooMuch) throw TOO_MANY;
       sliceStart = this.#fuel;
       yield;
     }
@@ -393,7 +406,13 @@ export class Run implements RunHooks {
     bytes.delete(this.parts.owner.slot);
     const hasLongNames = bytes.values().some((sum) => sum > NAME_BYTES_MAX);
     const isOverLimit = names.size > RECORD_ROWS_MAX || hasLongNames;
-    if (mayBeLarge(this.parts, this.#unit!) && (isOverLimit || this.#missesTooMuch(names.size))) {
+    // The keys of later units change as those before them are done.
+    const trials = this.misses.length > 0
+      ? 0
+      : this.parts.reruns.count(this.ages[this.#index]!, this.rows.claims.all);
+    this.keepsTime ||= trials >= TRIALS.keepsTime;
+    const isLarge = isOverLimit || trials >= TRIALS.large || this.#missesTooMuch(names.size);
+    if (isLarge && mayBeLarge(this.parts, this.#unit!)) {
       return this.#large();
     }
     if (isOverLimit) {
@@ -405,7 +424,7 @@ export class Run implements RunHooks {
     const { connection, isLong } = this.#unit!;
     for (const claim of ahead) names.set(partOf(claim.name, claim.slot), claim);
     const isCostly = names.size >= MANY_NAMES || this.#fuel - this.#unitStart > TRIAL_FUEL_MAX;
-    if (isCostly && isLong === false) return { isLong: true };
+    if ((isCostly || trials >= TRIALS.long) && isLong === false) return { isLong: true };
     // A long run has pinned its keys already.
     this.#waitFor(this.beganMs === undefined ? [...claims, ...ahead] : names.values());
     if (this.beganMs !== undefined) this.misses.push(...this.rows.clockMisses());
@@ -453,13 +472,13 @@ export class Run implements RunHooks {
   }
 
   #newContext(): Context {
-    const { clock, config, random, subscribers } = this.parts;
+    const { config, random, subscribers } = this.parts;
     return {
       rows: this.rows,
       limits: allowsLongValues(this.parts)
         ? config
         : { keyBytesMax: config.keyBytesMax, valueBytesMax: config.valueBytesMax },
-      nowMs: Math.floor(clock.wallMs()),
+      nowMs: this.nowMs,
       random: () => (this.drawn[this.#index] ??= [])[this.#draws++] ??= random.number(),
       spend: (fuel) => this.spend(fuel),
       spent: () => this.#fuel,

@@ -11,6 +11,8 @@ import type { QueryReply } from "../../../proto/gen/kv/v1/txn.ts";
 const IN_FLIGHT_MAX = 8;
 /** A query is sent again after the first time without a reply, and after the second if the reply had no answer. */
 const [RESEND_MS, RETRY_MS] = [250, 2];
+/** A prefix that so many queries have waited for is asked of all slots together, not of one after the other. */
+const SPREAD_WAITS = 4;
 
 interface Open {
   readonly query: Query;
@@ -28,6 +30,8 @@ export class Queries {
   /** By their numbers. */
   readonly #open = new Map<number, Open>();
   #inFlight = 0;
+  /** By prefix. */
+  readonly #waits = new Map<Name, number>();
 
   constructor(
     private readonly parts: SlotParts,
@@ -40,6 +44,7 @@ export class Queries {
     const holding = this.holdingOf(query.slot), answer = Promise.withResolvers<Uint8Array>();
     const all = query.prefix === undefined ? query.keys : [prefixName(query.prefix), ...query.keys];
     const names = all.filter((name) => !holding.acquire(name, this.priority));
+    if (query.prefix !== undefined && names[0] === all[0]) this.#spread(all[0]!);
     this.#open.set(this.parts.nextExchange(), {
       query,
       holding,
@@ -50,6 +55,15 @@ export class Queries {
     });
     this.parts.wake();
     return answer.promise;
+  }
+
+  #spread(prefix: Name): void {
+    const waits = (this.#waits.get(prefix) ?? 0) + 1;
+    this.#waits.set(prefix, waits);
+    if (waits !== SPREAD_WAITS) return;
+    for (let slot = 0; slot < this.parts.config.msn; slot++) {
+      this.holdingOf(slot).acquire(prefix, this.priority);
+    }
   }
 
   /** A query that waits for a slot which does not reply. */

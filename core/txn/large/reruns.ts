@@ -1,7 +1,10 @@
 /** Notices units whose runs never settle, such as a script that names a key after the time. */
 
-/** After so many trials, each with other keys than the last, a unit is large. There a miss does not end its run. */
-const TRIALS_MAX = 8;
+/**
+ * After so many trials, each with other keys than the last: its next run sees the same time; it is long, so that its batch
+ * waits for that run; it is large, where a miss does not end a run.
+ */
+export const TRIALS = { keepsTime: 2, long: 5, large: 8 };
 /** So many units are remembered. */
 const UNITS_MAX = 4096;
 
@@ -9,12 +12,12 @@ const UNITS_MAX = 4096;
 export class Reruns {
   readonly #byAge = new Map<number, { readonly digest: number; readonly trials: number }>();
 
-  /** Notes a trial that has touched keys with these hashes. Returns whether there have been too many. */
-  isUnsettled(age: number, keys: readonly { readonly hash: number }[]): boolean {
+  /** Notes a trial that has touched keys with these hashes. Returns how many have differed from the one before. */
+  count(age: number, keys: readonly { readonly hash: number }[]): number {
     const digest = keys.reduce((sum, { hash }) => sum + hash | 0, 0), last = this.#byAge.get(age);
     const trials = (last?.trials ?? 0) + (digest === last?.digest ? 0 : 1);
     if (this.#byAge.size >= UNITS_MAX) this.#byAge.clear();
     this.#byAge.set(age, { digest, trials });
-    return trials >= TRIALS_MAX;
+    return trials;
   }
 }

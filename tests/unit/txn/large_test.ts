@@ -120,6 +120,16 @@ Deno.test("a script that names its keys after the time finishes", async () => {
   await assertClean();
 });
 
+Deno.test("a script that finds one more key with each trial becomes large", async () => {
+  await resetScripting();
+  const { connect, run, call, rows, assertClean } = await largeWorld({ largeRows: 16_384 });
+  for (let i = 0; i < 60; i++) await call(`SET key${i} key${i + 1}`);
+  const script = "local key = 'key0' for i = 1, 60 do key = redis.call('get', key) end return key";
+  assertEquals(await run(connect().send("", { calls: [["eval", script, "0"]] })), "key60");
+  assert(rows(Space.Grants).some((holder) => Number(holder) >= 13));
+  await assertClean();
+});
+
 Deno.test("a large unit that needs a dead slot gives its other keys back, and fails", async () => {
   const { begin, run, call, stage } = await largeWorld({ copies: 1 });
   const { reply, host, grantor } = await begin("locking");
