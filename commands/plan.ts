@@ -92,7 +92,9 @@ function changedRing(ring: Ring, { args: [change, node], flags }: Context): { wh
   if (change === "join") {
     const joined = ringWithNewcomer(ring);
     if (joined !== undefined) return { what: "with one more data node", after: joined.ring };
-    const what = `the cluster has ${ring.settings.msn} data nodes, which is the most that it can have`;
+    const what = ring.slots.length === 1
+      ? "a single-slot cluster has one data node, so a further node becomes a standby, and no key moves"
+      : `the cluster has ${ring.settings.msn} data nodes, which is the most that it can have`;
     throw new KvError("refused", what);
   }
   const { ref, address } = memberNamed(ring, node!);

@@ -81,7 +81,9 @@ export function ringWithNewcomer(ring: Ring): { ring: Ring; node: RingNode } | u
 
 /** The ring with even shares, or with `undo` the one without them; `what` describes it. */
 export function rebalancedRing(ring: Ring, undo: boolean): { what: string; after: Ring } {
-  const after = rebalanced(ring, undo);
+  const after = ring.slots.length === 1
+    ? "a single-slot cluster has one data node, and standbys"
+    : rebalanced(ring, undo);
   if (typeof after === "string") throw new KvError("refused", `there is nothing to rebalance: ${after}`);
   return { what: undo ? "each slot with the nearest label" : "even shares", after };
 }

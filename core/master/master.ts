@@ -39,6 +39,17 @@ const POLL_PERIOD_MS = 1000;
  */
 const RESIGN_PERIOD_MS = 600_000;
 
+/** A master beside the owner resigns at most this often. */
+const MOVE_PERIOD_MS = 3000;
+
+interface MasterOptions extends ServerOptions {
+  /**
+   * Whether a node on this machine serves all slots. If it died with the active master, the failover would wait for
+   * that master's session to expire. So the master then makes way for another.
+   */
+  readonly isBesideOwner?: () => boolean;
+}
+
 /**
  * A master. It waits for the lock `master`, and while it holds the lock it is the active master: the only writer of
  * the ring. Active or not, it serves the newest ring that it has seen, even while the coordinator is down.
@@ -60,14 +71,14 @@ export class Master implements SessionUser {
   readonly #time: OwnTime;
   #listener: Listener | undefined;
   #lock: LockRequest | undefined;
-  #resignedMs = -Infinity;
+  readonly #resignedMs = { cutOff: -Infinity, besideOwner: -Infinity };
   /** The addresses of all registered masters, as last read. */
   #masters: readonly Address[] = [];
   /** Defined while the lock is held. */
   #leader: Leader | undefined;
   #stopping: Promise<void> | undefined;
 
-  constructor(private readonly options: ServerOptions) {
+  constructor(private readonly options: MasterOptions) {
     const { world, config } = options;
     this.#paths = pathsBelow(config.root);
     this.#id = world.random.uuid();
@@ -150,7 +161,10 @@ export class Master implements SessionUser {
       const wasActive = leader.inCharge;
       await leader.pass(stored, registered);
       if (leader.inCharge && !wasActive) this.#activeListeners.emit();
-      if (leader.cutOff) await this.#resign(session);
+      if (leader.cutOff) await this.#resign(session, "cutOff");
+      else if (this.#masters.length > 1 && this.options.isBesideOwner?.()) {
+        await this.#resign(session, "besideOwner");
+      }
     } catch (error) {
       leader?.passFailed(error);
       throw error;
@@ -213,15 +227,17 @@ export class Master implements SessionUser {
     return ringToMessage(await this.#leader.request(request));
   }
 
-  /** Releases the lock if another master is waiting, which may reach the nodes that this one cannot. */
-  async #resign(session: Session): Promise<void> {
+  /** Releases the lock if another master is waiting, which may do better. */
+  async #resign(session: Session, reason: "cutOff" | "besideOwner"): Promise<void> {
     const nowMs = this.#time.nowMs();
-    if (nowMs - this.#resignedMs < RESIGN_PERIOD_MS) return;
+    if (nowMs - this.#resignedMs[reason] < (reason === "cutOff" ? RESIGN_PERIOD_MS : MOVE_PERIOD_MS)) return;
     const others = await session.children(this.#paths.masterLock);
     const lock = this.#lock;
     if (others.length < 2 || lock === undefined) return;
-    this.#resignedMs = nowMs;
-    this.options.world.log("warn", "most nodes are unreachable from this master; resigning");
+    this.#resignedMs[reason] = nowMs;
+    const { log } = this.options.world;
+    if (reason === "cutOff") log("warn", "most nodes are unreachable from this master; resigning");
+    else log("info", "the owner is on this machine; making way for another master");
     this.#lock = undefined;
     this.#deposed();
     void lock.release();

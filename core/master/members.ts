@@ -3,7 +3,7 @@
 import type { Registered } from "../cluster/registry.ts";
 import { answerOf, type Inspections, isIn, newestById, type RingChange, type View } from "./view.ts";
 import { tooLarge } from "../ring/document.ts";
-import { nextLabel, placementOf, withNode } from "../ring/placement.ts";
+import { nextLabel, placementOf, takesOnlyStandbys, withNode } from "../ring/placement.ts";
 import {
   asMember,
   AUTOMATIC_LEVEL,
@@ -92,6 +92,12 @@ export function candidates({ ring, registered }: View): { data: Registered[]; st
   const listed = new Set(ring.standbys.map(({ ref }) => ref.id));
   // A standby may have registered as a data node, because the ring in its data directory gives it a label.
   const unlabelled = [...newestById(registered).values()].filter(({ ref }) => !labelled.has(ref.id));
+  if (takesOnlyStandbys(ring)) {
+    return {
+      data: [],
+      standbys: unlabelled.filter(({ ref }) => !listed.has(ref.id)),
+    };
+  }
   return {
     // A node that is listed with an earlier incarnation must be relisted first.
     data: unlabelled.filter((each) => !each.standby && !(listed.has(each.ref.id) && isOutdated(ring, each))),
@@ -274,7 +280,14 @@ export function removeGone(view: View, answers: Inspections): RingChange | undef
 /** Whether the process has been silent for so long that its replicas should be rebuilt. */
 function isGone(view: View, id: string): boolean {
   const silentMs = view.silentMs.get(id) ?? 0;
-  return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS && leavesOneReplica(view, id);
+  if (silentMs >= view.healAfterMs) return true;
+  return silentMs >= LAST_REPLICA_MS && (leavesOneReplica(view, id) || isReplaced(view, id));
+}
+
+/** Another node listens at its address, as after the loss of its disk. */
+function isReplaced({ ring, registered }: View, id: string): boolean {
+  const address = membersOf(ring).find(({ ref }) => ref.id === id)?.address;
+  return registered.some((other) => other.address === address && other.ref.id !== id);
 }
 
 /** Whether one of the process's slots has a single live replica, and another node could hold a second one. */

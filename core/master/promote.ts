@@ -14,6 +14,7 @@ import {
   type View,
 } from "./view.ts";
 import { known } from "../platform/assert.ts";
+import { SINGLE_SLOT } from "../platform/limits.ts";
 import { nearest } from "../ring/placement.ts";
 import {
   addressOf,
@@ -68,7 +69,7 @@ export function promote(view: View, answers: Inspections): RingChange | undefine
     const isr = entry.isr.filter((ref) => survivors.includes(ref) || isAwaited(ref));
     slots[slot] = { ...entry, owner, epoch: entry.epoch + 1, isr, isrSeq: entry.isrSeq + 1 };
   }
-  return { ...ring, ...swapRoles(ring, takeovers), slots };
+  return { ...ring, ...swapRoles(view, takeovers), slots };
 }
 
 function ownerlessSlots(view: View, answers: Inspections): OwnerlessSlot[] {
@@ -104,7 +105,10 @@ function chooseSuccessors(view: View, answers: Inspections, open: readonly Owner
     );
     const slots = open.filter(({ owner }) => owner.id === node.ref.id);
     const owned = ring.slots.filter(({ owner }) => owner?.id === node.ref.id);
-    const successor = inSyncForMost(free, slots) ?? (slots.length === owned.length ? free[0] : undefined);
+    // A node that stops in order hands its slots over first.
+    const serving = free.find(({ ref }) => ring.slots.every(({ owner }) => owner?.id === ref.id));
+    const successor = inSyncForMost(free, slots) ??
+      (slots.length === owned.length ? serving ?? free[0] : undefined);
     if (successor !== undefined) takeovers.push({ node, successor });
   }
   return takeovers;
@@ -142,16 +146,21 @@ function chooseOwner(
  * only has to catch up.
  */
 function swapRoles(
-  { nodes, standbys }: Ring,
+  { ring: { nodes, standbys, slots }, registered }: View,
   takeovers: readonly Takeover[],
 ): Pick<Ring, "nodes" | "standbys"> {
   const successorOf = new Map(takeovers.map(({ node, successor }) => [node.ref.id, successor]));
   const predecessorOf = new Map(takeovers.map(({ node, successor }) => [successor.ref.id, node]));
+  // Otherwise the next data node among the standbys would claim the label, and clients would move twice.
+  const keepsLabel = ({ ref: { id } }: RingMember) =>
+    slots.length === SINGLE_SLOT && registered.some(({ ref, standby }) => ref.id === id && !standby);
   const listed = standbys.map((each) => asMember(predecessorOf.get(each.ref.id) ?? each));
   return {
     nodes: nodes.map((node) => {
       const successor = successorOf.get(node.ref.id);
-      return successor === undefined ? node : { ...successor, label: node.label, standIn: true };
+      return successor === undefined
+        ? node
+        : { ...successor, label: node.label, ...!keepsLabel(successor) && { standIn: true } };
     }),
     standbys: listed.toSorted((a, b) => a.ref.id < b.ref.id ? -1 : 1),
   };

@@ -28,7 +28,7 @@ import { type Metric } from "../platform/metrics.ts";
 import type { Address, Caller, Cancel, Listener, Services } from "../platform/ports.ts";
 import { whyUnusable } from "../replication/ownership.ts";
 import { checkSlots } from "../ring/keys.ts";
-import { placementOf, withoutMember } from "../ring/placement.ts";
+import { placementOf, takesOnlyStandbys, withoutMember } from "../ring/placement.ts";
 import {
   checkMeant,
   checkSameSettings,
@@ -142,6 +142,12 @@ export class DataNode {
   /** Whether it has been ready, and does not stop. */
   get isReady(): boolean {
     return this.#health.serving;
+  }
+
+  /** Whether it serves every slot of the cluster. */
+  get ownsAll(): boolean {
+    const owners = this.#opened?.ownership.owners;
+    return this.#rings.ring?.slots.every((_, slot) => owners?.get(slot)?.state === "serving") ?? false;
   }
 
   /** The node's metrics, for monitoring. */
@@ -305,8 +311,11 @@ export class DataNode {
     this.#noteRole(ring);
     if (this.#listed === undefined || this.#listed.role === this.#readyAs) return;
     const { role, sinceMs } = this.#listed;
-    // A data node among the standbys waits for its label.
-    if (role === "standby" && this.options.role !== "standby") return;
+    if (role === "standby" && this.options.role !== "standby") {
+      // A data node among the standbys waits for its label.
+      if (!takesOnlyStandbys(ring)) return;
+      this.options.world.log("info", "this node is a standby: a single-slot cluster has one data node");
+    }
     const waitedMs = this.options.world.clock.monotonicMs() - sinceMs;
     if (role === "data" && waitedMs < SHARE_WAIT_MS && !this.#servesShare(ring)) return;
     this.#readyAs = role;

@@ -18,6 +18,7 @@ import type { Address, Transport } from "../platform/ports.ts";
 import { SETTINGS } from "../platform/settings.ts";
 import { RPC_TIMEOUT_MS } from "../platform/timing.ts";
 import { ringFromMessage } from "../ring/document.ts";
+import { takesOnlyStandbys } from "../ring/placement.ts";
 import { LEVEL, type NodeRef, type Ring, sameRef } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
 import { cluster } from "../rpc/server_messages.ts";
@@ -155,7 +156,7 @@ export class Membership implements SessionUser {
     const { rings, role, address, self, failed, config } = this.options;
     this.#noteLabel();
     const labelled = rings.ring?.nodes.some((node) => node.ref.id === self.id) ?? false;
-    const asData = labelled || role === "data";
+    const asData = labelled || role === "data" && !(rings.ring && takesOnlyStandbys(rings.ring));
     if (asData && !labelled && !this.#mayRegister(session)) return;
     const { dataNodes, standbys } = this.#paths;
     const [directory, other] = asData ? [dataNodes, standbys] : [standbys, dataNodes];
@@ -172,7 +173,7 @@ export class Membership implements SessionUser {
     if (own.refused !== undefined) {
       failed(new KvError("refused", `the master does not add this node: ${own.refused}`));
     }
-    if (own.label !== undefined || own.refused !== undefined) this.#releaseLock();
+    if (!asData || own.label !== undefined || own.refused !== undefined) this.#releaseLock();
   }
 
   #noteLabel(): void {

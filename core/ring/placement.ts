@@ -3,10 +3,12 @@
  * towards the placement. It depends only on the ring, so every process computes the same result.
  */
 
+import { SINGLE_SLOT } from "../platform/limits.ts";
 import { known } from "../platform/assert.ts";
 import { bytesFromText } from "../platform/bytes.ts";
 import { fnv1a32 } from "./keys.ts";
 import {
+  asMember,
   membersOf,
   type NodeRef,
   type Ring,
@@ -323,6 +325,7 @@ export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) =>
     sameRef(each.ref, ref) ? { ...each, leaving: true } : each;
   const member = [...ring.nodes, ...ring.standbys].find((each) => sameRef(each.ref, ref));
   if (member === undefined || member.leaving) return ring;
+  if ("label" in member && ring.slots.length === SINGLE_SLOT) return withLabelPassedOn(ring, isLost);
   const others = ring.nodes.filter((each) => each !== member && !each.leaving);
   // A standby counts too, because it inherits the label of a lost data node.
   const stays = (each: RingMember) => !each.leaving && !isLost(each.ref);
@@ -330,4 +333,26 @@ export function withoutMember(ring: Ring, ref: NodeRef, isLost = (_: NodeRef) =>
     return "it is the last data node: there is no other that could take its slots";
   }
   return { ...ring, nodes: ring.nodes.map(marked), standbys: ring.standbys.map(marked) };
+}
+
+/** No second data node can join a single slot first. So an in-sync standby gets the label, and its holder leaves as a standby. */
+function withLabelPassedOn(ring: Ring, isLost: (ref: NodeRef) => boolean): Ring | string {
+  const [node, { isr }] = [ring.nodes[0]!, ring.slots[0]!];
+  const heir = ring.standbys.find(({ ref, leaving }) =>
+    !leaving && !isLost(ref) && isr.some((each) => sameRef(each, ref))
+  );
+  if (heir === undefined) {
+    return "it is the data node of a single-slot cluster, and no standby is in sync: start one first";
+  }
+  const standbys = ring.standbys.map((each) => each === heir ? { ...asMember(node), leaving: true } : each);
+  return {
+    ...ring,
+    nodes: [{ ...heir, label: node.label }],
+    standbys: standbys.sort((a, b) => a.ref.id < b.ref.id ? -1 : 1),
+  };
+}
+
+/** Whether further data nodes serve as standbys: the one label of a single-slot cluster is taken for good. */
+export function takesOnlyStandbys({ slots, nodes }: Ring): boolean {
+  return slots.length === SINGLE_SLOT && nodes.some(({ standIn }) => !standIn);
 }

@@ -238,8 +238,9 @@ export function drawPlan(seed: SeededRandom, operations: number, faults: readonl
   const drawn = withDrawnPieces(drawSharded(seed, operations, faults), seed.fork("pieces"));
   const plan = withDrawnParts(drawn, seed.fork("parts"));
   if (drawLayout(seed) === "sharded") return plan;
-  const standbys = Math.min(3, plan.dataNodes + plan.standbys - 1);
-  return { ...plan, dataNodes: 1, standbys, config: { ...plan.config, msn: MSN_OF["single-slot"] } };
+  // All data nodes but one serve as standbys.
+  const standbys = Math.min(plan.standbys, 4 - plan.dataNodes);
+  return { ...plan, standbys, config: { ...plan.config, msn: MSN_OF["single-slot"] } };
 }
 
 function drawSharded(seed: SeededRandom, operations: number, faults: readonly FaultKind[]): Plan {
