@@ -25,6 +25,7 @@ import {
   wrap,
 } from "../core/platform/config.ts";
 import { messageOf } from "../core/platform/errors.ts";
+import { passwordOfEnvironment } from "../core/platform/password.ts";
 import { environment, shortLivedClock, stderrLog } from "../core/platform/system.ts";
 import { didYouMean, excerpt } from "../core/platform/text.ts";
 
@@ -34,6 +35,7 @@ import { didYouMean, excerpt } from "../core/platform/text.ts";
  */
 export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["up", async () => (await import("./up.ts")).upCommand],
+  ["server", async () => (await import("./server.ts")).serverCommand],
   ["shell", async () => (await import("./shell.ts")).shellCommand],
   ["get", async () => (await import("./get.ts")).getCommand],
   ["put", async () => (await import("./keys.ts")).putCommand],
@@ -45,6 +47,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["watch", async () => (await import("./listing.ts")).watchCommand],
   ["dump", async () => (await import("./dump.ts")).dumpCommand],
   ["status", async () => (await import("./status.ts")).statusCommand],
+  ["health", async () => (await import("./health.ts")).healthCommand],
   ["explain", async () => (await import("./explain.ts")).explainCommand],
   ["plan", async () => (await import("./plan.ts")).planCommand],
   ["user", async () => (await import("./user.ts")).userCommand],
@@ -68,7 +71,7 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<Command>> = new Map([
 type Connect = (config: Config, addresses: string | undefined, isShortLived?: boolean) => Promise<Client>;
 
 const realClient: Connect = async ({ timeoutMs, pingPeriodMs, logLevel, tls }, addresses, isShortLived) => {
-  if (!isShortLived || tls !== "off") {
+  if (!isShortLived || tls !== "off" || passwordOfEnvironment() !== undefined) {
     const { connect } = await import("../core/client/connect.ts");
     return connect(addresses, { timeoutMs, pingPeriodMs, logLevel, tls });
   }
@@ -192,7 +195,12 @@ async function runCommand(
   const overrides = Object.fromEntries(settings.map((flag) => [flag, given[flag]]));
   const shared = ["addr", "cfg", ...settings].some((flag) => flag in typed) ? undefined : session;
   const config = session === undefined || "cfg" in typed
-    ? await loadConfig(flags.text("cfg"), overrides, (warning) => io.err(`kv: ${warning}`))
+    ? await loadConfig(
+      flags.text("cfg"),
+      overrides,
+      (warning) => io.err(`kv: ${warning}`),
+      command.defaults?.(typed),
+    )
     : shared?.config ?? configOf(new Map(), overrides, [], session.config);
   const clients: Client[] = [];
   const open: Context["connect"] = async (

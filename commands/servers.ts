@@ -23,6 +23,7 @@ import { isLoopback, listenAddress, parseAddress } from "../core/platform/addres
 import type { Certificates } from "../core/platform/certificates.ts";
 import type { Config } from "../core/platform/config.ts";
 import { KvError } from "../core/platform/errors.ts";
+import { tokenOfPassword } from "../core/platform/password.ts";
 import type { Address, World } from "../core/platform/ports.ts";
 import type { ServerTransport } from "../core/rpc/transport.ts";
 
@@ -157,7 +158,7 @@ function withRedis(node: Server, redis: RedisPort): Server {
   };
 }
 
-interface ServerWorld extends World {
+export interface ServerWorld extends World {
   readonly transport: ServerTransport;
   /** Undefined: no TLS. */
   readonly certificates: Certificates | undefined;
@@ -167,6 +168,7 @@ interface ServerWorld extends World {
 export async function realWorld(
   { logLevel, tls }: Pick<Config, "logLevel" | "tls">,
   name: string,
+  password?: string,
 ): Promise<ServerWorld> {
   const [
     { stderrLog, systemClock, systemRandom },
@@ -183,7 +185,14 @@ export async function realWorld(
   const { systemThreads } = await import("../core/platform/threads.ts");
   const certificates = certificatesIn(tls, { clock: systemClock, log });
   certificates?.checkServer();
-  const transport = grpcTransport({ clock: systemClock, log, certificates });
+  const token = tokenOfPassword(password);
+  const transport = grpcTransport({
+    clock: systemClock,
+    log,
+    certificates,
+    token,
+    requiresToken: token !== undefined,
+  });
   return {
     clock: systemClock,
     random: systemRandom,
@@ -287,15 +296,16 @@ export async function openMonitor(
   servers: readonly Monitored[],
   cluster: () => readonly Address[],
   certificates?: Certificates,
+  password?: string,
 ): Promise<Monitor | undefined> {
   const text = flags.text("http");
   if (text === undefined) return undefined;
   const isEncrypted = config.tls !== "off";
   // No other server is told this address, so it may be a wildcard.
   const address = parseAddress(text, { defaultPort: HTTP_PORT, isEncrypted });
-  checkProtected(address, flags, isEncrypted);
+  checkProtected(address, flags, isEncrypted || password !== undefined);
   const { Monitor } = await import("./monitor/http.ts");
-  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates });
+  return await Monitor.open({ address, servers, cluster, tls: config.tls, certificates, password });
 }
 
 export function announcePage(monitor: Monitor | undefined, io: Io): void {
@@ -333,8 +343,18 @@ export function announceNode(node: DataNode, io: Io): void {
 export async function zookeeper(
   config: Config,
   { clock, random, log, certificates }: ServerWorld,
+  login?: string,
 ): Promise<Coordinator> {
   const { zookeeperCoordinator } = await import("../core/coordination/zookeeper.ts");
   const { zk: servers, sessionTimeoutMs, callTimeoutMs } = config;
-  return zookeeperCoordinator({ servers, sessionTimeoutMs, callTimeoutMs, clock, random, log, certificates });
+  return zookeeperCoordinator({
+    servers,
+    sessionTimeoutMs,
+    callTimeoutMs,
+    clock,
+    random,
+    log,
+    certificates,
+    login,
+  });
 }

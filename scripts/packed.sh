@@ -73,6 +73,8 @@ if [ "${1:-}" = up ]; then
   for argument in "$@"; do
     case $argument in --zookeeper | --zookeeper=*) run=--allow-run=$self ;; esac
   done
+elif [ "${1:-}" = server ]; then
+  run=--allow-run
 fi
 # Backups and restores yield the CPU to servers on the same machine. kv itself cannot renice V8's threads.
 case ${1:-} in backup | restore) renice -n 10 -p $$ >/dev/null 2>&1 || true ;; esac

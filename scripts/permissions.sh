@@ -8,7 +8,7 @@ kv_permissions=(
   --allow-read
   --allow-write
   --allow-sys=statfs,setPriority,systemMemoryInfo
-  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,HOME,XDG_STATE_HOME
+  --allow-env=KV_ADDR,KV_TLS,KV_TOKEN,KV_REDIS_PASSWORD,KV_SELF,HOME,XDG_STATE_HOME,JAVA_HOME,ZOOKEEPER_HOME
   --ignore-env
 )
 
@@ -24,7 +24,7 @@ kv_marking=--no-incremental-marking-task,--concurrent-marking-max-worker-num=1
 kv_helpers=--concurrent-maglev-max-threads=1,--concurrent-turbofan-max-threads=1
 kv_runtime=("--v8-flags=$kv_young,$kv_old,$kv_marking,$kv_helpers")
 
-# True for `up ... --zookeeper`, the one command that starts processes: kv itself, by the path in KV_SELF, and scripts/zk.
+# True for `up ... --zookeeper`, which starts kv itself, by the path in KV_SELF, and scripts/zk.
 kv_starts_processes() {
   # Flags may come before the command.
   [[ ${1:-} == up || (${1:-} == -* && " $* " == *" up "*) ]] || return 1

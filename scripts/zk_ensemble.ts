@@ -2,7 +2,8 @@
 
 import { ensureDirSync, existsSync } from "@std/fs";
 import { resolve } from "node:path";
-import { javaCommand, poll, type ServerMode, ZooKeeperServer } from "./zk_server.ts";
+import { poll, type ServerMode, ZooKeeperServer } from "./zk_server.ts";
+import { javaCommand } from "../commands/zookeeper/java.ts";
 
 const QUORUM_MS = 90_000;
 

@@ -2,7 +2,7 @@
 
 import { parseArgs } from "@std/cli";
 import { Ensemble, EnsembleError, type EnsembleShape } from "./zk_ensemble.ts";
-import { MissingError } from "./zk_server.ts";
+import { MissingError } from "../commands/zookeeper/java.ts";
 import { KvError } from "../core/platform/errors.ts";
 
 const HELP = `Runs a ZooKeeper ensemble on this machine.

@@ -1,8 +1,8 @@
-/** A ZooKeeper server on this machine: its configuration, the program that runs it, and its process. */
+/** A ZooKeeper server on this machine: a process that outlives its starter. */
 
-import { ensureDirSync, existsSync } from "@std/fs";
-import { createPrivateKey } from "node:crypto";
-import { certificatesToPem, readCertificates, readPrivateKey } from "../core/platform/certificates/pem.ts";
+import { existsSync } from "@std/fs";
+import { pemsIn, writeConfiguration } from "../commands/zookeeper/configuration.ts";
+import { type JavaCommand, MissingError } from "../commands/zookeeper/java.ts";
 
 /** The state that a server reports; undefined if it does not serve. */
 export type ServerMode = "leader" | "follower" | "standalone" | undefined;
@@ -45,18 +45,16 @@ export class ZooKeeperServer {
 
   /** Writes the configuration and starts the process, unless it runs. Does not wait until it serves. */
   start(command: JavaCommand, peers: readonly ZooKeeperServer[]): void {
-    if (this.process) return;
-    ensureDirSync(`${this.directory}/data`);
-    Deno.writeTextFileSync(`${this.directory}/data/myid`, `${this.id}\n`);
-    Deno.writeTextFileSync(`${this.directory}/zoo.cfg`, this.#configuration(peers));
-    if (this.tls !== undefined) {
-      const { ca, cert, key } = pemsIn(this.tls);
-      Deno.writeTextFileSync(this.#trustStore, ca);
-      Deno.writeTextFileSync(this.#keyStore, key + cert, { mode: 0o600 });
+    if (Deno.build.os !== "linux") {
+      throw new MissingError(
+        "scripts/zk needs Linux, because it finds its servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
+      );
     }
+    if (this.process) return;
+    const configuration = writeConfiguration(this, peers);
     const identity = startDetached(
       command.java,
-      [...command.args, `${this.directory}/zoo.cfg`],
+      [...command.args, configuration],
       this.logPath,
     );
     Deno.writeTextFileSync(`${this.directory}/pid`, `${identity.pid} ${identity.startTicks}\n`);
@@ -78,14 +76,6 @@ export class ZooKeeperServer {
     if (!(await poll(STOP_MS, () => !isAlive(identity)))) {
       throw new Error(`ZooKeeper server ${this.id}, process ${identity.pid}, does not end`);
     }
-  }
-
-  get #keyStore(): string {
-    return `${this.directory}/server.pem`;
-  }
-
-  get #trustStore(): string {
-    return `${this.directory}/ca.pem`;
   }
 
   async mode(): Promise<ServerMode> {
@@ -118,61 +108,6 @@ export class ZooKeeperServer {
     if (!existsSync(this.logPath)) return "(no log)";
     return Deno.readTextFileSync(this.logPath).trimEnd().split("\n").slice(-5).join("\n");
   }
-
-  /** The TLS settings. Clients must present a certificate, whose subject is their identity. */
-  #encryption(): string[] {
-    return [
-      `secureClientPort=${this.clientPort}`,
-      `secureClientPortAddress=${this.host}`,
-      "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
-      "ssl.clientAuth=need",
-      // Clients may come from anywhere.
-      "ssl.hostnameVerification=false",
-      "ssl.keyStore.type=PEM",
-      `ssl.keyStore.location=${this.#keyStore}`,
-      "ssl.trustStore.type=PEM",
-      `ssl.trustStore.location=${this.#trustStore}`,
-      // TLS between the ZooKeeper servers.
-      "sslQuorum=true",
-      "ssl.quorum.hostnameVerification=false",
-      "ssl.quorum.keyStore.type=PEM",
-      `ssl.quorum.keyStore.location=${this.#keyStore}`,
-      "ssl.quorum.trustStore.type=PEM",
-      `ssl.quorum.trustStore.location=${this.#trustStore}`,
-    ];
-  }
-
-  #configuration(peers: readonly ZooKeeperServer[]): string {
-    const members = peers.map(({ id, host, ports }) => `server.${id}=${host}:${ports[1]}:${ports[2]}`);
-    return [
-      // Sessions of 2 to 20 ticks: 1 to 10 s. Limits are in ticks: 10 s to join, 2 s to fall behind.
-      "tickTime=500",
-      "initLimit=20",
-      "syncLimit=4",
-      `dataDir=${this.directory}/data`,
-      ...this.tls === undefined
-        ? [`clientPort=${this.clientPort}`, `clientPortAddress=${this.host}`]
-        : this.#encryption(),
-      "quorumListenOnAllIPs=false",
-      "admin.enableServer=false",
-      "4lw.commands.whitelist=srvr,ruok,mntr",
-      "maxClientCnxns=1000",
-      "autopurge.snapRetainCount=3",
-      "autopurge.purgeInterval=1",
-      ...(peers.length > 1 ? members : []),
-      "",
-    ].join("\n");
-  }
-}
-
-/** The files of a certificate directory. ZooKeeper reads private keys only in PKCS#8. */
-function pemsIn(directory: string): { readonly ca: string; readonly cert: string; readonly key: string } {
-  const key = createPrivateKey(readPrivateKey(`${directory}/tls.key`)).export({
-    type: "pkcs8",
-    format: "pem",
-  });
-  const pemOf = (name: string) => certificatesToPem(readCertificates(`${directory}/${name}`));
-  return { ca: pemOf("ca.crt"), cert: pemOf("tls.crt"), key: key.toString() };
 }
 
 function connectEncrypted(place: Deno.ConnectOptions, directory: string): Promise<Deno.TlsConn> {
@@ -186,89 +121,6 @@ function closeQuietly(connection: Deno.TcpConn | Deno.TlsConn | undefined): void
   } catch {
     // Closed already, by the timeout or by reading to the end.
   }
-}
-
-/** Debian's packages put their jars here. The manifest of zookeeper.jar names all others that it needs. */
-const DEBIAN_JARS = "/usr/share/java";
-
-/** TLS needs these. The Netty jar that Debian's manifest names lacks some of them. */
-const ENCRYPTION_JARS = [
-  ...["buffer", "codec", "common", "handler", "resolver", "transport"],
-  ...["transport-native-epoll", "transport-native-unix-common"],
-].map((part) => `netty-${part}`);
-
-/** The command that starts a server. */
-export interface JavaCommand {
-  readonly java: string;
-  /** Everything before the path of the configuration file. */
-  readonly args: readonly string[];
-}
-
-/** Java or ZooKeeper is missing; the message says how to get it. */
-export class MissingError extends Error {
-  override name = "MissingError";
-}
-
-/** Finds Java and ZooKeeper, or throws {@link MissingError}. */
-export async function javaCommand(logDirectory: string): Promise<JavaCommand> {
-  const home = Deno.env.get("JAVA_HOME");
-  const java = home ? `${home}/bin/java` : "java";
-  await expectRuns(java);
-  return {
-    java,
-    args: [
-      // Small and quick to start: a server keeps a few hundred nodes.
-      "-Xmx128m",
-      "-Xshare:auto",
-      "-XX:TieredStopAtLevel=1",
-      "-XX:+UseSerialGC",
-      // Elections retry within 2 s: by default a server waits up to a minute for its peers.
-      "-Dzookeeper.fastleader.maxNotificationInterval=2000",
-      "-Dzookeeper.cnxTimeout=2000",
-      "-Dzookeeper.preAllocSize=4096",
-      `-Dzookeeper.log.dir=${logDirectory}`,
-      "-cp",
-      classPath(Deno.env.get("ZOOKEEPER_HOME")),
-      "org.apache.zookeeper.server.quorum.QuorumPeerMain",
-    ],
-  };
-}
-
-async function expectRuns(java: string): Promise<void> {
-  if (Deno.build.os !== "linux") {
-    throw new MissingError(
-      "scripts/zk needs Linux, because it finds its servers in /proc. Start ZooKeeper yourself, and name it with --zk.",
-    );
-  }
-  try {
-    const { success } = await new Deno.Command(java, { args: ["-version"], stdout: "null", stderr: "null" })
-      .output();
-    if (success) return;
-  } catch {
-    // Not there, or not a program.
-  }
-  throw new MissingError(
-    `ZooKeeper needs Java, and "${java}" does not run. Debian, Ubuntu: apt-get install default-jre-headless. ` +
-      "Elsewhere: install Java 11 or later, and set JAVA_HOME if java is not on the PATH.",
-  );
-}
-
-function classPath(home: string | undefined): string {
-  if (home) {
-    if (existsSync(`${home}/lib`)) return `${home}/conf:${home}/lib/*`;
-    throw new MissingError(
-      `ZOOKEEPER_HOME is "${home}", which has no directory "lib": name an unpacked release.`,
-    );
-  }
-  if (existsSync(`${DEBIAN_JARS}/zookeeper.jar`)) {
-    return ["zookeeper", "slf4j-simple", ...ENCRYPTION_JARS].map((name) => `${DEBIAN_JARS}/${name}.jar`).join(
-      ":",
-    );
-  }
-  throw new MissingError(
-    "ZooKeeper is not installed. Debian, Ubuntu: apt-get install zookeeper. " +
-      "Elsewhere: unpack a release of ZooKeeper 3.8 and name its directory in ZOOKEEPER_HOME.",
-  );
 }
 
 /** Identifies a process on this machine. A later process may have the same PID, but not the same start time. */

@@ -22,6 +22,10 @@ export interface Command {
   readonly flags: readonly Flag[];
   /** The command makes only a few calls, so its client uses `CliTransport`, which loads faster. */
   readonly isShortLived?: boolean;
+  /** Unknown flags and their values are among the arguments, as typed; see `directiveLength`. */
+  readonly takesDirectives?: boolean;
+  /** Settings whose default differs for this command. */
+  defaults?(typed: Context["typed"]): Partial<Config>;
   /** The allowed values of the first argument. Default: any. */
   readonly choices?: readonly string[];
   /** Resolves with the exit code. If it throws, the message is printed, and `exitCodeOf` gives the exit code. */
@@ -224,6 +228,8 @@ export const ExitCode = {
   violated: 1,
   /** `kv compare` found a difference. */
   differs: 1,
+  /** `kv health`: container runtimes know only 0 and 1. */
+  unhealthy: 1,
   /** The command line, the configuration, a key or a value is wrong. */
   usage: 2,
   /** Unavailable, or timed out: nothing was done, so a retry is safe. */

@@ -18,10 +18,10 @@ export function isFlag(word: string): boolean {
  */
 export function parseCommandLine(
   words: readonly string[],
-  command: Pick<Command, "flags" | "arity" | "usage">,
+  command: Pick<Command, "flags" | "arity" | "usage" | "takesDirectives">,
   settings: readonly string[],
 ): Pick<Context, "args" | "flags" | "typed"> {
-  const { args, typed } = splitCommandLine(words, command.flags, settings);
+  const { args, typed } = splitCommandLine(words, command.flags, settings, command.takesDirectives);
   if (typed["help"] !== true) {
     for (const flag of command.flags) {
       const value = typed[flag.name];
@@ -37,6 +37,7 @@ export function splitCommandLine(
   words: readonly string[],
   flags: readonly Flag[],
   settings: readonly string[],
+  takesDirectives = false,
 ): { args: string[]; typed: Record<string, string | boolean> } {
   const switches = [...flags, HELP].filter(({ value }) => value === undefined).map(({ name }) => name);
   const known = [...flags.map(({ name }) => name), HELP.name, ...settings];
@@ -50,6 +51,12 @@ export function splitCommandLine(
       continue;
     }
     const [, name = "", attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word === "-h" ? "--help" : word) ?? [];
+    if (takesDirectives && name !== "" && !known.includes(name)) {
+      const length = directiveLength(words, i);
+      args.push(...words.slice(i, i + length));
+      i += length - 1;
+      continue;
+    }
     if (!known.includes(name)) throw unknownFlag(word, known);
     if (switches.includes(name)) {
       typed[name] = switchValue(name, attached);
@@ -61,6 +68,13 @@ export function splitCommandLine(
     typed[name] = value;
   }
   return { args, typed };
+}
+
+/** The words of the directive that begins at `at`. As for redis-server, only its first value may look like a flag. */
+export function directiveLength(words: readonly string[], at: number): number {
+  let end = at + (/^--(save$|[^= ]+[= ])/.test(words[at]!) ? 1 : 2);
+  while (words[end]?.startsWith("--") === false) end++;
+  return end - at;
 }
 
 function switchValue(name: string, attached = "true"): boolean {

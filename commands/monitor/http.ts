@@ -10,7 +10,9 @@ import { type Certificates, certificatesIn } from "../../core/platform/certifica
 import { messageOf } from "../../core/platform/errors.ts";
 import { counter, gauge, mergeTexts, type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address } from "../../core/platform/ports.ts";
-import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
+import { passwordOfEnvironment } from "../../core/platform/password.ts";
+import { isPassword } from "../../core/frontend/accounts.ts";
+import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 
 export type { Monitored };
 
@@ -23,6 +25,8 @@ interface MonitorOptions {
   readonly tls: string;
   /** Those of the only server, so that both ports switch to new files together. Absent: the monitor reads `tls` itself. */
   readonly certificates?: Certificates | undefined;
+  /** That of `kv server`. Everything but the health checks needs it. */
+  readonly password?: string | undefined;
 }
 
 /** Serves until it is closed. With TLS, everything but the health checks needs a user's token. */
@@ -37,7 +41,7 @@ export class Monitor {
     this.#certificates?.checkServer();
     this.#console = new ConsoleRoutes({
       world: { clock: systemClock, random: systemRandom, log: stderrLog("error", "console") },
-      password: environment("KV_REDIS_PASSWORD") || undefined,
+      password: options.password ?? (this.#certificates === undefined ? passwordOfEnvironment() : undefined),
       cluster: options.cluster,
       ownAddresses: () => [options.address, ...this.#sources.map(({ address }) => address)],
       redis: () => this.#sources.find(({ redis }) => redis !== undefined)?.redis,
@@ -91,7 +95,10 @@ export class Monitor {
     const token = tokenIn(authorization);
     if (!await this.#admits(token)) {
       const headers = { "www-authenticate": 'Basic realm="kv: any user name, and a token as the password"' };
-      return { status: 401, body: "a token is needed: kv user add NAME --token\n", headers };
+      const body = this.options.password === undefined
+        ? "a token is needed: kv user add NAME --token\n"
+        : "the server's password is needed\n";
+      return { status: 401, body, headers };
     }
     if (path === "/metrics") return found("text/plain; version=0.0.4", await this.#metrics(token));
     return await this.#console.reply(request, token) ??
@@ -100,6 +107,7 @@ export class Monitor {
 
   /** The first server that responds decides. Without any, nobody is admitted. */
   async #admits(token: string): Promise<boolean> {
+    if (this.options.password !== undefined) return isPassword(token, this.options.password);
     if (this.#certificates === undefined) return true;
     for (const source of this.#sources) {
       const isAdmitted = await source.admits(token);

@@ -9,16 +9,19 @@ import type { Config } from "../../core/platform/config.ts";
 import { KvError } from "../../core/platform/errors.ts";
 import { type Metric, textOf } from "../../core/platform/metrics.ts";
 import type { Address, Transport } from "../../core/platform/ports.ts";
-import { environment, stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
+import { passwordOfEnvironment } from "../../core/platform/password.ts";
+import type { Sockets } from "../../core/platform/sockets.ts";
+import { stderrLog, systemClock, systemRandom } from "../../core/platform/system.ts";
 import { DEFAULT_USER } from "../../core/frontend/accounts.ts";
 import { type Discover, discoverNodes, discoverSelf } from "../../core/frontend/discovery.ts";
 import type { FrontEnd } from "../../core/frontend/front_end.ts";
 import { Readiness } from "../../core/frontend/readiness.ts";
 import type { SentinelOptions } from "../../core/frontend/sentinel.ts";
-import { startFrontEnd } from "../../core/frontend/start.ts";
+import type { ProcessFacts } from "../../core/frontend/session.ts";
+import { startFrontEnd, type StartOptions } from "../../core/frontend/start.ts";
 import { clientTransport } from "../../core/rpc/client.ts";
 import { redis } from "../../core/rpc/server_messages.ts";
-import { tcpSockets } from "../../core/rpc/sockets.ts";
+import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
 import type { ServerTransport } from "../../core/rpc/transport.ts";
 
 /** The search for a free port gives up after this many. */
@@ -35,6 +38,16 @@ export interface PortOptions {
   /** If the port is taken, use the next free one. */
   readonly mayMove?: boolean;
   readonly sentinel?: Omit<SentinelOptions, "name" | "discover">;
+  readonly server?: ServerPort;
+}
+
+/** What `kv server` adds. */
+interface ServerPort extends Pick<StartOptions, "limits" | "events"> {
+  /** The nodes take it too, so it works with TLS. */
+  readonly password: string | undefined;
+  readonly process: Pick<ProcessFacts, "parameters" | "shutdown">;
+  /** In place of the one listener at `address`. */
+  socketsOf(options: SocketOptions): Sockets;
 }
 
 /** A front end with its ports. It is made before the cluster is known, so that bad input is refused early. */
@@ -42,7 +55,7 @@ export class RedisPort {
   readonly certificates: Certificates | undefined;
   readonly #world;
   readonly #sockets;
-  readonly #password = environment("KV_REDIS_PASSWORD") || undefined;
+  readonly #password: string | undefined;
   #frontEnd: Promise<FrontEnd> | undefined;
   #listening: FrontEnd | undefined;
   #readiness: Readiness | undefined;
@@ -50,14 +63,15 @@ export class RedisPort {
 
   /** @throws KvError `invalid` */
   constructor(private readonly options: PortOptions) {
-    const { logLevel, tls } = options.config;
-    if (tls !== "off" && this.#password !== undefined) {
+    const { config: { logLevel, tls }, server } = options;
+    this.#password = server === undefined ? passwordOfEnvironment() : server.password;
+    if (server === undefined && tls !== "off" && this.#password !== undefined) {
       const way = "With TLS, clients send the token of a user: unset it, and see kv user add --token";
       throw new KvError("invalid", `KV_REDIS_PASSWORD is for clusters without TLS. ${way}`);
     }
     this.#world = { clock: systemClock, random: systemRandom, log: stderrLog(logLevel, "redis") };
     this.certificates = certificatesIn(tls, this.#world);
-    this.#sockets = tcpSockets({
+    this.#sockets = (server?.socketsOf ?? tcpSockets)({
       ...this.#world,
       certificates: options.isPlain ? undefined : this.certificates,
     });
@@ -133,7 +147,8 @@ export class RedisPort {
   }
 
   async #start(masters: readonly Address[], local: LocalNodes): Promise<FrontEnd> {
-    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, mayMove, sentinel } = this.options;
+    const { config: { timeoutMs, pingPeriodMs, redisOrder, sentinelName }, mayMove, sentinel, server } =
+      this.options;
     const { certificates } = this, world = this.#world, sockets = this.#sockets;
     const { host, port: first } = splitAddress(this.address);
     const listen: typeof sockets.listen = async (_, accept) => {
@@ -155,10 +170,13 @@ export class RedisPort {
       pingPeriodMs,
       order: redisOrder,
       sentinel: { name: sentinelName, discover: this.#discovery(local), ...sentinel },
-      hasUsers: certificates !== undefined,
+      limits: server?.limits ?? {},
+      events: server?.events,
+      hasUsers: certificates !== undefined && this.#password === undefined,
       password: this.#password,
       transportOf: (token) => withShortcut(this.#transportOf(token), local, token),
       process: {
+        ...server?.process,
         id: process.pid,
         version: VERSION,
         memoryBytes: () => process.memoryUsage().rss,

@@ -9,6 +9,7 @@ import { splitWords, type Word } from "./words.ts";
 /** These commands run servers, or need standard input or output for themselves. */
 const OUTSIDE_ONLY = [
   "up",
+  "server",
   "shell",
   "master",
   "data",

@@ -8,6 +8,8 @@ import type { Directories } from "../directories.ts";
 import type { Monitored } from "../monitor/http.ts";
 import { realWorld, serverAddress } from "../servers.ts";
 import { resolve } from "node:path";
+import type { Master } from "../../core/master/master.ts";
+import type { DataNode } from "../../core/node/data_node.ts";
 import { joinAddress, listenAddress, splitAddress } from "../../core/platform/address.ts";
 import type { Config } from "../../core/platform/config.ts";
 import { systemDisk } from "../../core/platform/disk.ts";
@@ -57,7 +59,13 @@ export function checkFlags({ flags, config, typed }: Context): void {
     );
   }
   const nodes = Number(flags.required("data"));
-  if (nodes <= config.msn) return;
+  if (nodes <= config.msn || typed["data"] === undefined) return;
+  if (config.msn === 1) {
+    throw new KvError(
+      "invalid",
+      `--data ${nodes} is too many: a single-slot cluster has one data node. Use --standbys`,
+    );
+  }
   throw new KvError(
     "invalid",
     `--data ${nodes} is too many: with --msn ${config.msn} a cluster has at most ${config.msn} data nodes`,
@@ -81,7 +89,7 @@ export function planOf(
     ...isDefaultLevel && { logLevel: "warn" },
   };
   const nodes = [
-    ...nodesOf("data", "data", Number(flags.required("data")), directory, io),
+    ...nodesOf("data", "data", Math.min(config.msn, Number(flags.required("data"))), directory, io),
     ...nodesOf("standby", "sb", Number(flags.required("standbys")), directory, io),
   ];
   const masters = masterAddresses(
@@ -253,6 +261,14 @@ export class Started {
   add(stop: () => Promise<void>): void {
     if (this.stopping) void stop();
     else this.#stops.push(stop);
+  }
+
+  /** Starts a server of this process. If it ends by itself, the whole has failed. */
+  async start(server: Master | DataNode): Promise<void> {
+    this.add(() => server.stop());
+    this.servers.push(server);
+    await server.start();
+    server.stopped.then((error) => error === undefined || this.fail(error));
   }
 
   async stop(): Promise<void> {

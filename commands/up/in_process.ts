@@ -34,7 +34,7 @@ export async function startInProcess(plan: Plan, started: Started, checked: Chec
     const world = await realWorld(plan.config, node.name);
     const server = new DataNode({ world, coordinator, config: plan.config, address: "127.0.0.1:0", ...node });
     announceNode(server, plan.io);
-    await start(server, started);
+    await started.start(server);
     started.nodes.set(server.address, world.transport);
   });
   // Masters stop first. Otherwise they would fail over the nodes, which stop one after the other.
@@ -74,7 +74,7 @@ async function startMasters(
   for (const [index, address] of plan.masters.entries()) {
     const world = await realWorld(plan.config, `master${index + 1}`);
     const master = new Master({ world, coordinator, config: plan.config, address });
-    await start(master, started);
+    await started.start(master);
     announceMaster(master, plan.io);
     masters.push(master);
     // Waiting here makes the first master the active one.
@@ -85,13 +85,4 @@ async function startMasters(
     }
   }
   return masters;
-}
-
-async function start(server: Master | DataNode, started: Started): Promise<void> {
-  started.add(() => server.stop());
-  started.servers.push(server);
-  await server.start();
-  server.stopped.then((error) => {
-    if (error !== undefined) started.fail(error);
-  });
 }

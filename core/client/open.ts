@@ -4,6 +4,7 @@ import type { Client, ClientOptions } from "./api.ts";
 import { createClient } from "./client.ts";
 import { clusterAddresses } from "../platform/address.ts";
 import { KvError } from "../platform/errors.ts";
+import { passwordOfEnvironment, tokenOfPassword } from "../platform/password.ts";
 import type { Clock, Transport } from "../platform/ports.ts";
 import { environment, systemClock, systemRandom } from "../platform/system.ts";
 import type { TransportOptions } from "../rpc/options.ts";
@@ -13,12 +14,15 @@ export interface OpenOptions
   readonly clock?: Clock;
   /** Authenticates in place of a certificate. Default: the environment variable KV_TOKEN. */
   readonly token?: string | undefined;
+  /** That of a `kv server` without TLS. Default: the environment variable KV_REDIS_PASSWORD. */
+  readonly password?: string | undefined;
 }
 
 /** Opens a client with the given transport, see `connect`. */
 export function openClient(
   addresses: string | undefined,
-  { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), ...others }: OpenOptions,
+  { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, ...others }:
+    OpenOptions,
   transportWith: (options: TransportOptions) => Transport,
 ): Client {
   const token = given === undefined ? undefined : parseToken(given);
@@ -28,7 +32,8 @@ export function openClient(
       "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN",
     );
   }
-  const transport = transportWith({ clock, log, certificates, token });
+  const shown = certificates === undefined ? tokenOfPassword(password ?? passwordOfEnvironment()) : token;
+  const transport = transportWith({ clock, log, certificates, token: shown });
   return createClient({
     ...others,
     masters: clusterAddresses(addresses, certificates !== undefined),

@@ -278,7 +278,7 @@ function withoutCoordinator({ servers }: ClusterView): Problem[] {
   const names = without.map(({ address }) => address).join(", ");
   return [degraded(
     `ZooKeeper does not answer to ${names}. Until it does, failed servers are not replaced`,
-    "check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
+    "with kv server, start a majority of its --peers. Otherwise check scripts/zk status --dir DIR; DIR is zk-data, or kv-data/zookeeper after kv up --zookeeper",
   )];
 }
 

@@ -34,7 +34,7 @@ export interface ConsoleOptions {
   readonly ownAddresses: () => readonly Address[];
   readonly redis: () => RedisEndpoint | undefined;
   readonly certificates: Certificates | undefined;
-  /** Guards the keys of a cluster without TLS. */
+  /** Guards the keys, in place of users' tokens. */
   readonly password: string | undefined;
 }
 
@@ -150,7 +150,7 @@ export class ConsoleRoutes {
         clientTransport({ ...world, certificates: certificates?.withoutIdentity(), token }),
       backendOf: createRouter,
     };
-    if (certificates !== undefined) return new UserAccounts(options);
+    if (certificates !== undefined && this.options.password === undefined) return new UserAccounts(options);
     return singleAccount(options, this.options.password);
   }
 
@@ -163,7 +163,7 @@ export class ConsoleRoutes {
   #connect(): Connection {
     const { certificates, world } = this.options;
     let transport: Transport | undefined;
-    const options = { log: world.log, certificates };
+    const options = { log: world.log, certificates, password: this.options.password };
     const client = openClient(
       this.#cluster().join(),
       options,

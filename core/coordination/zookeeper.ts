@@ -30,6 +30,8 @@ export interface ZooKeeperOptions extends Pick<World, "clock" | "random" | "log"
   readonly callTimeoutMs: number;
   /** With these, connections use TLS, and ACLs restrict the nodes to the cluster's servers. */
   readonly certificates?: Certificates | undefined;
+  /** `USER:PASSWORD`. Without TLS, the ACLs then name this digest login. */
+  readonly login?: string | undefined;
 }
 
 /** A ZooKeeper server that has just started is slow on its first TLS handshake. */
@@ -116,11 +118,13 @@ class ZooKeeperSession extends SessionBase {
 
   get #acls(): Acls {
     const { OPEN_ACL_UNSAFE, CREATOR_ALL_ACL } = zookeeper.ACL;
-    return this.options.certificates === undefined ? OPEN_ACL_UNSAFE : CREATOR_ALL_ACL;
+    return (this.options.certificates ?? this.options.login) === undefined
+      ? OPEN_ACL_UNSAFE
+      : CREATOR_ALL_ACL;
   }
 
   override async protect(path: string): Promise<void> {
-    if (this.options.certificates === undefined) return;
+    if (this.#acls === zookeeper.ACL.OPEN_ACL_UNSAFE) return;
     try {
       await this.#call<ZooKeeperStat>(path, (client, done) => client.setACL(path, this.#acls, -1, done));
     } catch (error) {

@@ -50,6 +50,7 @@ declare module "node-zookeeper-client" {
     getSessionPassword(): Buffer;
     /** Milliseconds, as the server granted them. */
     getSessionTimeout(): number;
+    addAuthInfo(scheme: string, auth: Buffer): void;
     create(path: string, data: Buffer, acls: Acls, mode: number, done: Done<[path: string]>): void;
     setACL(path: string, acls: Acls, version: number, done: Done<[stat: Stat]>): void;
     remove(path: string, version: number, done: Done<[]>): void;

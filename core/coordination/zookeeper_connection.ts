@@ -2,7 +2,7 @@
 
 import zookeeper from "node-zookeeper-client";
 import type { Client, ConnectionManager, Exception } from "node-zookeeper-client";
-import type { Buffer } from "node:buffer";
+import { Buffer } from "node:buffer";
 import net, { type Socket } from "node:net";
 import tls from "node:tls";
 import { CoordinatorError, type CoordinatorFault } from "./coordinator.ts";
@@ -48,6 +48,7 @@ interface ConnectionOptions {
   readonly session?: Credentials | undefined;
   /** Absent: the connection is not encrypted. */
   readonly certificates?: Certificates | undefined;
+  readonly login?: string | undefined;
   readonly clock: Clock;
   /** Called when the server refuses a request for a reason that only an operator can remove. */
   readonly onRefusal: (reason: string) => void;
@@ -165,6 +166,8 @@ export class ZooKeeperConnection {
 
   /** Replaces the library's `connect`, which has no TLS and no IPv6, and drops the socket's error. */
   #attach(manager: ConnectionManager): void {
+    const { login } = this.options;
+    if (login !== undefined) this.#client.addAuthInfo("digest", Buffer.from(login));
     manager.setState(CONNECTING);
     const socket = manager.socket = this.#openSocket().setNoDelay();
     socket.on(this.options.certificates ? "secureConnect" : "connect", () => manager.onSocketConnected());

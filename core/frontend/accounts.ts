@@ -9,6 +9,7 @@ import { bytesFromText, readBinary } from "../platform/bytes.ts";
 import { hashOfToken } from "../platform/certificates.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
+import { tokenOfPassword } from "../platform/password.ts";
 import type { Address, Cancel, Transport } from "../platform/ports.ts";
 import { membersOf, type Ring } from "../ring/ring.ts";
 import { routing } from "../rpc/messages.ts";
@@ -71,12 +72,15 @@ class OpenAccount implements Account {
   }
 }
 
-/** For a cluster without TLS, which has no users: one account with all rights, behind a password if there is one. */
+/** One account with all rights, behind a password if there is one. */
 export function singleAccount(options: AccountOptions, password?: string): Accounts {
-  const account = new OpenAccount(DEFAULT_USER, true, options.transportOf(undefined), options);
-  const wanted = password === undefined ? undefined : hashOfToken(readBinary(bytesFromText(password)));
-  // Hashes are compared, so that the time of a comparison tells nothing about the password.
-  const isRight = (given: string) => wanted === undefined || hashOfToken(given) === wanted;
+  const account = new OpenAccount(
+    DEFAULT_USER,
+    true,
+    options.transportOf(tokenOfPassword(password)),
+    options,
+  );
+  const isRight = (given: string) => password === undefined || isPassword(given, password);
   return {
     anonymous: password === undefined ? account : undefined,
     login: (name, given) => Promise.resolve(name === DEFAULT_USER && isRight(given) ? account : undefined),
@@ -85,6 +89,11 @@ export function singleAccount(options: AccountOptions, password?: string): Accou
     isWriting: () => account.backend.isWriting,
     close: () => account.close(),
   };
+}
+
+/** `given` is a binary string. Hashes are compared, so that the time of a comparison tells nothing. */
+export function isPassword(given: string, password: string): boolean {
+  return hashOfToken(given) === hashOfToken(readBinary(bytesFromText(password)));
 }
 
 /** For a cluster with TLS. A password is the token of one of its users. */

@@ -262,6 +262,7 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #reply(bytes: Uint8Array): void {
+    this.session.activeMs = this.#advancedMs ??= this.server.world.clock.monotonicMs();
     if (!this.#isSilent()) this.#output.fill(this.#output.reserve(), bytes);
   }
 

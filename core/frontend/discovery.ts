@@ -85,7 +85,10 @@ class Lookup {
     );
     if (message === undefined) return;
     const ring = ringFromMessage(message);
-    [this.#members, this.#owner] = [membersOf(ring).map(({ address }) => address), ownerAddress(ring, 0)];
+    [this.#members, this.#owner] = [
+      [...new Set(membersOf(ring).map(({ address }) => address))],
+      ownerAddress(ring, 0),
+    ];
   }
 
   /** A node that is silent has one call in flight, and holds up no round. */

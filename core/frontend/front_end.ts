@@ -25,6 +25,7 @@ const DRAIN_WRITES_MS = 7000;
 const DRAIN_POLL_MS = 10;
 /** A refused connection holds its file descriptor no longer than this. */
 const REFUSED_MS = 200;
+const IDLE_PERIOD_MS = 250;
 /** The longest delay of a timer. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
@@ -58,6 +59,7 @@ export class FrontEnd implements Server {
   readonly #shared = new Map<unknown, unknown>();
   #listener: Listener | undefined = undefined;
   #lastId = 0;
+  #stopIdleChecks: Cancel | undefined = undefined;
   #stopping: Promise<void> | undefined = undefined;
 
   private constructor(readonly world: FrontEndOptions) {
@@ -87,6 +89,9 @@ export class FrontEnd implements Server {
       throw error;
     }
     if (options.sentinel?.shedsClients) frontEnd.sentinel.follow();
+    if (frontEnd.limits.idleMs > 0) {
+      frontEnd.#stopIdleChecks = options.clock.every(IDLE_PERIOD_MS, () => frontEnd.#closeIdle());
+    }
     return frontEnd;
   }
 
@@ -132,6 +137,7 @@ export class FrontEnd implements Server {
   async #drain(): Promise<void> {
     const { clock } = this.world, startMs = clock.monotonicMs();
     this.sentinel.close();
+    this.#stopIdleChecks?.();
     for (const { link } of this.sessions.values()) link.quit();
     while (clock.monotonicMs() - startMs < this.#drainMs) await clock.sleep(DRAIN_POLL_MS);
     for (const { link } of this.sessions.values()) link.kill();
@@ -145,6 +151,15 @@ export class FrontEnd implements Server {
     const mayLose = this.accounts.isWriting() ||
       this.sessions.values().some(({ link, isSubscribed }) => link.unreadBytes > 0 && !isSubscribed);
     return mayLose ? DRAIN_WRITES_MS : this.sessions.size > 0 ? DRAIN_MS : 0;
+  }
+
+  #closeIdle(): void {
+    const nowMs = this.world.clock.monotonicMs();
+    for (const session of this.sessions.values()) {
+      if (session.isBlocked || session.isSubscribed || session.isWriting || this.paused !== "none") {
+        session.activeMs = nowMs;
+      } else if (nowMs - session.activeMs > this.limits.idleMs) session.link.quit();
+    }
   }
 
   #accept(stream: ByteStream): ByteReceiver {

@@ -18,6 +18,8 @@ export interface Limits {
   readonly unreadMs: number;
   /** A connection that has to authenticate, and has not after this time, is closed. */
   readonly authenticationMs: number;
+  /** A connection that neither waits nor subscribes is closed after this long without a command. 0: never. */
+  readonly idleMs: number;
   /** The names of a connection's channels and patterns, with 64 bytes more for each. */
   readonly subscriptionBytes: number;
 }
@@ -31,6 +33,7 @@ export const LIMITS: Limits = {
   allUnreadBytes: 256 * MIB,
   unreadMs: 10_000,
   authenticationMs: 60_000,
+  idleMs: 0,
   subscriptionBytes: 16 * MIB,
 };
 

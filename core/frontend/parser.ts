@@ -178,7 +178,7 @@ const BLANKS = " \t\n\v\f\r";
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
 
 /** The words of an inline command. Quotes may begin anywhere in a word, and must end it. */
-function splitInline(line: string): string[] {
+export function splitInline(line: string): string[] {
   if (!/["'\v\f\n]/.test(line)) return line.match(/[^ \t\r]+/g) ?? [];
   const words: string[] = [];
   for (let at = 0; at < line.length; at++) {

@@ -82,10 +82,14 @@ export interface EventSetting {
   set(text: string): Promise<void>;
 }
 
-/** What INFO reports of the process. */
+/** The process, for INFO, CONFIG and SHUTDOWN. */
 export interface ProcessFacts {
   readonly id: number;
   readonly version: string;
+  /** What `kv server` was configured with, as binary strings. */
+  readonly parameters?: Readonly<Record<string, string>>;
+  /** Begins to stop the process. Undefined: no client may. */
+  readonly shutdown?: () => void;
   memoryBytes(): number;
   cpuMicroseconds(): { readonly user: number; readonly system: number };
 }

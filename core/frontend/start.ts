@@ -13,6 +13,8 @@ export interface StartOptions
   readonly hasUsers?: boolean;
   /** For a cluster without users: the password that clients must send. */
   readonly password?: string | undefined;
+  /** The first value of `notify-keyspace-events`. */
+  readonly events?: string | undefined;
   /** The setting `redisOrder`. */
   readonly order?: Order | undefined;
 }
@@ -20,6 +22,7 @@ export interface StartOptions
 /** Resolves when the front end listens. Rejects with `refused` if its address cannot be bound. */
 export function startFrontEnd(options: StartOptions): Promise<FrontEnd> {
   const keyspaceEvents = new KeyspaceEvents(), { order } = options;
+  void keyspaceEvents.set(options.events ?? "");
   const access: AccountOptions = {
     ...options,
     backendOf: (client) => createRouter({ ...client, order, keyspaceEvents }),

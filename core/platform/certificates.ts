@@ -20,7 +20,7 @@ export function nameOfUser(user: string): string {
 }
 
 /** A certificate as the TLS library hands it over. It is an empty object if the peer sent none. */
-type PeerCertificate = { readonly raw?: Uint8Array } | undefined;
+export type PeerCertificate = { readonly raw?: Uint8Array } | undefined;
 
 /** The identity that a certificate states. The caller has verified its chain. A malformed one states none. */
 export function identityOf(certificate: PeerCertificate): Pick<Peer, "isMember" | "user"> {
@@ -64,6 +64,9 @@ type Pems = Readonly<Record<keyof typeof CERTIFICATE_FILES, string>>;
 
 /** What the calling side of a transport needs of {@link Certificates}. */
 export type ClientCertificates = Pick<Certificates, "pems" | "onChange" | "close">;
+
+/** What a listening socket needs of them. */
+export type ServerCertificates = Pick<Certificates, "pems" | "onChange" | "checkServer">;
 
 /** The content of a certificate directory. */
 interface Files {

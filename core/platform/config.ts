@@ -30,10 +30,12 @@ export async function loadConfig(
   path: string | undefined,
   flags: Flags = {},
   warn: (message: string) => void = () => {},
+  defaults?: Partial<Config>,
 ): Promise<Config> {
+  const base = defaults && { ...defaultConfig(), ...defaults };
   const file = path ?? DEFAULT_FILE;
   // The reader and the parser are loaded only when they are needed: short commands start faster.
-  if (path === undefined && !isFile(file)) return configOf(new Map(), flags);
+  if (path === undefined && !isFile(file)) return configOf(new Map(), flags, [], base);
   const { readTextFile } = await import("./text_input.ts");
   let text: string;
   try {
@@ -42,11 +44,11 @@ export async function loadConfig(
     if (!(error instanceof KvError)) throw error;
     throw new ConfigError([error.message, ...path === undefined ? [SKIP_HINT] : []], { cause: error });
   }
-  if (text.split("\n").every((line) => /^\s*(#|$)/.test(line))) return configOf(new Map(), flags);
+  if (text.split("\n").every((line) => /^\s*(#|$)/.test(line))) return configOf(new Map(), flags, [], base);
   const { given, problems, isForeign } = (await import("./config_file.ts")).parseConfigFile(text, file);
-  if (path !== undefined || !isForeign) return configOf(given, flags, problems);
+  if (path !== undefined || !isForeign) return configOf(given, flags, problems, base);
   warn(`ignoring ./${file}: it seems to belong to another program. --cfg ${file} shows why`);
-  return configOf(new Map(), flags);
+  return configOf(new Map(), flags, [], base);
 }
 
 const SKIP_HINT = `If ./${DEFAULT_FILE} is not kv's, name another file, or none with --cfg /dev/null`;

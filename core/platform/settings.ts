@@ -15,13 +15,14 @@ import {
 } from "./limits.ts";
 import { addresses, choice, integer, orOff, type Setting, text } from "./setting_kinds.ts";
 
-const SERVERS = ["master", "data", "standby", "up"];
-const MASTERS = ["master", "up"];
-const NODES = ["data", "standby", "up"];
+const SERVERS = ["master", "data", "standby", "up", "server"];
+const MASTERS = ["master", "up", "server"];
+const NODES = ["data", "standby", "up", "server"];
 const CLIENTS = [
   "shell",
   "bench",
   "up",
+  "server",
   "get",
   "put",
   "del",
@@ -35,6 +36,7 @@ const CLIENTS = [
   "import",
   "dump",
   "status",
+  "health",
   "explain",
   "plan",
   "admin",
@@ -54,7 +56,7 @@ const RECORD_OVERHEAD_BYTES = 4 * KIB;
 
 const encryption = {
   section: "Encryption",
-  commands: [...SERVERS, ...CLIENTS].filter((command) => command !== "up"),
+  commands: [...new Set([...SERVERS, ...CLIENTS])].filter((command) => command !== "up"),
 };
 const coordinator = { section: "Coordinator", commands: SERVERS };
 const cluster = { section: "Cluster: fixed when the cluster is created", commands: SERVERS };
@@ -112,7 +114,8 @@ export const SETTINGS = {
   msn: integer({
     ...cluster,
     about: "The number of slots, which is also the most data nodes that the cluster can have. " +
-      `${SINGLE_SLOT} makes a single-slot cluster, and a prime from ${MSN_MIN} on a sharded one.`,
+      `${SINGLE_SLOT} makes a single-slot cluster, and a prime from ${MSN_MIN} on a sharded one. ` +
+      `The default of kv server is ${SINGLE_SLOT}.`,
   }, { default: 137, min: SINGLE_SLOT, max: MSN_MAX, rule: msnProblem }),
   levels: integer({
     ...cluster,

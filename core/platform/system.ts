@@ -120,15 +120,22 @@ export function environment(name: string): string | undefined {
 
 const ORDER: readonly LogLevel[] = ["debug", "info", "warn", "error"];
 
+let writeLine = (line: string): void => console.error(line);
+
+/** From now on, all logs of the process go to `write` instead of standard error. */
+export function redirectLogs(write: (line: string) => void): void {
+  writeLine = write;
+}
+
 /** Writes lines of `least` level and above to standard error: `2026-01-31T12:00:00.000Z warn data: message a=1`. */
 export function stderrLog(least: LogLevel, name: string): Log {
   return (level, message, fields = {}) => {
     if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
-      console.error(printable(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`));
+      writeLine(printable(`${new Date().toISOString()} ${level} ${name}: ${message}${pairs}`));
     } catch {
-      // Standard error is closed. That is no reason for a server to exit.
+      // Standard error is closed, or the disk is full. That is no reason for a server to exit.
     }
   };
 }

@@ -29,13 +29,20 @@ export class Line {
     private readonly source: string,
     /** From 1. Blank lines count. */
     readonly number: number,
-    /** Undefined if the line is not UTF-8. */
-    private readonly decoded: string | undefined,
+    /** Bytes if the line is not UTF-8. */
+    private readonly decoded: string | Uint8Array,
   ) {}
 
   /** For messages: `keys.jsonl, line 7`. */
   get place(): string {
     return `${this.source}, line ${this.number}`;
+  }
+
+  /** Whatever the encoding of the rest, as of a comment. */
+  startsWith(pattern: RegExp): boolean {
+    return pattern.test(
+      typeof this.decoded === "string" ? this.text() : new TextDecoder().decode(this.decoded),
+    );
   }
 
   /**
@@ -45,7 +52,7 @@ export class Line {
    */
   text(): string {
     const { decoded } = this;
-    if (decoded !== undefined) return decoded.startsWith("\ufeff") ? decoded.slice(1) : decoded;
+    if (typeof decoded === "string") return decoded.startsWith("\ufeff") ? decoded.slice(1) : decoded;
     const cause = "it may be Latin-1, Windows-1252 or binary data. Save it as UTF-8";
     throw new KvError("invalid", `${this.place} is not UTF-8: ${cause}`);
   }
@@ -247,12 +254,12 @@ class LineReader {
 }
 
 /** The slow path, for lines of which some are not UTF-8. */
-function decodeEach(bytes: Uint8Array): (string | undefined)[] {
-  const texts: (string | undefined)[] = [];
+function decodeEach(bytes: Uint8Array): (string | Uint8Array)[] {
+  const texts: (string | Uint8Array)[] = [];
   let from = 0;
   for (let at = 0; at <= bytes.length; at++) {
     if (at < bytes.length && bytes[at] !== LF && bytes[at] !== CR) continue;
-    texts.push(utf8(bytes.subarray(from, at)));
+    texts.push(utf8(bytes.subarray(from, at)) ?? bytes.slice(from, at));
     if (bytes[at] === CR && bytes[at + 1] === LF) at++;
     from = at + 1;
   }

@@ -8,6 +8,10 @@ const ALL = "g$lshzxetd";
 /** In the order in which Redis prints them. */
 const LETTERS = `${ALL}nKEm`;
 
+export function isEventClasses(text: string): boolean {
+  return [...text].every((letter) => `A${LETTERS}`.includes(letter));
+}
+
 /** Shared by the routers of all users. */
 export class KeyspaceEvents {
   /** Each letter once, with `A` spelled out. */
@@ -22,7 +26,7 @@ export class KeyspaceEvents {
   /** Resolves when the owners know. Throws `CommandError` at once for an unknown letter. */
   set(text: string): Promise<void> {
     const given = text.replaceAll("A", () => ALL);
-    if ([...given].some((letter) => !LETTERS.includes(letter))) {
+    if (!isEventClasses(text)) {
       throw new CommandError(
         "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - " +
           "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.",

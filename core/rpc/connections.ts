@@ -69,16 +69,24 @@ export async function acceptConnections(
   };
 }
 
+/** The address of a Unix socket is its absolute path. */
+export function isSocketFile(address: Address): boolean {
+  return address.startsWith("/");
+}
+
 /**
  * Binds the server. Returns the address with the port that was taken.
  *
  * @throws KvError `refused`
  */
-export function listenAt(server: Server, address: Address): Promise<Address> {
-  const { host, port } = splitAddress(address);
+export function listenAt(server: Server, address: Address, ipv6Only = false): Promise<Address> {
   return new Promise((resolve, reject) => {
     server.on("error", (error) => reject(cannotListen(address, error)));
-    server.listen({ host, port, backlog: BACKLOG }, () => {
+    if (isSocketFile(address)) {
+      return server.listen({ path: address, backlog: BACKLOG }, () => resolve(address));
+    }
+    const { host, port } = splitAddress(address);
+    server.listen({ host, port, ipv6Only, backlog: BACKLOG }, () => {
       const bound = server.address();
       resolve(joinAddress({ host, port: typeof bound === "object" && bound !== null ? bound.port : port }));
     });
@@ -104,7 +112,7 @@ function cannotListen(address: Address, error: Error): KvError {
     ? "another process uses it; stop that process, or choose another port"
     : code === "EADDRNOTAVAIL" || code === "ENOTFOUND"
     ? "this machine has no such address"
-    : code === "EACCES"
+    : code === "EACCES" && !isSocketFile(address)
     ? "ports below 1024 need privileges; choose another port"
     : messageOf(error);
   return new KvError("refused", `cannot listen on ${address}: ${cause}`, {}, { cause: error });

@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import tls, { type TLSSocket } from "node:tls";
-import type { Certificates } from "../platform/certificates.ts";
+import type { ServerCertificates } from "../platform/certificates.ts";
 import { messageOf } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { TLS_HANDSHAKE_TIMEOUT_MS } from "./messages.ts";
@@ -48,7 +48,7 @@ export class Handshakes {
   readonly #unsubscribe: Cancel;
 
   constructor(
-    certificates: Certificates,
+    certificates: ServerCertificates,
     private readonly world: Pick<World, "clock" | "log">,
     done: (socket: TLSSocket) => void,
     protocol: tls.TlsOptions = KV_PROTOCOL,

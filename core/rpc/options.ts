@@ -25,6 +25,8 @@ export interface TransportOptions extends Pick<World, "clock" | "log"> {
   readonly certificates?: Certificates | undefined;
   /** Authenticates a user who has no certificate. */
   readonly token?: string | undefined;
+  /** Of a server: a caller with its `token` has all rights, and without TLS no other caller has any. */
+  readonly requiresToken?: boolean;
   /** False: use gRPC for all streams. */
   readonly directStreams?: boolean;
   /** A server closes a gRPC connection that has had no call for this long. */

@@ -13,7 +13,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { joinAddress } from "../platform/address.ts";
 import { assert, known } from "../platform/assert.ts";
-import { identityOf } from "../platform/certificates.ts";
+import { hashOfToken, identityOf, type PeerCertificate } from "../platform/certificates.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import {
   type Access,
@@ -34,7 +34,7 @@ import {
 import { Admission } from "./admission.ts";
 import { acceptConnections, type Connections, DRAIN_TIMEOUT_MS } from "./connections.ts";
 import { DirectServer } from "./direct_server.ts";
-import { asKvError, PlainStatus, Status, unknownMethod } from "./errors.ts";
+import { asKvError, PlainStatus, Status, UnauthenticatedError, unknownMethod } from "./errors.ts";
 import { DIRECT_PATHS } from "./frames.ts";
 import { http2Entrance } from "./http2_server.ts";
 import { LocalStream } from "./local_stream.ts";
@@ -103,7 +103,7 @@ export class RpcServer implements Services {
     this.#grpc = new Server({
       ...channelOptions(SLOW_KEEPALIVE),
       "grpc.max_connection_idle_ms": options.idleConnectionMs ?? IDLE_CONNECTION_MS,
-      interceptors: options.certificates === undefined ? [] : [this.#refuseEarly],
+      interceptors: options.certificates === undefined && !options.requiresToken ? [] : [this.#refuseEarly],
     });
     this.#unsubscribe = access.onChange(() => this.#checkRights());
   }
@@ -154,7 +154,7 @@ export class RpcServer implements Services {
       Q,
       A
     >;
-    const peer = this.options.certificates && { isMember: false, user: undefined, token };
+    const peer = this.#peerWith(token, () => undefined);
     const origin = { connection: `local stream ${++this.#localStreams}`, peer };
     return this.#begin(method, handler, origin, (hooks) => new LocalStream<Q, A>(replies, hooks)).client;
   }
@@ -240,7 +240,7 @@ export class RpcServer implements Services {
       const begin = certificates === undefined || DIRECT_PATHS.has(path) ? this.#direct.get(path) : undefined;
       const { localAddress: host = "", localPort: port = 0, remoteAddress, remotePort } = socket;
       if (begin === undefined) return wire.cancel(unknownMethod(joinAddress({ host, port })));
-      const peer = certificates && peerAt(socket as TLSSocket, token);
+      const peer = this.#peerWith(token, () => trustedCertificate(socket as TLSSocket));
       begin(wire, { connection: `${remoteAddress}:${remotePort}`, peer });
     });
   }
@@ -259,10 +259,21 @@ export class RpcServer implements Services {
   };
 
   #peerOf(call: Pick<ServerUnaryCall<Buffer, Buffer>, "getAuthContext" | "metadata">): Peer | undefined {
-    if (this.options.certificates === undefined) return undefined;
     const [authorization = ""] = call.metadata.get("authorization");
-    const token = bearerToken(authorization.toString());
-    return { ...identityOf(call.getAuthContext().sslPeerCertificate), token };
+    return this.#peerWith(
+      bearerToken(authorization.toString()),
+      () => call.getAuthContext().sslPeerCertificate,
+    );
+  }
+
+  /** Undefined: it has all rights. */
+  #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer | undefined {
+    const { certificates, requiresToken, token: own = "" } = this.options;
+    // Hashes are compared, so that the time of a comparison tells nothing.
+    if (requiresToken ? token !== undefined && hashOfToken(token) === hashOfToken(own) : !certificates) {
+      return undefined;
+    }
+    return { ...identityOf(certificates && certificate()), token };
   }
 
   #isUser(authorization: string): boolean {
@@ -276,7 +287,13 @@ export class RpcServer implements Services {
 
   /** @throws KvError as `Access.admit` does */
   #admit(peer: Peer | undefined, path: string): Caller {
-    return peer === undefined ? MEMBER : this.access.admit(peer, path);
+    if (peer === undefined) return MEMBER;
+    if (this.options.certificates !== undefined || path.startsWith(HEALTH_SERVICE)) {
+      return this.access.admit(peer, path);
+    }
+    throw new UnauthenticatedError(
+      `the server's password is ${peer.token ? "another" : "needed"}: set KV_REDIS_PASSWORD`,
+    );
   }
 
   /** Ends the streams of callers whose rights have changed. A caller that still has access reconnects at once. */
@@ -343,9 +360,11 @@ function bearerToken(authorization: string): string | undefined {
 }
 
 /** A certificate counts only if the cluster's CA has signed it. */
-function peerAt(socket: TLSSocket, token: string | undefined): Peer {
-  return { ...identityOf(socket.authorized ? socket.getPeerCertificate() : undefined), token };
+function trustedCertificate(socket: TLSSocket): PeerCertificate {
+  return socket.authorized ? socket.getPeerCertificate() : undefined;
 }
+
+const HEALTH_SERVICE = "/grpc.health.v1.Health/";
 
 function stopping(): UnreachableError {
   return new UnreachableError("the server is stopping");

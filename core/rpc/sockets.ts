@@ -1,12 +1,12 @@
 /** Byte streams over TCP, with TLS if there are certificates. */
 
 import { connect as connectTcp, createServer, type Socket } from "node:net";
-import { connect as connectTls } from "node:tls";
+import { connect as connectTls, type TlsOptions } from "node:tls";
 import { joinAddress, splitAddress } from "../platform/address.ts";
-import { checkServerIdentity, SERVER_NAME } from "../platform/certificates.ts";
+import { checkServerIdentity, SERVER_NAME, type ServerCertificates } from "../platform/certificates.ts";
 import type { Address, Clock, Listener } from "../platform/ports.ts";
 import type { ByteReceiver, ByteStream, Sockets } from "../platform/sockets.ts";
-import { DRAIN_TIMEOUT_MS, listenAt } from "./connections.ts";
+import { DRAIN_TIMEOUT_MS, isSocketFile, listenAt } from "./connections.ts";
 import { Handshakes } from "./handshakes.ts";
 import type { TransportOptions } from "./options.ts";
 
@@ -15,7 +15,15 @@ const KEEPALIVE_MS = 60_000;
 /** After `end`, the peer has this long to read the rest and close its side. */
 const LINGER_MS = 10_000;
 
-type SocketOptions = Pick<TransportOptions, "clock" | "log" | "certificates">;
+export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
+  readonly certificates?: ServerCertificates | undefined;
+  /** For listening. By default clients need no certificate. */
+  readonly tls?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "minVersion" | "maxVersion">;
+  /** 0: none. */
+  readonly keepaliveMs?: number;
+  /** `::` leaves IPv4 to another listener. */
+  readonly ipv6Only?: boolean;
+}
 
 /** The real byte-stream port. */
 export function tcpSockets(options: SocketOptions): Sockets {
@@ -35,26 +43,33 @@ export function tcpSockets(options: SocketOptions): Sockets {
 async function listen(
   address: Address,
   accept: (stream: ByteStream) => ByteReceiver,
-  { clock, log, certificates }: SocketOptions,
+  { clock, log, certificates, tls, keepaliveMs = KEEPALIVE_MS, ipv6Only }: SocketOptions,
 ): Promise<Listener> {
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
   const enter = (socket: Socket) => {
-    const stream = new TcpStream(socket, clock, addressOf(socket.remoteAddress, socket.remotePort));
+    const remote = isSocketFile(address)
+      ? `${address}:0`
+      : addressOf(socket.remoteAddress, socket.remotePort);
+    const stream = new TcpStream(socket, clock, remote);
     open.set(socket, stream);
     socket.once("close", () => open.delete(socket));
     stream.start(accept(stream));
   };
   const handshakes = certificates &&
-    new Handshakes(certificates, { clock, log }, enter, { requestCert: false, minVersion: "TLSv1.2" });
+    new Handshakes(certificates, { clock, log }, enter, {
+      requestCert: false,
+      minVersion: "TLSv1.2",
+      ...tls,
+    });
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     // An error without a listener ends the process.
-    socket.on("error", () => {}).setNoDelay().setKeepAlive(true, KEEPALIVE_MS);
+    socket.on("error", () => {}).setNoDelay().setKeepAlive(keepaliveMs > 0, keepaliveMs);
     if (handshakes === undefined) enter(socket);
     else handshakes.add(socket);
   });
   return {
-    address: await listenAt(server, address),
+    address: await listenAt(server, address, ipv6Only),
     async close() {
       server.close();
       handshakes?.close();
@@ -85,7 +100,9 @@ class TcpStream implements ByteStream {
   }
 
   get local(): Address {
-    return addressOf(this.socket.localAddress, this.socket.localPort);
+    return isSocketFile(this.remote)
+      ? this.remote
+      : addressOf(this.socket.localAddress, this.socket.localPort);
   }
 
   get unsentBytes(): number {

@@ -1,7 +1,7 @@
 /** One simulated run: load under faults, recovery, and the final checks. */
 
 import { resetScripting } from "../../core/keyspace/redis/scripting/runtime.ts";
-import { followersOf, placementOf } from "../../core/ring/placement.ts";
+import { followersOf, placementOf, takesOnlyStandbys } from "../../core/ring/placement.ts";
 import { membersOf, type Ring, sameRef } from "../../core/ring/ring.ts";
 import { TIMEOUTS_MS } from "./client.ts";
 import { checkHistory } from "./history.ts";
@@ -315,7 +315,10 @@ export function differences(cluster: Cluster): string[] {
  * Each process should have its initial role. A standby may hold the label of a data node that is down or lost; a
  * new node on the lost one's machine has a label of its own.
  */
-function wrongRoles(cluster: Cluster, { nodes }: Ring): string[] {
+function wrongRoles(cluster: Cluster, ring: Ring): string[] {
+  // A single slot has one label, which stays with whoever took it.
+  if (takesOnlyStandbys(ring)) return [];
+  const { nodes } = ring;
   const { dataNodes, standbys } = cluster;
   const labelled = new Set(nodes.map(({ ref }) => cluster.machineOf(ref.id)?.name));
   const waiting = dataNodes.filter(({ name, alive, borrows }) => alive && !borrows && !labelled.has(name));

@@ -43,7 +43,7 @@ class Accepted {
 }
 
 /** These state facts, and cannot be changed. */
-function factsOf({ server: { limits, address } }: ClientSession): Map<string, string> {
+function factsOf({ server: { limits, address, process: { parameters } } }: ClientSession): Map<string, string> {
   return new Map(Object.entries({
     "appendonly": "yes",
     "appendfsync": "always",
@@ -56,7 +56,8 @@ function factsOf({ server: { limits, address } }: ClientSession): Map<string, st
     "proto-max-bulk-len": String(limits.requestBytes),
     "replica-read-only": "yes",
     "slave-read-only": "yes",
-    "timeout": "0",
+    "timeout": String(limits.idleMs / 1000),
+    ...parameters,
   }));
 }
 

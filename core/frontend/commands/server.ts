@@ -2,7 +2,8 @@
 
 import { timeoutOf } from "./client.ts";
 import { requireAdmin, withSubcommands } from "./subcommands.ts";
-import type { ClientSession, SessionCommand } from "../session.ts";
+import { NO_BYTES } from "../output.ts";
+import { type ClientSession, Encoded, type SessionCommand } from "../session.ts";
 import type { Args } from "../../keyspace/redis/command.ts";
 import { timeReply } from "../../keyspace/redis/connection.ts";
 import { syntaxError } from "../../keyspace/redis/errors.ts";
@@ -46,6 +47,20 @@ async function users(session: ClientSession): Promise<Reply> {
   requireAdmin(session, "acl|users");
   const { users = [] } = await session.account.client.ring();
   return [...new Set([session.account.name, ...users.map(({ name }) => name)])].sort();
+}
+
+/** As in Redis, the connection closes without a reply. */
+function shutdown(session: ClientSession, args: Args): Encoded {
+  const options = args.slice(1).map((word) => word.toLowerCase()), { shutdown } = session.server.process;
+  if (!options.every((word) => /^(nosave|save|now|force|abort)$/.test(word))) throw syntaxError();
+  if (shutdown === undefined) {
+    throw new CommandError("ERR a client cannot stop kv: send SIGTERM to the process");
+  }
+  requireAdmin(session, "shutdown");
+  if (options.includes("abort")) throw new CommandError("ERR No shutdown in progress.");
+  shutdown();
+  session.link.quit();
+  return new Encoded(NO_BYTES);
 }
 
 /** A command that kv does not run. Words that are not among its `options` get Redis' syntax error. */
@@ -113,10 +128,5 @@ export const SERVER_COMMANDS: readonly SessionCommand[] = [
   refused("swapdb", 3, "kv cannot swap databases, because their keys lie on all nodes: use MOVE"),
   refused("monitor", 1, "kv has no MONITOR: use kv watch, or the metrics"),
   refused("debug", -2, "kv has no DEBUG command"),
-  refused(
-    "shutdown",
-    -1,
-    "a client cannot stop kv: send SIGTERM to the process",
-    /^(nosave|save|now|force|abort)$/i,
-  ),
+  { name: "shutdown", arity: -1, flags: ["admin", "noscript", "no_multi"], group, run: shutdown },
 ];

@@ -1,6 +1,6 @@
 /** kv and Redis as an application reaches them with an unchanged Redis library. Every server fsyncs every write. */
 
-import { javaCommand } from "../../../scripts/zk_server.ts";
+import { javaCommand } from "../../../commands/zookeeper/java.ts";
 import type { Host, Network } from "../../e2e/harness/network.ts";
 import { TempDirectory } from "../../e2e/harness/process.ts";
 import { startKv } from "../peers/kv.ts";

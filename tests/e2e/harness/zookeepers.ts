@@ -2,7 +2,8 @@
 
 import { eventually } from "./process.ts";
 import { Ensemble as Servers } from "../../../scripts/zk_ensemble.ts";
-import { javaCommand, ZooKeeperServer } from "../../../scripts/zk_server.ts";
+import { ZooKeeperServer } from "../../../scripts/zk_server.ts";
+import { javaCommand } from "../../../commands/zookeeper/java.ts";
 import type { Host, Network } from "./network.ts";
 import { freePort } from "./ports.ts";
 

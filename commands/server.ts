@@ -1,0 +1,46 @@
+/** `kv server`: in the place of redis-server, on one machine or on several. Its parts are in `server/`. */
+
+import { cfgFlag, type Command, flag, httpFlag, serverFlags } from "./framework/command.ts";
+import { hasPeers } from "./server/machine.ts";
+import { SINGLE_SLOT } from "../core/platform/limits.ts";
+
+export const serverCommand: Command = {
+  summary: "run in the place of redis-server, on one machine or three",
+  usage: "server [redis.conf] [--DIRECTIVE VALUE...] [flags]",
+  description:
+    `Takes the file and the directives of redis-server, such as --port, --bind, --dir, --requirepass,
+--unixsocket and --tls-port. It names those that kv does not need, and refuses one that guards data
+or access if it cannot honour it. It prints "ready redis ADDRESS", and runs until a signal or
+SHUTDOWN. Its data is in DIR/kv-server. A new server first loads DIR/dump.rdb, if there is one.
+
+Without a password it serves only its own machine. KV_REDIS_PASSWORD also sets one, and gives it to
+the other commands of kv.
+
+Alone it has one replica. With --peers, three machines have one each, and any one of them may fail.
+Each runs its own ZooKeeper, which needs Java, unless --zk names an ensemble.
+Clients find a live machine in their Sentinel mode.`,
+  examples: [
+    "kv server",
+    "kv server /etc/redis/redis.conf --port 6380",
+    "kv server --bind 10.0.0.1 --peers 10.0.0.1,10.0.0.2,10.0.0.3 --tls certs/node",
+  ],
+  arity: [0, Infinity],
+  takesDirectives: true,
+  flags: [
+    flag(
+      "peers HOSTS",
+      "all machines, this one included, separated by commas; HOST:PORT if their Redis ports differ",
+    ),
+    flag("advertise HOST", "this machine's name in --peers, if --bind does not have it, as in a container"),
+    flag(
+      "addr ADDR",
+      "of a lone server: the address for kv's own commands and client (default :9666 beside port 6379)",
+    ),
+    httpFlag,
+    flag("insecure", "allow connections between machines without TLS, and clients without a password"),
+    cfgFlag,
+    ...serverFlags.filter(({ name }) => name === "end-with-stdin"),
+  ],
+  defaults: (typed) => ({ msn: SINGLE_SLOT, ...hasPeers(typed) ? { minInSync: 2 } : { copies: 1 } }),
+  run: async (context) => await (await import("./server/run.ts")).runServer(context),
+};

@@ -1,0 +1,55 @@
+/** A lone server: the embedded coordinator, and kv's own ports on loopback. */
+
+import { existsSync } from "node:fs";
+import { type Machine, MEMBER_MARKER, portBeside } from "./machine.ts";
+import type { Plan } from "./plan.ts";
+import { refuseTyped } from "../framework/command.ts";
+import { REDIS_PORT } from "../redis/address.ts";
+import { serverAddress } from "../servers.ts";
+import { isFree } from "../up/cluster.ts";
+import { EmbeddedCoordinator } from "../../core/coordination/embedded.ts";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import type { Address } from "../../core/platform/ports.ts";
+import { stderrLog } from "../../core/platform/system.ts";
+
+/** So many Redis ports from 6379 on get a node's port that stays the same. */
+const USUAL_PORTS = 100;
+
+/** @throws KvError, UsageError */
+export function loneMachine(plan: Plan): Machine {
+  const { config, flags, typed, directory } = plan;
+  refuseTyped(typed, ["advertise"], (flag) => `${flag} needs --peers`);
+  if (existsSync(`${directory}/${MEMBER_MARKER}`)) {
+    throw new KvError(
+      "invalid",
+      `${directory} is one of several replicas, and may lack writes: start it with its --peers`,
+    );
+  }
+  const named = flags.text("addr");
+  const address = named === undefined ? usualAddress(plan) : serverAddress(named, flags, config);
+  return {
+    isAlone: true,
+    node: { address },
+    master: { address: joinAddress({ ...splitAddress(address), port: 0 }) },
+    about: `this server has one replica, in ${directory}. With --peers, its data survives the machine`,
+    coordinate(started) {
+      const log = stderrLog(config.logLevel, "coordinator");
+      const coordinator = new EmbeddedCoordinator({
+        disk: systemDisk,
+        log,
+        directory: `${directory}/coordinator`,
+        failed: started.fail,
+      });
+      started.add(() => coordinator.close());
+      return Promise.resolve(coordinator);
+    },
+  };
+}
+
+function usualAddress({ conf }: Plan): Address {
+  const port = conf.port || conf["tls-port"] || REDIS_PORT;
+  const usual = `127.0.0.1:${portBeside(port, "node")}`;
+  return port >= REDIS_PORT && port < REDIS_PORT + USUAL_PORTS && isFree(usual) ? usual : "127.0.0.1:0";
+}

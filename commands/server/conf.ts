@@ -1,0 +1,184 @@
+/** What the directives of a redis.conf mean for `kv server`. */
+
+import { COMMAND_LINE, type Directive } from "./conf_syntax.ts";
+import { MISSING, NEEDLESS, OFF, REFUSED } from "./other_directives.ts";
+import { LIMITS } from "../../core/frontend/limits.ts";
+import { DATABASES } from "../../core/keyspace/rows.ts";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { hashOfToken } from "../../core/platform/certificates.ts";
+import { ConfigError } from "../../core/platform/config.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import { closest } from "../../core/platform/text.ts";
+import { isEventClasses } from "../../core/router/keyspace_events.ts";
+
+/** `read` throws what the directive takes. */
+interface Kind<T> {
+  readonly default: T;
+  read(values: readonly string[]): T;
+}
+
+function single<T>(initial: T, form: string, read: (word: string) => T | undefined): Kind<T> {
+  return {
+    default: initial,
+    read: (values) => (values.length === 1 ? read(values[0]!) : undefined) ?? wrong(form),
+  };
+}
+
+function wrong(form: string): never {
+  throw new Error(`takes ${form}`);
+}
+
+const text = (initial = "") =>
+  single(initial, "one value; quote it if it has spaces, and put no comment behind it", (word) => word);
+const integer = (initial: number, min: number, max = 2 ** 31 - 1) =>
+  single(
+    initial,
+    `an integer from ${min} to ${max}`,
+    (word) => /^\d+$/.test(word) && +word >= min && +word <= max ? +word : undefined,
+  );
+const port = (initial: number) => integer(initial, 0, 65_535);
+const choice = <const C extends string>(initial: C, ...others: C[]) =>
+  single(
+    initial,
+    [initial, ...others].join(" or "),
+    (word) => [initial, ...others].find((each) => each === word.toLowerCase()),
+  );
+
+/** One value with spaces counts as several. */
+function list(initial: string[], form: string, isValid: (word: string) => boolean): Kind<string[]> {
+  const read = (values: readonly string[]) => {
+    const words = values.flatMap((value) => value.match(/\S+/g) ?? []);
+    return values.length > 0 && words.every(isValid) ? words : wrong(form);
+  };
+  return { default: initial, read };
+}
+
+/** The host that a word of `bind` names. A leading `-` makes it optional. */
+export function boundHost(word: string): string {
+  return word.replace(/^-/, "").replace(/^::\*$/, "::").replace(/^\*$/, "0.0.0.0");
+}
+
+function isHost(host: string): boolean {
+  try {
+    return splitAddress(joinAddress({ host, port: 0 })).host === host.toLowerCase() || !host.includes(":");
+  } catch {
+    return false;
+  }
+}
+
+/** The directives that kv acts on, with Redis' defaults. */
+const KINDS = {
+  "port": port(6379),
+  "bind": list(["*", "-::*"], "host names or IP addresses, without ports", (word) => isHost(boundHost(word))),
+  "unixsocket": text(),
+  "unixsocketperm": single("0", "an octal mode, such as 770", (word) => /^0?[0-7]{1,3}$/.exec(word)?.[0]),
+  "protected-mode": choice("yes", "no"),
+  "requirepass": text(),
+  "timeout": integer(0, 0),
+  "tcp-keepalive": integer(300, 0, 32_767),
+  "maxclients": integer(LIMITS.connections, 1),
+  "tls-port": port(0),
+  "tls-cert-file": text(),
+  "tls-key-file": text(),
+  "tls-ca-cert-file": text(),
+  "tls-auth-clients": choice("yes", "no", "optional"),
+  "tls-protocols": list([], "TLSv1.2, TLSv1.3, or both", (word) => /^TLSv1(\.[123])?$/i.test(word)),
+  "dir": single(".", "one directory", (word) => word || undefined),
+  "dbfilename": text("dump.rdb"),
+  "appendonly": choice("no", "yes"),
+  "appendfilename": text("appendonly.aof"),
+  "appenddirname": text("appendonlydir"),
+  "databases": integer(DATABASES, 1),
+  "daemonize": choice("no", "yes"),
+  "pidfile": text(),
+  "logfile": text(),
+  "loglevel": choice("notice", "debug", "verbose", "warning", "nothing"),
+  "notify-keyspace-events": single(
+    "",
+    "letters of Ag$lshzxeKEtmdn",
+    (word) => isEventClasses(word) ? word : undefined,
+  ),
+  "min-replicas-to-write": integer(0, 0, 99),
+  "replica-announce-ip": single(
+    "",
+    "a host name or an IP address",
+    (word) => isHost(word) ? word : undefined,
+  ),
+  "replica-announce-port": port(0),
+} as const;
+
+export type Name = keyof typeof KINDS;
+export type Conf = { readonly [N in Name]: typeof KINDS[N]["default"] };
+
+export interface ReadConf {
+  readonly conf: Conf;
+  /** Of the directives that were given. */
+  readonly places: ReadonlyMap<Name, string>;
+  /** A line for the directives that are needless, and one for those that kv lacks. */
+  readonly remarks: readonly string[];
+}
+
+/**
+ * @param flags kv's own, for suggestions
+ * @throws ConfigError with the place of every directive that is wrong or refused
+ */
+export function confOf(directives: readonly Directive[], flags: readonly string[] = []): ReadConf {
+  const values: Record<string, unknown> = Object.fromEntries(
+    Object.entries(KINDS).map(([name, kind]) => [name, kind.default]),
+  );
+  const [places, problems, others] = [new Map<Name, string>(), [] as string[], [] as Directive[]];
+  for (const directive of directives) {
+    const name = directive.name.replace("slave", "replica") as Name;
+    if (!Object.hasOwn(KINDS, name)) {
+      others.push(directive);
+      continue;
+    }
+    places.set(name, directive.place);
+    try {
+      values[name] = KINDS[name].read(directive.values);
+    } catch (error) {
+      problems.push(`${directive.place}: ${directive.name} ${messageOf(error)}`);
+    }
+  }
+  const conf = values as Conf;
+  const [needless, missing] = [
+    new Set<string>(places.has("appendonly") ? ["appendonly"] : []),
+    new Set<string>(),
+  ];
+  for (const directive of others) {
+    const { name, values, place } = directive, isOff = values.length > 0 && OFF.test(values.join(" "));
+    if (REFUSED.has(name) && !isOff && !isPlainDefaultUser(directive, conf)) {
+      problems.push(`${place}: kv cannot honour ${name}: ${REFUSED.get(name)}`);
+    } else if (MISSING.test(name) && !isOff) missing.add(name);
+    else if (REFUSED.has(name) || MISSING.test(name) || NEEDLESS.test(name)) needless.add(name);
+    else problems.push(unknown(directive, flags));
+  }
+  if (problems.length > 0) throw new ConfigError(problems);
+  if (conf.databases !== DATABASES) missing.add(`databases (kv has ${DATABASES})`);
+  if (conf.daemonize === "yes" && places.get("daemonize") !== COMMAND_LINE) needless.add("daemonize");
+  const remarks = [
+    ...needless.size === 0
+      ? []
+      : [`needless in kv, which logs and syncs every write: ${[...needless].join(", ")}`],
+    ...missing.size === 0 ? [] : [`warning: kv ignores ${[...missing].join(", ")}`],
+  ];
+  return { conf, places, remarks };
+}
+
+/** CONFIG REWRITE adds such a line, which says no more than `requirepass`. */
+function isPlainDefaultUser({ name, values }: Directive, { requirepass }: Conf): boolean {
+  const login = requirepass === "" ? "nopass" : `#${hashOfToken(requirepass)}`;
+  const rules = values.filter((word) => !/^(sanitize-payload|&\*|alldbs)$/.test(word));
+  return name === "user" && rules.join(" ") === `default on ${login} ~* +@all`;
+}
+
+/** A word that stands alone in a file may be a password. */
+function unknown({ name, values, place }: Directive, flags: readonly string[]): string {
+  if (name === "include") return `${place}: include takes one file or pattern`;
+  if (flags.includes(name)) return `${place}: ${name} is no directive: give --${name} on the command line`;
+  const nearest = closest(name, [...Object.keys(KINDS), ...REFUSED.keys(), ...flags]);
+  const isShown = /^[a-z_-]{1,50}$/.test(name) && (values.length > 0 || place === COMMAND_LINE);
+  return `${place}: there is no ${isShown ? `directive ${name}` : "such directive"}${
+    nearest === undefined ? "" : `; did you mean ${nearest}?`
+  }`;
+}

@@ -1,0 +1,92 @@
+/** Reads directives in Redis' syntax: from a file with its includes, from standard input, and from the command line. */
+
+import { globSync } from "node:fs";
+import { resolve } from "node:path";
+import { UsageError } from "../framework/command.ts";
+import { directiveLength } from "../framework/command_line.ts";
+import type { Io } from "../framework/io.ts";
+import { splitInline } from "../../core/frontend/parser.ts";
+import { bytesFromBinary, bytesFromText, readBinary } from "../../core/platform/bytes.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { utf8 } from "../../core/platform/text.ts";
+import { fileLines, type Line, readLines } from "../../core/platform/text_input.ts";
+
+export const COMMAND_LINE = "the command line";
+const INCLUDES_MAX = 32;
+
+export interface Directive {
+  /** In lower case. */
+  readonly name: string;
+  readonly values: readonly string[];
+  /** A file and a line, or {@link COMMAND_LINE}. */
+  readonly place: string;
+}
+
+/** In the order in which they apply. No error quotes a value, which may be a password. */
+export async function readDirectives(args: readonly string[], io: Pick<Io, "stdin">): Promise<Directive[]> {
+  const reader = new Reader();
+  const hasStdin = args[0] === "-" || args.at(-1) === "-" && !args.at(-2)?.startsWith("--");
+  const words = !hasStdin ? [...args] : args[0] === "-" ? args.slice(1) : args.slice(0, -1);
+  if (words[0]?.startsWith("--") === false) reader.lines(fileLines(words.shift()!));
+  if (hasStdin) reader.lines(await Array.fromAsync(readLines(io.stdin(), "standard input")));
+  while (words.length > 0) {
+    const [first, ...values] = words.splice(0, directiveLength(words, 0));
+    const [, name, separator, rest] = /^--([^= ]+)(?:([= ])(.*))?$/s.exec(first!) ?? [];
+    if (name === undefined) throw new UsageError("kv server takes one file, before its directives");
+    const attached = rest === undefined ? [] : separator === "=" ? [rest] : wordsOf(rest, COMMAND_LINE);
+    reader.add([name, ...attached, ...values], COMMAND_LINE);
+  }
+  return reader.directives;
+}
+
+class Reader {
+  readonly directives: Directive[] = [];
+  /** Redis changes its working directory at each `dir`. */
+  #directory = ".";
+  #depth = 0;
+
+  lines(lines: Iterable<Line>): void {
+    for (const line of lines) {
+      if (!line.startsWith(/^\s*(#|$)/)) this.add(wordsOf(line.text().trim(), line.place), line.place);
+    }
+  }
+
+  add([word = "", ...values]: readonly string[], place: string): void {
+    const name = word.toLowerCase();
+    if (name === "include" && values.length === 1) {
+      return this.#include(resolve(this.#directory, values[0]!), place);
+    }
+    if (name === "dir" && values.length === 1 && values[0] !== "") {
+      // On the command line, a path means what it means in the shell.
+      values[0] = this.#directory = resolve(place === COMMAND_LINE ? "." : this.#directory, values[0]!);
+    }
+    this.directives.push({ name, values, place });
+  }
+
+  #include(pattern: string, place: string): void {
+    if (++this.#depth > INCLUDES_MAX) {
+      throw new KvError("invalid", `${place}: the files include each other in a circle`);
+    }
+    for (const path of /[*?[]/.test(pattern) ? globSync(pattern).sort() : [pattern]) {
+      let lines: Line[];
+      try {
+        lines = [...fileLines(path)];
+      } catch (cause) {
+        throw new KvError("invalid", `${place}: ${messageOf(cause)}`, {}, { cause });
+      }
+      this.lines(lines);
+    }
+    this.#depth--;
+  }
+}
+
+function wordsOf(text: string, place: string): string[] {
+  let words: (string | undefined)[];
+  try {
+    words = splitInline(readBinary(bytesFromText(text))).map((word) => utf8(bytesFromBinary(word)));
+  } catch {
+    throw new KvError("invalid", `${place}: its quotes are unbalanced`);
+  }
+  if (words.every((word) => word !== undefined)) return words;
+  throw new KvError("invalid", `${place}: its escapes give bytes that are not UTF-8`);
+}

@@ -1,0 +1,141 @@
+/** The sockets on which `kv server` takes Redis clients: each port at each bound address, and a Unix socket. */
+
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { boundHost } from "./conf.ts";
+import { pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { quietly } from "../framework/io.ts";
+import { encodeError } from "../../core/frontend/errors.ts";
+import { isLoopback, joinAddress } from "../../core/platform/address.ts";
+import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";
+import { messageOf } from "../../core/platform/errors.ts";
+import type { Address, Listener } from "../../core/platform/ports.ts";
+import type { Sockets } from "../../core/platform/sockets.ts";
+import { type SocketOptions, tcpSockets } from "../../core/rpc/sockets.ts";
+
+type Accept = Parameters<Sockets["listen"]>[1];
+
+/** The machine lacks the address, or its protocol. */
+const ABSENT = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "EPROTONOSUPPORT", "ENOPROTOOPT"];
+const DENIED = encodeError(
+  "DENIED kv is running in protected mode: without a password it serves only its own machine. Start it with " +
+    "--requirepass or KV_REDIS_PASSWORD, or, in a private network, with --protected-mode no",
+);
+
+/** The first TCP address. Its port is 0 if there is none. */
+export function firstAddress({ conf, places }: Plan): Address {
+  const host = places.has("bind")
+    ? conf.bind.find((word) => !word.startsWith("-")) ?? conf.bind[0]
+    : "127.0.0.1";
+  return joinAddress({
+    host: boundHost(host ?? "*"),
+    port: host === undefined ? 0 : conf.port || conf["tls-port"],
+  });
+}
+
+/**
+ * Their `listen` opens all, whatever its address. The cluster's certificates encrypt `port` unless there is a `tls-port`.
+ *
+ * @throws KvError `invalid`
+ */
+export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
+  const { conf, password, flags } = plan, file = pathOf(plan, "unixsocket");
+  const options = { ...given, ipv6Only: true, keepaliveMs: 1000 * conf["tcp-keepalive"] };
+  const plain = tcpSockets({ ...options, certificates: undefined });
+  const ports: [number, Sockets][] = conf["tls-port"] === 0
+    ? [[conf.port, tcpSockets(options)]]
+    : [[conf.port, plain], [conf["tls-port"], tcpSockets({ ...options, ...tlsOf(plan, given) })]];
+  const isProtected = conf["protected-mode"] === "yes" && !flags.boolean("insecure") &&
+    password === undefined && given.certificates === undefined;
+  const listen = async (address: Address, accept: Accept): Promise<Listener> => {
+    await using opened = new AsyncDisposableStack();
+    const listeners = opened.adopt(
+      [] as Listener[],
+      async (all) => void await Promise.all(all.map((each) => each.close())),
+    );
+    for (const [port, sockets] of ports.filter(([port]) => port > 0)) {
+      for (const word of conf.bind) {
+        try {
+          listeners.push(
+            await sockets.listen(
+              joinAddress({ host: boundHost(word), port }),
+              isProtected ? onlyLocal(accept) : accept,
+            ),
+          );
+        } catch (error) {
+          const { code = "" } = (error as { cause?: { code?: string } }).cause ?? {};
+          if (!word.startsWith("-") || !ABSENT.includes(code)) throw error;
+        }
+      }
+    }
+    if (file !== undefined) {
+      listeners.push(await listenAtFile(plain, file, parseInt(conf.unixsocketperm, 8), accept));
+    }
+    if (listeners.length === 0) {
+      throw wrongDirective(plan, "port", "nothing is left to listen on: set port, tls-port or unixsocket");
+    }
+    const kept = opened.move();
+    return { address, close: () => kept.disposeAsync() };
+  };
+  return { ...plain, listen };
+}
+
+function onlyLocal(accept: Accept): Accept {
+  return (stream) => {
+    if (quietly(() => isLoopback(stream.remote))) return accept(stream);
+    stream.write(DENIED);
+    stream.end();
+    return { data() {}, closed() {} };
+  };
+}
+
+/** It replaces the socket of a server that was killed, but no other file. */
+async function listenAtFile(sockets: Sockets, path: string, mode: number, accept: Accept): Promise<Listener> {
+  if (quietly(() => Deno.lstatSync(path).isSocket)) {
+    await Deno.connect({ transport: "unix", path }).then((live) => live.close(), () => Deno.remove(path));
+  }
+  const listener = await sockets.listen(path, accept);
+  if (mode > 0) Deno.chmodSync(path, mode);
+  return { address: path, close: () => listener.close().then(() => quietly(() => Deno.removeSync(path))) };
+}
+
+function tlsOf(plan: Plan, { certificates }: SocketOptions): Pick<SocketOptions, "certificates" | "tls"> {
+  const { conf } = plan, clients = conf["tls-auth-clients"];
+  const named = conf["tls-protocols"].map((word) => word.toLowerCase());
+  const versions = (["TLSv1.2", "TLSv1.3"] as const).filter((each) =>
+    named.length === 0 || named.includes(each.toLowerCase())
+  );
+  if (versions.length === 0) throw wrongDirective(plan, "tls-protocols", "kv needs TLSv1.2 or TLSv1.3");
+  const tls = {
+    requestCert: clients !== "no",
+    rejectUnauthorized: clients === "yes",
+    minVersion: versions[0]!,
+    maxVersion: versions.at(-1)!,
+  };
+  if (conf["tls-cert-file"] === "" && conf["tls-ca-cert-file"] === "" && certificates !== undefined) {
+    return { certificates, tls };
+  }
+  const read = (
+    name: `tls-${"cert" | "key" | "ca-cert"}-file`,
+    readFile = (path: string) => certificatesToPem(readCertificates(path)),
+  ) => {
+    const path = pathOf(plan, name);
+    if (path === undefined) {
+      throw wrongDirective(
+        plan,
+        "tls-port",
+        `it needs ${name}${name === "tls-ca-cert-file" ? ", or tls-auth-clients no" : ""}`,
+      );
+    }
+    try {
+      return readFile(path);
+    } catch (error) {
+      throw wrongDirective(plan, name, messageOf(error));
+    }
+  };
+  const [cert, key] = [read("tls-cert-file"), read("tls-key-file", readPrivateKey)];
+  if (!quietly(() => new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))) {
+    throw wrongDirective(plan, "tls-key-file", "it does not match the first certificate of tls-cert-file");
+  }
+  const pems = { cert, key, ca: clients === "no" ? cert : read("tls-ca-cert-file") };
+  return { certificates: { pems, onChange: () => () => {}, checkServer() {} }, tls };
+}

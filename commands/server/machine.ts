@@ -1,0 +1,45 @@
+/** What differs between a lone server and one of several machines. */
+
+import type { Started } from "../up/cluster.ts";
+import type { Coordinator } from "../../core/coordination/coordinator.ts";
+import type { Address } from "../../core/platform/ports.ts";
+
+export interface Machine {
+  readonly isAlone: boolean;
+  readonly node: Listening;
+  readonly master: Listening;
+  /** What the user is told of the replicas. */
+  readonly about: string;
+  /** Resolves when the master and the node may start. */
+  coordinate(started: Started): Promise<Coordinator>;
+}
+
+export interface Listening {
+  readonly address: Address;
+  readonly advertised?: Address | undefined;
+}
+
+/** Beside Redis port 6379. They move with it, so servers whose Redis ports are less than 1,000 apart share none. */
+const PORTS = {
+  redis: 6379,
+  node: 9666,
+  master: 10_666,
+  zooKeeper: 11_666,
+  quorum: 12_666,
+  election: 13_666,
+} as const;
+/** A port beyond the last one goes down by this much. */
+const WRAP = 20_000;
+
+export function portBeside(redisPort: number, kind: keyof typeof PORTS): number {
+  const port = redisPort - PORTS.redis + PORTS[kind];
+  return port > 65_535 ? port - WRAP : port;
+}
+
+/** In the server's directory: it has been one of several machines. */
+export const MEMBER_MARKER = "member";
+
+/** Whether these flags make the server one of several. */
+export function hasPeers(typed: Readonly<Record<string, unknown>>): boolean {
+  return "peers" in typed || "zk" in typed;
+}

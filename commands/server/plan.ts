@@ -1,0 +1,53 @@
+/** All that `kv server` has been told, from directives, flags and settings. */
+
+import { resolve } from "node:path";
+import { confOf, type Name, type ReadConf } from "./conf.ts";
+import { readDirectives } from "./conf_syntax.ts";
+import type { Context } from "../framework/command.ts";
+import { ignoringOutputErrors } from "../framework/io.ts";
+import { settingFlags } from "../../core/platform/config.ts";
+import { KvError } from "../../core/platform/errors.ts";
+import { passwordOfEnvironment } from "../../core/platform/password.ts";
+
+const LOG_LEVELS = {
+  debug: "debug",
+  verbose: "info",
+  notice: "info",
+  warning: "warn",
+  nothing: "error",
+} as const;
+
+export interface Plan extends Context, ReadConf {
+  /** kv's own, within `dir`. That may have Redis' files, or be a project's directory. */
+  readonly directory: string;
+  readonly password: string | undefined;
+}
+
+/** @throws KvError `invalid` */
+export async function planOf(context: Context): Promise<Plan> {
+  const { args, io, config, typed, commands } = context;
+  const flags = [...(await commands.load("server")).flags.map(({ name }) => name), ...settingFlags("server")];
+  const read = confOf(await readDirectives(args, io), flags), { conf, places } = read;
+  const minInSync = Math.max(config.minInSync, conf["min-replicas-to-write"] + 1);
+  const logLevel = places.has("loglevel") && !("log-level" in typed)
+    ? LOG_LEVELS[conf.loglevel]
+    : config.logLevel;
+  return {
+    ...context,
+    ...read,
+    io: ignoringOutputErrors(io),
+    config: { ...config, logLevel, minInSync, copies: Math.max(config.copies, minInSync) },
+    directory: resolve(conf.dir, "kv-server"),
+    password: conf.requirepass || passwordOfEnvironment(),
+  };
+}
+
+/** As in Redis, a relative path starts at `dir`. Undefined if the directive is empty. */
+export function pathOf({ conf }: ReadConf, name: Name): string | undefined {
+  return conf[name] === "" ? undefined : resolve(conf.dir, `${conf[name]}`);
+}
+
+/** An error that names the directive and its place. */
+export function wrongDirective({ places }: ReadConf, name: Name, problem: string): KvError {
+  return new KvError("invalid", `${places.has(name) ? `${places.get(name)}: ` : ""}${name}: ${problem}`);
+}

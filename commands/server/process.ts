@@ -1,0 +1,87 @@
+/** `kv server` as a process: its directory, log file and PID file, and going into the background. */
+
+import { existsSync } from "node:fs";
+import { COMMAND_LINE } from "./conf_syntax.ts";
+import { pathOf, type Plan, wrongDirective } from "./plan.ts";
+import { ExitCode } from "../framework/command.ts";
+import { quietly } from "../framework/io.ts";
+import { systemDisk } from "../../core/platform/disk.ts";
+import { KvError, messageOf } from "../../core/platform/errors.ts";
+import { type Cancel, DiskError } from "../../core/platform/ports.ts";
+import { environment, redirectLogs } from "../../core/platform/system.ts";
+import { readLines } from "../../core/platform/text_input.ts";
+
+/** A missing directory that a file names may be a disk that is not mounted, so only the command line creates one. */
+export function holdDirectory(plan: Plan): Cancel {
+  const { conf: { dir }, places, directory } = plan;
+  if (places.get("dir") !== COMMAND_LINE && !existsSync(dir)) {
+    throw wrongDirective(plan, "dir", `there is no directory ${dir}. Create it, or name another with --dir`);
+  }
+  try {
+    systemDisk.makeDirectory(dir);
+    Deno.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    systemDisk.syncDirectoryNow(dir);
+    return systemDisk.lock(directory, () => {});
+  } catch (error) {
+    if (!(error instanceof DiskError && error.fault === "locked")) {
+      throw wrongDirective(plan, "dir", messageOf(error));
+    }
+    throw new KvError("refused", `kv server is already running on ${dir}. Stop it, or give another --dir`);
+  }
+}
+
+/** Each line opens the file anew, so it can be rotated. */
+export function openLog(plan: Plan): void {
+  const path = pathOf(plan, "logfile");
+  if (path === undefined || /^\/dev\/std(out|err)$/.test(path)) return;
+  const append = (text: string) => Deno.writeTextFileSync(path, text, { append: true });
+  try {
+    append("");
+  } catch (error) {
+    throw wrongDirective(plan, "logfile", `${messageOf(error)}. --logfile "" logs to standard error`);
+  }
+  redirectLogs((line) => append(`${line}\n`));
+}
+
+/** As in Redis, the server also runs if the file cannot be written. Returns what removes it. */
+export function writePid(plan: Plan): Cancel {
+  const path = pathOf(plan, "pidfile");
+  if (path === undefined) return () => {};
+  try {
+    Deno.writeTextFileSync(path, `${Deno.pid}\n`);
+    return () => quietly(() => Deno.removeSync(path));
+  } catch (error) {
+    plan.io.err(`warning: ${wrongDirective(plan, "pidfile", messageOf(error)).message}`);
+    return () => {};
+  }
+}
+
+/** Distributions have `daemonize yes` in their files, and their supervisors override it. So a file's does not count. */
+export function isDaemon({ conf, places }: Plan): boolean {
+  return conf.daemonize === "yes" && places.get("daemonize") === COMMAND_LINE;
+}
+
+/** Starts the same server in a session of its own, and shows its output until it is ready or has failed. */
+export async function startDaemon(plan: Plan): Promise<number> {
+  const { io, args } = plan;
+  if (args.includes("-")) {
+    throw wrongDirective(plan, "daemonize", "it needs the directives in a file, not on standard input");
+  }
+  const options: Deno.CommandOptions = {
+    args: [...Deno.args, "--daemonize", "no"],
+    stdin: "null",
+    stdout: "piped",
+    stderr: "piped",
+    detached: true,
+  };
+  const child = new Deno.Command(environment("KV_SELF") ?? Deno.execPath(), options).spawn();
+  const messages = Array.fromAsync(readLines(child.stderr, "the server"), (line) => io.err(line.text()));
+  for await (const line of readLines(child.stdout, "the server")) {
+    io.out(`${line.text()}\n`);
+    if (!line.startsWith(/^ready redis/)) continue;
+    child.unref();
+    return ExitCode.done;
+  }
+  await messages;
+  return (await child.status).code;
+}

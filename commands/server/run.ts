@@ -1,0 +1,131 @@
+/** Runs `kv server`: a master, a node and a front end in this process, until a signal or SHUTDOWN. */
+
+import { resolve } from "node:path";
+import { loneMachine } from "./alone.ts";
+import { firstAddress, serverSockets } from "./listeners.ts";
+import { hasPeers, type Machine } from "./machine.ts";
+import { pathOf, type Plan, planOf } from "./plan.ts";
+import { holdDirectory, isDaemon, openLog, startDaemon, writePid } from "./process.ts";
+import { loadRdb, pendingRdb } from "./redis_data.ts";
+import { Directories } from "../directories.ts";
+import { type Context, ExitCode } from "../framework/command.ts";
+import { RedisPort } from "../redis/port.ts";
+import { announcePage, openMonitor, realWorld, stopRequest } from "../servers.ts";
+import { howToReach, Started } from "../up/cluster.ts";
+import { Master } from "../../core/master/master.ts";
+import { DataNode } from "../../core/node/data_node.ts";
+import { joinAddress, splitAddress } from "../../core/platform/address.ts";
+import { bytesFromText, readBinary } from "../../core/platform/bytes.ts";
+import type { Address } from "../../core/platform/ports.ts";
+
+/** CONFIG GET gives no secret, and has its own values for the rest of these. */
+const UNLISTED = ["requirepass", "appendonly", "databases", "notify-keyspace-events"];
+
+export async function runServer(context: Context): Promise<number> {
+  const plan = await planOf(context);
+  if (isDaemon(plan)) return await startDaemon(plan);
+  const machine = hasPeers(plan.typed)
+    ? (await import("./peers/machine.ts")).peerMachine(plan)
+    : loneMachine(plan);
+  const [started, shutdown] = [new Started(), Promise.withResolvers<void>()];
+  const port = redisPortOf(plan, machine, shutdown.resolve);
+  await using cleanup = new AsyncDisposableStack();
+  cleanup.defer(holdDirectory(plan));
+  await port.checkAddress();
+  openLog(plan);
+  cleanup.defer(writePid(plan));
+  for (const line of plan.remarks) plan.io.err(line);
+  cleanup.defer(() => started.stop());
+  await Promise.race([
+    stopRequest(plan),
+    shutdown.promise,
+    started.failed,
+    start(plan, machine, port, started).then(() => started.failed),
+  ]);
+  return ExitCode.done;
+}
+
+async function start(plan: Plan, machine: Machine, port: RedisPort, started: Started): Promise<void> {
+  const { io, config, password } = plan, directory = `${plan.directory}/node`;
+  const rdb = pendingRdb(plan, machine.isAlone);
+  const world = await realWorld(config, "node", password);
+  using directories = await Directories.check(world, config, [directory]);
+  const monitor = await openMonitor(
+    plan,
+    started.servers,
+    () => port.isOpen ? [...started.nodes.keys()] : [],
+    undefined,
+    password,
+  );
+  started.add(async () => await monitor?.close());
+  announcePage(monitor, io);
+  const coordinator = await machine.coordinate(started);
+  await directories.join(coordinator);
+  const redisAddress = () => port.isOpen ? announced(plan, machine) : undefined;
+  const node = new DataNode({
+    world,
+    coordinator,
+    config,
+    ...machine.node,
+    directory,
+    role: "data",
+    redisAddress,
+  });
+  const master = new Master({
+    world: await realWorld(config, "master", password),
+    coordinator,
+    config,
+    ...machine.master,
+    isBesideOwner: () => node.ownsAll,
+  });
+  await started.start(master);
+  await started.start(node);
+  // Otherwise the master would see its only node fail.
+  if (machine.isAlone) started.add(() => master.stop());
+  started.nodes.set(node.address, world.transport);
+  if (rdb !== undefined) await loadRdb(plan, rdb, node.address);
+  started.add(() => port.close());
+  await port.open([node.address], started.nodes);
+  started.servers.push(port.source);
+  io.err(machine.about);
+  io.err(
+    howToReach([node.address], config.tls) +
+      (password && config.tls === "off" ? "  # with KV_REDIS_PASSWORD" : ""),
+  );
+  const address = splitAddress(port.address).port > 0 ? port.address : pathOf(plan, "unixsocket");
+  // Test containers and scripts wait for Redis' words.
+  world.log("info", "Ready to accept connections", { address });
+  io.out(`ready redis ${address}\n`);
+}
+
+function redisPortOf(plan: Plan, { isAlone }: Machine, shutdown: () => void): RedisPort {
+  const { conf, config, password } = plan;
+  const listed = Object.entries({ ...conf, dir: resolve(conf.dir) }).filter(([name]) =>
+    !UNLISTED.includes(name)
+  );
+  const parameters = Object.fromEntries(
+    listed.map(([name, value]) => [name, readBinary(bytesFromText([value].flat().join(" ")))]),
+  );
+  return new RedisPort({
+    address: firstAddress(plan),
+    config,
+    sentinel: { greetsAnybody: !isAlone, shedsClients: !isAlone },
+    server: {
+      password,
+      limits: { connections: conf.maxclients, idleMs: 1000 * conf.timeout },
+      events: conf["notify-keyspace-events"],
+      process: { parameters, shutdown },
+      socketsOf: (options) => serverSockets(plan, options),
+    },
+  });
+}
+
+/** Where Sentinel clients are sent. Undefined: to the address at which they have asked. */
+function announced({ conf }: Plan, { isAlone, node }: Machine): Address | undefined {
+  const host = conf["replica-announce-ip"], port = conf["replica-announce-port"];
+  if (isAlone && host === "" && port === 0) return undefined;
+  return joinAddress({
+    host: host || splitAddress(node.advertised ?? node.address).host,
+    port: port || conf.port || conf["tls-port"],
+  });
+}

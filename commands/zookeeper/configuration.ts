@@ -1,0 +1,97 @@
+/** The files that configure a ZooKeeper server for kv. */
+
+import { createPrivateKey } from "node:crypto";
+import { joinAddress } from "../../core/platform/address.ts";
+import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";
+
+export interface EnsembleMember {
+  /** From 1 to 254. */
+  readonly id: number;
+  readonly host: string;
+  /** For clients, for followers, for elections. */
+  readonly ports: readonly number[];
+}
+
+interface LocalMember extends EnsembleMember {
+  readonly directory: string;
+  /** A certificate directory; absent: no TLS. */
+  readonly tls?: string | undefined;
+}
+
+export type Properties = Readonly<Record<string, string | number | boolean>>;
+
+/** Returns the path of zoo.cfg. Clients connect at the host of `own`, and other servers at its host in `members`. */
+export function writeConfiguration(
+  own: LocalMember,
+  members: readonly EnsembleMember[],
+  more: Properties = {},
+): string {
+  const { id, host, ports, directory, tls } = own;
+  const write = (name: string, text: string) => {
+    Deno.writeTextFileSync(`${directory}/${name}`, text, { mode: 0o600 });
+    return `${directory}/${name}`;
+  };
+  Deno.mkdirSync(`${directory}/data`, { recursive: true });
+  write("data/myid", `${id}\n`);
+  const pems = tls === undefined ? undefined : pemsIn(tls);
+  const servers = members.map((
+    { id, host, ports },
+  ) => [`server.${id}`, `${joinAddress({ host, port: ports[1]! })}:${ports[2]}`]);
+  const properties: Properties = {
+    // Sessions of 2 to 20 ticks: 1 to 10 s. Limits are in ticks: 10 s to join, 2 s to fall behind.
+    "tickTime": 500,
+    "initLimit": 20,
+    "syncLimit": 4,
+    "dataDir": `${directory}/data`,
+    ...pems === undefined ? { clientPort: ports[0], clientPortAddress: host } : {
+      secureClientPort: ports[0],
+      secureClientPortAddress: host,
+      ...encryption(write("server.pem", pems.key + pems.cert), write("ca.pem", pems.ca)),
+    },
+    "admin.enableServer": false,
+    "4lw.commands.whitelist": "srvr,ruok,mntr",
+    "maxClientCnxns": 1000,
+    "autopurge.snapRetainCount": 3,
+    "autopurge.purgeInterval": 1,
+    ...members.length > 1 && Object.fromEntries(servers),
+    ...more,
+  };
+  return write(
+    "zoo.cfg",
+    Object.entries(properties).map(([name, value]) => `${name}=${escaped(`${value}`)}\n`).join(""),
+  );
+}
+
+/** Java reads the file as Latin-1. */
+function escaped(text: string): string {
+  return text.replaceAll(
+    /[^ -~]|\\/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
+
+/** Clients and servers must present a certificate, whose subject is their identity. They may come from anywhere. */
+function encryption(keyStore: string, trustStore: string): Properties {
+  const below = (prefix: string) => ({
+    [`${prefix}.clientAuth`]: "need",
+    [`${prefix}.hostnameVerification`]: false,
+    [`${prefix}.keyStore.type`]: "PEM",
+    [`${prefix}.keyStore.location`]: keyStore,
+    [`${prefix}.trustStore.type`]: "PEM",
+    [`${prefix}.trustStore.location`]: trustStore,
+  });
+  const serverCnxnFactory = "org.apache.zookeeper.server.NettyServerCnxnFactory";
+  return { serverCnxnFactory, sslQuorum: true, ...below("ssl"), ...below("ssl.quorum") };
+}
+
+/** The files of a certificate directory. ZooKeeper reads private keys only in PKCS#8. */
+export function pemsIn(
+  directory: string,
+): { readonly ca: string; readonly cert: string; readonly key: string } {
+  const key = createPrivateKey(readPrivateKey(`${directory}/tls.key`)).export({
+    type: "pkcs8",
+    format: "pem",
+  });
+  const pemOf = (name: string) => certificatesToPem(readCertificates(`${directory}/${name}`));
+  return { ca: pemOf("ca.crt"), cert: pemOf("tls.crt"), key: key.toString() };
+}
