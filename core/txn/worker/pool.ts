@@ -1,7 +1,7 @@
 /** The workers of a node. Their threads start on demand, and end when they are idle, which frees their memory. */
 
 import { assert, known } from "../../platform/assert.ts";
-import { KvError } from "../../platform/errors.ts";
+import { KvError, OUT_OF_MEMORY } from "../../platform/errors.ts";
 import type { Cancel, Thread, World } from "../../platform/ports.ts";
 import { UserRights } from "../../ring/users.ts";
 import { errorToDetail } from "../../rpc/errors.ts";
@@ -143,6 +143,8 @@ class PooledWorker {
       this.parts.log("error", "a command has failed, which is a bug in kv", { error: conclusion.stack });
     }
     this.#refuse(conclusion.code, conclusion.message);
+    // A blocked thread collects no garbage.
+    if (conclusion.message.startsWith(OUT_OF_MEMORY)) this.endThread();
   }
 
   async #respond(running: Running, { name, args }: FromRun & { kind: "request" }): Promise<void> {

@@ -164,7 +164,10 @@ export class FrontWorld {
   #account(name: string, isAdmin: boolean): Account {
     const open = (listener: LaneListener) =>
       this.lanes[this.lanes.push(new TestLane(this, name, listener)) - 1]!;
-    const client = { ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }) };
+    const client = {
+      databases: { killScripts: () => Promise.resolve(0) },
+      ring: () => Promise.resolve({ slots: [{ isr: [1, 2, 3] }, { isr: [1, 2] }] }),
+    };
     return {
       name,
       isAdmin,

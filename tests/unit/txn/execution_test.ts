@@ -1,6 +1,6 @@
 /** The run of a large unit over the rows of a real engine: its round trips, its locks and its limits. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, fail } from "@std/assert";
 import type { Context } from "../../../core/keyspace/context.ts";
 import { defaultConfig } from "../../../core/platform/config.ts";
 import type { SlotParts } from "../../../core/txn/slot.ts";
@@ -67,4 +67,15 @@ Deno.test("a run ends at its memory and at its fuel, and a row that it rewrites 
     (await execute([], (context) => KEYS.forEach((key) => store(context, "k", key)), small)).conclusion,
     /"done"/,
   );
+});
+
+Deno.test("a unit that names keys after the time settles without a worker", async () => {
+  const { run, complete } = await world();
+  let runs = 0;
+  const work = (
+    context: Context,
+  ) => (runs++, [..."abc"].forEach((key) => store(context, key + context.nowMs, 1)));
+  const encoded = () => fail("it has become large");
+  await run(complete(0, command([], work, { encoded, isLong: true })));
+  assert(runs <= 3, `${runs} runs`);
 });
