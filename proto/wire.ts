@@ -111,6 +111,19 @@ export class Writer {
     return this;
   }
 
+  /** Writes content behind a {@link fieldHead}, from a string with one character per byte. */
+  raw(value: string): this {
+    this.#reserve(value.length);
+    writeBinary(value, this.#bytes, this.#at);
+    this.#at += value.length;
+    return this;
+  }
+
+  /** The bytes written so far. */
+  get length(): number {
+    return this.#at - this.#start;
+  }
+
   /** Copies short ASCII strings, such as ids and addresses, itself: that is faster than calling TextEncoder. */
   string(value: string): this {
     if (value.length > SHORT_TEXT) return this.bytes(encoder.encode(value));
@@ -167,6 +180,16 @@ export class Writer {
     if (needed <= SHARED_BYTES) [shared, used] = [memory, 0];
     [this.#bytes, this.#start, this.#at] = [memory, 0, written.length];
   }
+}
+
+/** Begins a nested message or `bytes` field whose content is too long to be written at once. */
+export function fieldHead(writer: Writer, field: number, contentBytes: number): Writer {
+  return writer.uint32(field << 3 | WireType.Delimited).uint32(contentBytes);
+}
+
+/** The size of such a field, if its number is below 16. */
+export function fieldBytes(contentBytes: number): number {
+  return 1 + varintBytes(contentBytes) + contentBytes;
 }
 
 function putVarint(bytes: Uint8Array, at: number, value: number): number {

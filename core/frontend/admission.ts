@@ -1,7 +1,7 @@
 /** Decides whether a connection may run a request. The checks come in Redis' order, so the same error wins. */
 
 import { unknownCommand } from "./errors.ts";
-import { sizeText } from "./limits.ts";
+import { QUEUED_MAX, REQUEST_WORDS_MAX, sizeText, WORD_BYTES_MAX } from "./limits.ts";
 import type { Request } from "./parser.ts";
 import type { ClientSession, CommandRow } from "./session.ts";
 import { type Args, hasArity } from "../keyspace/redis/command.ts";
@@ -29,7 +29,10 @@ export function refusalOf(
 ): string | undefined {
   const { args, bytes } = request, { requestBytes } = session.server.limits;
   if (args === undefined) {
-    return `ERR the request has ${bytes} bytes (limit: ${sizeText(requestBytes)}); nothing was done`;
+    const limit = bytes > requestBytes
+      ? sizeText(requestBytes)
+      : `${REQUEST_WORDS_MAX} words, of ${WORD_BYTES_MAX} bytes at most`;
+    return `ERR the request has ${bytes} bytes (limit: ${limit}); nothing was done`;
   }
   if (row === undefined) return unknownCommand(args);
   const { name, flags } = row.command;
@@ -47,6 +50,10 @@ export function refusalOf(
   if (!isQueued(session, row)) return undefined;
   if (flags.includes("no_multi")) {
     return `ERR Command not allowed inside a transaction: '${name}' cannot be made atomic with other commands`;
+  }
+  const { queued, words } = session.transaction!;
+  if (queued.length === QUEUED_MAX || words + args.length > REQUEST_WORDS_MAX) {
+    return `ERR the transaction is too large (limit: ${QUEUED_MAX} commands, ${REQUEST_WORDS_MAX} words)`;
   }
   if (session.transaction!.bytes + (session.watches?.bytes ?? 0) + bytes <= requestBytes) return undefined;
   return `ERR the transaction is too large (limit: ${sizeText(requestBytes)})`;

@@ -7,6 +7,8 @@ import type { Prepared } from "./command.ts";
 import { encodeError, errorText, isOutage } from "./errors.ts";
 import { sizeText, SMALL_BYTES } from "./limits.ts";
 import { NO_BYTES, Output } from "./output.ts";
+import { Overdraft } from "./overdraft.ts";
+import { countError } from "./refusals.ts";
 import { ProtocolError, type Request, RequestParser } from "./parser.ts";
 import {
   type ClientConnection,
@@ -29,6 +31,8 @@ const IN_FLIGHT_BYTES_MAX = 1 << 20;
 const EXPECTED_REPLY_BYTES_MAX = 16 << 20;
 /** While its next command waits, it reads this far ahead. That is how it notices that a blocked client has gone. */
 const READ_AHEAD_BYTES = 1 << 20;
+/** So often a connection looks for room for the rest of its request. */
+const ROOM_POLL_MS = 20;
 
 const QUEUED = bytesFromBinary("+QUEUED\r\n");
 const MESSAGE_KINDS = { channel: "message", pattern: "pmessage", shard: "smessage" } as const;
@@ -67,12 +71,16 @@ export class Connection implements ByteReceiver, ClientConnection {
   #advancedMs: number | undefined = undefined;
   #isPaused = false;
   #cancelUnreadTimer: Cancel | undefined = undefined;
+  /** Defined while it waits for room for the rest of its request. */
+  #cancelRoomTimer: Cancel | undefined = undefined;
+  readonly #overdraft: Overdraft;
   readonly #cancelLoginTimer: Cancel | undefined;
 
   constructor(id: number, private readonly server: Server, private readonly stream: ByteStream) {
     this.local = stream.local;
     this.remote = stream.remote;
     this.session = new ClientSession(id, server, this);
+    this.#overdraft = server.shared(Overdraft);
     this.#parser = new RequestParser(server.limits.requestBytes);
     this.#output = new Output(stream, server.totals, () => this.resume());
     const { authenticationMs } = server.limits;
@@ -94,6 +102,8 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.#receivedBytes += bytes.length;
     this.session.lookups = undefined;
     this.#parser.feed(bytes);
+    this.#cancelUnreadTimer?.();
+    this.#cancelUnreadTimer = undefined;
     this.resume();
   }
 
@@ -222,6 +232,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     } else if (isQueued(session, row)) {
       session.transaction!.queued.push({ row, args });
       session.transaction!.bytes += bytes;
+      session.transaction!.words += args.length;
       this.#reply(QUEUED);
     } else if (this.#isBehindFailure(row, bytes)) {
       if (row.command.runsTransaction) session.transaction = session.watches = undefined;
@@ -257,7 +268,7 @@ export class Connection implements ByteReceiver, ClientConnection {
     }
     if (session.transaction !== undefined) session.transaction.isDoomed = true;
     const reply = encodeError(text);
-    stats.countError(reply);
+    countError(session, row?.command.name, reply);
     this.#reply(reply);
   }
 
@@ -294,7 +305,7 @@ export class Connection implements ByteReceiver, ClientConnection {
       const tookMs = mayBlock ? 0 : clock.monotonicMs() - startMs;
       counts.calls++;
       counts.totalMs += tookMs;
-      if (stats.countError(reply)) counts.failed++;
+      if (countError(session, command.name, reply)) counts.failed++;
       if (!mayBlock) stats.latency.observe(tookMs);
       // CLIENT REPLY ON is answered, and so is what subscribes or unsubscribes. Writing resumes the connection.
       const isHeard = !isSilent || command.subscriptions !== undefined ||
@@ -374,25 +385,46 @@ export class Connection implements ByteReceiver, ClientConnection {
   }
 
   #boundRequests(needsInput: boolean): void {
-    const { limits, totals } = this.server, { transaction, watches, subscriptionBytes } = this.session;
+    const { limits } = this.server,
+      { isAuthenticated, transaction, watches, subscriptionBytes } = this.session;
     const unparsed = this.#parser.heldBytes;
     const held = unparsed + (this.#next?.bytes ?? 0) + this.#inFlightBytes + (transaction?.bytes ?? 0) +
       (watches?.bytes ?? 0) + subscriptionBytes;
-    const hasGrown = held > this.requestBytes;
-    totals.requestBytes += held - this.requestBytes;
-    this.requestBytes = held;
-    const isOver = held > SMALL_BYTES && totals.requestBytes > limits.allRequestBytes;
-    if (isOver && hasGrown && needsInput && this.#inFlight === 0) {
-      return this.#evict(
-        `too many large requests at once (limit: ${sizeText(limits.allRequestBytes)} in all)`,
-      );
-    }
-    const readAhead = this.session.isAuthenticated ? READ_AHEAD_BYTES : SMALL_BYTES;
-    const mustPause = needsInput ? isOver && this.#inFlight > 0 : unparsed > (isOver ? 0 : readAhead);
+    const isGrowing = needsInput && (held > this.requestBytes || this.#cancelRoomTimer !== undefined);
+    this.#holdRequests(held);
+    const isOver = !this.#overdraft.admits(this, this.server, isAuthenticated && isGrowing);
+    this.#awaitRoom(isOver && isGrowing);
+    // Many clients read no reply before they have sent their whole pipeline.
+    const readAhead = !isAuthenticated
+      ? SMALL_BYTES
+      : this.#output.isCongested && this.#isOverUnread
+      ? limits.allRequestBytes
+      : READ_AHEAD_BYTES;
+    const mustPause = needsInput ? isOver && isGrowing : unparsed > (isOver ? 0 : readAhead);
     if (mustPause === this.#isPaused) return;
     this.#isPaused = mustPause;
     if (mustPause) this.stream.pause();
     else this.stream.resume();
+  }
+
+  #holdRequests(bytes: number): void {
+    const change = bytes - this.requestBytes;
+    this.server.totals.requestBytes += change;
+    this.requestBytes = bytes;
+    if (change < 0) this.#overdraft.shrunk(this, this.server);
+  }
+
+  /** Connections that never finish their requests must not hold up this one for ever. */
+  #awaitRoom(isWaiting: boolean): void {
+    if (isWaiting === (this.#cancelRoomTimer !== undefined)) return;
+    this.#cancelRoomTimer?.();
+    const { world: { clock }, limits } = this.server, untilMs = clock.monotonicMs() + limits.roomMs;
+    const poll = () => {
+      this.#cancelRoomTimer = clock.after(ROOM_POLL_MS, poll);
+      if (clock.monotonicMs() < untilMs) return this.resume();
+      this.#evict(`too many large requests at once (limit: ${sizeText(limits.allRequestBytes)} in all)`);
+    };
+    this.#cancelRoomTimer = isWaiting ? clock.after(ROOM_POLL_MS, poll) : undefined;
   }
 
   #evictUnread(): void {
@@ -418,7 +450,8 @@ export class Connection implements ByteReceiver, ClientConnection {
     this.session.close();
     this.#output.discard();
     this.server.sessions.delete(this.session.id);
-    this.server.totals.requestBytes -= this.requestBytes;
+    this.#cancelRoomTimer?.();
+    this.#holdRequests(0);
     this.stream.end();
   }
 }

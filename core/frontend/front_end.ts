@@ -5,9 +5,10 @@ import { ALL_COMMANDS } from "./catalog.ts";
 import { Connection } from "./connection.ts";
 import { discoverSelf } from "./discovery.ts";
 import { encodeError } from "./errors.ts";
-import { LIMITS, type Limits } from "./limits.ts";
+import { type Limits, limitsFor } from "./limits.ts";
 import { Sentinel, type SentinelOptions } from "./sentinel.ts";
 import type { ClientSession, EventSetting, ProcessFacts, Server } from "./session.ts";
+import { Refusals } from "./refusals.ts";
 import { Stats } from "./stats.ts";
 import { known } from "../platform/assert.ts";
 import { defaultConfig } from "../platform/config.ts";
@@ -30,7 +31,7 @@ const IDLE_PERIOD_MS = 250;
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** What a front end needs. */
-export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log"> {
+export interface FrontEndOptions extends Pick<World, "clock" | "random" | "log" | "threads"> {
   readonly sockets: Sockets;
   readonly address: Address;
   /** The front end closes them when it stops, or fails to start. */
@@ -63,7 +64,7 @@ export class FrontEnd implements Server {
   #stopping: Promise<void> | undefined = undefined;
 
   private constructor(readonly world: FrontEndOptions) {
-    this.limits = { ...LIMITS, ...world.limits };
+    this.limits = { ...limitsFor(world.threads?.memoryBytes()), ...world.limits };
     this.accounts = world.accounts;
     this.keyspaceEvents = world.keyspaceEvents;
     this.process = world.process ??
@@ -121,12 +122,13 @@ export class FrontEnd implements Server {
 
   metrics(): Metric[] {
     const sessions = [...this.sessions.values()];
-    return this.stats.metrics({
+    const counted = this.stats.metrics({
       connections: sessions.length,
       blocked: sessions.filter((session) => session.isBlocked).length,
       subscribers: sessions.filter((session) => session.isSubscribed).length,
       unreadBytes: this.totals.unreadBytes,
     });
+    return [...counted, this.shared(Refusals).metric()];
   }
 
   /** Starts no further command, sends the replies to those in flight, and closes all connections. */

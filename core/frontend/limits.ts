@@ -8,13 +8,15 @@ export interface Limits {
   readonly connections: number;
   /** One command on the wire; or all commands of a MULTI, with the keys that it watches. */
   readonly requestBytes: number;
-  /** The requests that all connections together hold in memory. */
+  /** The requests that all connections together hold in memory, apart from the holder of the overdraft. */
   readonly allRequestBytes: number;
+  /** A connection that has waited this long for room within that limit is closed. */
+  readonly roomMs: number;
   /** A connection with more unread replies runs no further command. A subscriber with more is closed. */
   readonly unreadBytes: number;
   /** The same for all connections together. */
   readonly allUnreadBytes: number;
-  /** A connection that is over one of these two limits, and reads nothing for this long, is closed. */
+  /** A connection that is over one of these two limits, and neither reads nor sends for this long, is closed. */
   readonly unreadMs: number;
   /** A connection that has to authenticate, and has not after this time, is closed. */
   readonly authenticationMs: number;
@@ -27,8 +29,9 @@ export interface Limits {
 /** The limits of the product. */
 export const LIMITS: Limits = {
   connections: 10_000,
-  requestBytes: 3 * MIB,
+  requestBytes: 1024 * MIB,
   allRequestBytes: 256 * MIB,
+  roomMs: 60_000,
   unreadBytes: 32 * MIB,
   allUnreadBytes: 256 * MIB,
   unreadMs: 10_000,
@@ -36,6 +39,22 @@ export const LIMITS: Limits = {
   idleMs: 0,
   subscriptionBytes: 16 * MIB,
 };
+
+/** The limits of a process with so much memory. A request exists several times on its way to the log. */
+export function limitsFor(memoryBytes = Infinity): Limits {
+  const share = Math.ceil(memoryBytes / 8 / MIB) * MIB;
+  return {
+    ...LIMITS,
+    requestBytes: Math.min(LIMITS.requestBytes, share),
+    allRequestBytes: Math.min(LIMITS.allRequestBytes, share),
+  };
+}
+
+/** The words of a request or a MULTI, and the commands of a MULTI. Each takes far more memory than its bytes. */
+export const REQUEST_WORDS_MAX = 10_000_000;
+export const QUEUED_MAX = 2_000_000;
+/** The longest string of V8: 24 bytes below Redis' limit. */
+export const WORD_BYTES_MAX = 512 * MIB - 24;
 
 /** A connection that holds less than this is not held back by the limits for all connections together. */
 export const SMALL_BYTES = 16 * KIB;

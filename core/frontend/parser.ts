@@ -1,5 +1,6 @@
 /** Parses the requests of a Redis client, incrementally: arrays of bulk strings, and inline commands. */
 
+import { REQUEST_WORDS_MAX, WORD_BYTES_MAX } from "./limits.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { readBinary } from "../platform/bytes.ts";
 
@@ -9,6 +10,8 @@ const BULK_BYTES_MAX = 512 * 1024 * 1024;
 const UNAUTHENTICATED_WORDS_MAX = 10;
 const UNAUTHENTICATED_BULK_BYTES_MAX = 16 * 1024;
 const WORDS_MAX = 2 ** 31 - 1;
+/** A longer word leaves the input in pieces, so that the input need not grow to its size. */
+const PIECE_BYTES = 1 << 20;
 
 const [CR, LF, STAR, DOLLAR, MINUS, ZERO] = [13, 10, 42, 36, 45, 48];
 const EMPTY: Uint8Array = new Uint8Array(0);
@@ -40,6 +43,8 @@ export class RequestParser {
   #missing = 0;
   /** The bytes that its next bulk string still lacks, with the line end; 0: the length comes first. */
   #bulkBytes = 0;
+  /** The beginning of that bulk string, if it is long. */
+  #begun = "";
   /** Its size so far, with the whole of that bulk string. */
   #requestBytes = 0;
 
@@ -116,6 +121,7 @@ export class RequestParser {
     }
     if (count > 0) {
       this.#missing = count;
+      if (count > REQUEST_WORDS_MAX) this.#words = undefined;
       this.#requestBytes = lineEnd + 2 - this.#at;
     }
     this.#at = lineEnd + 2;
@@ -135,7 +141,7 @@ export class RequestParser {
     this.#bulkBytes = length + 2;
     this.#requestBytes += lineEnd + 2 - this.#at + this.#bulkBytes;
     // Skipping keeps the connection. After a close, client libraries would send the same request again and again.
-    if (this.#requestBytes > this.requestBytesMax) this.#words = undefined;
+    if (this.#requestBytes > this.requestBytesMax || length > WORD_BYTES_MAX) this.#words = undefined;
     this.#at = lineEnd + 2;
     return true;
   }
@@ -144,8 +150,11 @@ export class RequestParser {
   #readBulk(): boolean {
     const taken = Math.min(this.#bulkBytes, this.#end - this.#at);
     if (this.#words !== undefined) {
-      if (taken < this.#bulkBytes) return false;
-      this.#words.push(readBinary(this.#input, this.#at, this.#at + taken - 2));
+      if (taken === this.#bulkBytes) {
+        this.#words.push(this.#begun + readBinary(this.#input, this.#at, this.#at + taken - 2));
+        this.#begun = "";
+      } else if (taken < PIECE_BYTES || taken > this.#bulkBytes - 2) return false;
+      else this.#begun += readBinary(this.#input, this.#at, this.#at + taken);
     }
     this.#at += taken;
     this.#bulkBytes -= taken;

@@ -116,6 +116,7 @@ export interface ClientConnection extends LaneListener {
 
 /** The commands between MULTI and EXEC. */
 export class Transaction {
+  words = 0;
   readonly queued: { readonly row: CommandRow; readonly args: Args }[] = [];
   bytes = 0;
   /** A command was refused, so EXEC runs none. */

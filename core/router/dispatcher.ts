@@ -4,7 +4,7 @@ import { assert } from "../platform/assert.ts";
 import { KvError } from "../platform/errors.ts";
 import type { Cancel, World } from "../platform/ports.ts";
 import { backoffMs } from "../platform/system.ts";
-import { REQUEST_BYTES_MAX, UNITS_MAX } from "../keyspace/redis/unit.ts";
+import { UNITS_MAX } from "../keyspace/redis/unit.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { isTransient, refusal, tryAgain, unknown } from "./errors.ts";
 import { type Gathering, gatheringOf } from "./gathering.ts";
@@ -226,7 +226,7 @@ export class Dispatcher {
     if (earlier === HELD) return undefined;
     if (unit.notBeforeMs > round.nowMs) return void this.#wakeAt(lane, unit.notBeforeMs);
     const slot = this.routes.slotFor(unit);
-    const error = this.upstreams.refusal(slot) ?? sizeFault(unit);
+    const error = this.upstreams.refusal(slot) ?? this.upstreams.sizeFault(unit.bytes);
     if (error !== undefined) return void unit.finish(refusal(error));
     // A read joins a write batch only here, because its reply is then logged.
     if (earlier !== undefined) {
@@ -262,8 +262,9 @@ export class Dispatcher {
     batch.sentMs = nowMs;
     const { upstream, slot, entries, bytes, writer } = batch;
     const attempts = entries.map(({ unit, lane }) => unit.attempt(lane.id));
+    const progress = () => this.#progressed(batch);
     if (writer !== undefined) {
-      return writer.send(upstream, attempts, bytes, (settled) => this.#settled(batch, settled));
+      return writer.send(upstream, attempts, bytes, (settled) => this.#settled(batch, settled), progress);
     }
     const read = {
       slot,
@@ -281,7 +282,16 @@ export class Dispatcher {
       const results = response.$case === "results" ? response.results.results : [];
       const error = "this version does not know the node's reply";
       this.#settled(batch, results.length === attempts.length ? results : new KvError("internal", error));
-    });
+    }, progress);
+  }
+
+  /** The lanes that wait for the batch's writer make progress with it. */
+  #progressed({ entries, slot, traffic }: Batch): void {
+    const nowMs = this.ports.clock.monotonicMs();
+    for (const { lane } of entries) lane.progressMs = nowMs;
+    for (const lane of this.#stalled[slot] ?? []) {
+      if (lane.units[0]?.isLong === (traffic === "long")) lane.progressMs = nowMs;
+    }
   }
 
   #settled(batch: Batch, settled: Settled): void {
@@ -334,6 +344,7 @@ export class Dispatcher {
   ): void {
     unit.age = age;
     unit.isBehindLong ||= isBehindLong === true;
+    if (isBehindLong) lane.progressMs = nowMs;
     if (slot !== undefined) this.routes.redirect(unit, slot);
     else if (isLong) this.routes.lengthen(unit);
     else if (needsScript) {
@@ -397,10 +408,4 @@ export class Dispatcher {
       this.upstreams.trouble(unit.gatheredAt ?? this.routes.slotFor(unit), unit.lastReason);
     for (const lane of this.#active) lane.timeOut(nowMs, this.upstreams.timeoutMs, troubleOf);
   }
-}
-
-function sizeFault({ bytes }: PendingUnit): KvError | undefined {
-  if (bytes <= REQUEST_BYTES_MAX) return undefined;
-  const message = `the request has ${bytes} bytes, over the limit of ${REQUEST_BYTES_MAX}; nothing was done`;
-  return new KvError("too-large", message);
 }

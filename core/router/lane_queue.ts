@@ -13,7 +13,7 @@ const LONG_TIMEOUTS = 6;
 export class LaneQueue {
   /** In the order sent. Finished ones stay until the next pass. */
   units: PendingUnit[] = [];
-  /** When its oldest unit last completed or moved up. The units behind it have made progress until then. */
+  /** When its oldest unit last completed, moved up or was worked on. The units behind it have made progress until then. */
   progressMs = 0;
   /** The next flush will look at it. */
   isAwake = false;
@@ -66,7 +66,8 @@ export class LaneQueue {
   timeOut(nowMs: number, timeoutMs: number, troubleOf: (unit: PendingUnit) => string): void {
     const overdueMs = nowMs - timeoutMs, longOverdueMs = nowMs - LONG_TIMEOUTS * timeoutMs;
     const isBusy = (unit: PendingUnit) =>
-      (unit.isLong || unit.isBehindLong) && unit.state !== "over" && unit.queuedMs > longOverdueMs;
+      (unit.isLong || unit.isBehindLong) && unit.state !== "over" &&
+      Math.max(unit.queuedMs, this.progressMs) > longOverdueMs;
     if (this.progressMs > overdueMs || this.units.some(isBusy)) return;
     for (const unit of this.units) {
       if (unit.queuedMs > overdueMs) break;

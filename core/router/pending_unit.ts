@@ -3,8 +3,8 @@
 import { mayWrite } from "../keyspace/redis/command.ts";
 import type { CommandError } from "../keyspace/redis/reply.ts";
 import { commandNamed } from "../keyspace/redis/table.ts";
-import { declaredKeys, keysOfCall } from "../keyspace/redis/unit.ts";
-import type { RowName } from "../keyspace/rows.ts";
+import { declaredKeys, isLargeRequest, keysOfCall, wordsOf } from "../keyspace/redis/unit.ts";
+import { type RowName, rowName } from "../keyspace/rows.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import type { Unit } from "./backend.ts";
 import type { BlockedOn, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
@@ -14,6 +14,8 @@ const FIELD_BYTES = 6;
 const UNIT_BYTES = 64;
 /** After so many a unit goes to its own slot, which may still work. */
 const FAILED_GATHERINGS_MAX = 2;
+/** A large unit is routed by the first keys of its first calls. It is wide, so its order does not depend on them. */
+const ROUTING_KEYS = 16;
 /** Shared by all messages, and never changed. */
 const NONE: never[] = [];
 
@@ -84,6 +86,7 @@ export class PendingUnit {
     const first = commandNamed(calls[0]?.[0]), name = first?.name ?? "";
     let writes = false, isScripted = false, readsByPattern = false;
     for (const args of calls) {
+      if (multi) this.#bytes += FIELD_BYTES;
       for (const arg of args) this.#bytes += arg.length + FIELD_BYTES;
       const command = args === calls[0] ? first : commandNamed(args[0]);
       if (command === undefined) continue;
@@ -93,11 +96,16 @@ export class PendingUnit {
     }
     for (const { key } of watched) this.#bytes += key.length + 4 * FIELD_BYTES;
     this.#done = done;
-    const isSingle = calls.length === 1 && watched.length === 0;
+    const isLarge = this.isLong = this.goesAlone = isLargeRequest(this.#bytes, wordsOf(calls, watched));
+    if (isLarge && (multi || first?.blocking === undefined)) {
+      this.#keys = calls.slice(0, ROUTING_KEYS).flatMap((args) => keysOfCall(args).slice(0, ROUTING_KEYS))
+        .map((key) => rowName(content.db, key));
+    }
+    const isSingle = calls.length === 1 && watched.length === 0 && !isLarge;
     this.bareKeys = isSingle ? keysOfCall(calls[0]!) : this.keys.map((key) => key.slice(1));
     this.writes = writes;
     this.isScripted = isScripted;
-    this.isWide = this.bareKeys.length !== 1 || readsByPattern || isScripted;
+    this.isWide = this.bareKeys.length !== 1 || readsByPattern || isScripted || isLarge;
     this.signals = writes && (multi || !first?.onlyStores);
     this.subject = calls[0]?.[1] ?? name;
     this.name = multi ? "multi" : isScripted ? `${name} ${this.subject}` : name;

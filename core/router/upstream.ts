@@ -1,11 +1,13 @@
 /** A router's connection to one data node or standby: numbers requests, and matches replies to them. */
 
 import { NodeStream, type StreamPorts } from "../client/node_stream.ts";
+import { REQUEST_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { NumberMap } from "../platform/number_map.ts";
 import type { RingNode } from "../ring/ring.ts";
 import { errorFromDetail } from "../rpc/errors.ts";
 import { redis } from "../rpc/server_messages.ts";
+import { PART_BYTES, type Upload, uploadOf } from "./upload.ts";
 import {
   type Published,
   RedisEvent,
@@ -16,8 +18,11 @@ import {
 
 /** Requests of one turn share a message up to this size. A larger one goes alone. */
 const MESSAGE_BYTES = 256 << 10;
+/** While more than this of an event arrives, the replies behind it are not late. */
+const SLOW_EVENT_BYTES = 32 << 20;
 /** Request IDs wrap after this one: above it, V8 no longer stores numbers as small integers. */
 const ID_MAX = 2 ** 30 - 1;
+const NO_BYTES = new Uint8Array(0);
 
 export type Request = NonNullable<RedisRequest["body"]>;
 export type Response = NonNullable<RedisEvent["body"]>;
@@ -41,6 +46,9 @@ interface Pending {
   /** A wait has no reply until its key changes, so silence means nothing. */
   readonly isWait: boolean;
   readonly done: OnResponse;
+  readonly progress: (() => void) | undefined;
+  /** Defined until all of a batch in parts is queued. */
+  upload: Upload | undefined;
 }
 
 /** It takes requests only while it is open, and fails them all when its stream ends. */
@@ -51,12 +59,13 @@ export class Upstream {
   /** The pending requests that are not waits. */
   #owed = 0;
   #lastId = 0;
-  /** The beginning of an event that comes in several messages. */
-  #parts: Uint8Array[] = [];
+  /** An event that comes in several messages, and how much of it has. */
+  #event = NO_BYTES;
+  #eventBytes = 0;
 
   constructor(
     readonly node: RingNode,
-    ports: StreamPorts,
+    private readonly ports: StreamPorts,
     private readonly listener: UpstreamListener,
   ) {
     this.#stream = new NodeStream(node, redis.run, ports, {
@@ -103,18 +112,31 @@ export class Upstream {
   }
 
   /** Sends the request with the others of this turn, and returns its ID. The upstream must be open. */
-  request(body: Request, bytes: number, slot: number | undefined, done: OnResponse): number {
+  request(
+    body: Request,
+    bytes: number,
+    slot: number | undefined,
+    done: OnResponse,
+    progress?: () => void,
+  ): number {
     do this.#lastId = this.#lastId % ID_MAX + 1; while (this.#pending.get(this.#lastId) !== undefined);
     const isWait = body.$case === "wait";
-    this.#pending.set(this.#lastId, { slot, isWait, done });
+    const upload = body.$case === "batch" && bytes > REQUEST_BYTES_MAX
+      ? uploadOf(body.batch, bytes)
+      : undefined;
+    this.#pending.set(this.#lastId, { slot, isWait, done, progress, upload });
     if (!isWait) this.#owed++;
-    this.#enqueue({ id: this.#lastId, body }, bytes);
+    if (upload === undefined) this.#enqueue({ id: this.#lastId, body }, bytes);
+    else this.#continueUpload(this.#lastId);
     return this.#lastId;
   }
 
   /** The request's callback is not called. */
   cancel(id: number): void {
-    if (this.#take(id)?.isWait) this.#enqueue({ id, body: { $case: "endWait", endWait: true } }, 16);
+    const pending = this.#take(id);
+    if (pending?.isWait || pending?.upload) {
+      this.#enqueue({ id, body: { $case: "endWait", endWait: true } }, 16);
+    }
   }
 
   /** Fails the requests for slots that have moved to another node. */
@@ -140,6 +162,17 @@ export class Upstream {
     return pending;
   }
 
+  /** An upload sends one part per turn and round trip, so other requests pass between them. */
+  #continueUpload(id: number): void {
+    const pending = this.#pending.get(id);
+    if (pending?.upload === undefined) return;
+    this.ports.clock.after(0, () => {
+      const body = this.#pending.get(id)?.upload?.next().value;
+      if (body?.$case === "batch") pending.upload = undefined;
+      if (body !== undefined) this.#enqueue({ id, body }, PART_BYTES);
+    });
+  }
+
   #enqueue(request: RedisRequest, bytes: number): void {
     if (this.#queue.push({ request, bytes }) === 1) queueMicrotask(() => this.#flush());
   }
@@ -155,22 +188,42 @@ export class Upstream {
     this.#stream.probe();
   }
 
-  #receive({ events, part, isLastPart }: RedisEvents): void {
+  #receive({ events, part, isLastPart, eventBytes }: RedisEvents): void {
     for (const event of events) this.#dispatch(event);
-    if (part.length > 0) this.#parts.push(part);
-    if (isLastPart) this.#dispatch(RedisEvent.decode(Buffer.concat(this.#parts.splice(0))));
+    if (part.length > 0) this.#append(part, eventBytes);
+    if (!isLastPart) return;
+    const event = this.#event.subarray(0, this.#eventBytes);
+    [this.#event, this.#eventBytes] = [NO_BYTES, 0];
+    this.#dispatch(RedisEvent.decode(event));
+  }
+
+  /** Parts are copied as they come: joining them at the end would take one long turn. */
+  #append(part: Uint8Array, eventBytes: number | undefined): void {
+    const before = this.#event, at = this.#eventBytes;
+    this.#eventBytes += part.length;
+    if (this.#eventBytes > before.length) {
+      this.#event = new Uint8Array(eventBytes ?? 2 * this.#eventBytes);
+      this.#event.set(before);
+    }
+    this.#event.set(part, at);
+    if (at > SLOW_EVENT_BYTES) { for (const { progress } of this.#pending.values()) progress?.(); }
   }
 
   #dispatch({ id, body }: RedisEvent): void {
     if (body?.$case === "published") return this.listener.published(this, body.published);
     if (body?.$case === "gap") return this.listener.published(this, undefined);
+    if (body?.$case === "progress") {
+      this.#pending.get(body.progress)?.progress?.();
+      return this.#continueUpload(body.progress);
+    }
     const response = body?.$case === "error" ? errorFromDetail(body.error) : body;
     this.#take(id)?.done(response ?? new KvError("internal", "this version does not know the node's reply"));
   }
 
   #ended(error: KvError, wasOpen: boolean): void {
     const pending = this.#pending;
-    [this.#pending, this.#owed, this.#queue, this.#parts] = [new NumberMap(), 0, [], []];
+    [this.#pending, this.#owed, this.#queue] = [new NumberMap(), 0, []];
+    [this.#event, this.#eventBytes] = [NO_BYTES, 0];
     if (wasOpen) this.listener.broke(this, error);
     // Whatever ended the stream, it says nothing about the requests in flight.
     const lost = new UnreachableError(error.message);

@@ -2,10 +2,11 @@
 
 import type { ClientOptions } from "../client/api.ts";
 import { type RingListener, RingSource } from "../client/ring_source.ts";
+import { REQUEST_BYTES_MAX, UPLOAD_BYTES_MAX } from "../keyspace/redis/unit.ts";
 import { KvError, UnreachableError } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
 import { fnv1a32Binary, slotOf } from "../ring/keys.ts";
-import { keyOf, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
+import { keyOf, LARGE_LEVEL, membersOf, type Ring, TRANSACTIONS_LEVEL } from "../ring/ring.ts";
 import { Upstream, type UpstreamListener } from "./upstream.ts";
 import type { Published } from "../../proto/gen/kv/v1/redis.ts";
 
@@ -112,6 +113,18 @@ export class Upstreams implements RingListener, UpstreamListener {
     // The user may have been added again.
     upstream.open();
     return upstream.lastError;
+  }
+
+  /** Why the nodes take no unit of this size. */
+  sizeFault(bytes: number): KvError | undefined {
+    if (bytes <= REQUEST_BYTES_MAX) return undefined;
+    const isUpgraded = (this.#source.current?.level ?? LARGE_LEVEL) >= LARGE_LEVEL;
+    if (isUpgraded && bytes <= UPLOAD_BYTES_MAX) return undefined;
+    const limit = isUpgraded ? UPLOAD_BYTES_MAX : `${REQUEST_BYTES_MAX} until all servers are upgraded`;
+    return new KvError(
+      "too-large",
+      `the request has ${bytes} bytes, over the limit of ${limit}; nothing was done`,
+    );
   }
 
   /** For error messages: why the slot does not reply. */

@@ -23,7 +23,9 @@ export type Settled = readonly CommandResult[] | KvError;
 export class SlotWriter {
   #clientId: Uint8Array;
   #sequence = 0;
-  #flight: { readonly batch: RedisBatch; done(settled: Settled): void } | undefined;
+  #flight:
+    | { readonly batch: RedisBatch; done(settled: Settled): void; readonly progress: () => void }
+    | undefined;
   #failures = 0;
   /** Defined while the next inquiry waits for its backoff. */
   #cancelBackoff: Cancel | undefined;
@@ -36,7 +38,13 @@ export class SlotWriter {
     this.#clientId = uuidV7(ports.clock, ports.random);
   }
 
-  send(upstream: Upstream, units: RedisUnit[], bytes: number, done: (settled: Settled) => void): void {
+  send(
+    upstream: Upstream,
+    units: RedisUnit[],
+    bytes: number,
+    done: (settled: Settled) => void,
+    progress: () => void,
+  ): void {
     assert(this.#flight === undefined, "a writer has one batch in flight");
     const batch = {
       slot: this.slot,
@@ -46,13 +54,14 @@ export class SlotWriter {
       sequence: ++this.#sequence,
       requestHash: 1 + this.ports.random.below(2 ** 30),
     };
-    this.#flight = { batch, done };
+    this.#flight = { batch, done, progress };
     this.#failures = 0;
     upstream.request(
       { $case: "batch", batch },
       bytes,
       this.slot,
       (response) => this.#replied(upstream, response, false),
+      progress,
     );
   }
 
@@ -76,7 +85,13 @@ export class SlotWriter {
     if (batch === undefined || upstream === undefined) return;
     const replied = (response: Response | KvError) => this.#replied(upstream, response, true);
     const inquiry = { ...batch, kind: BatchKind.INQUIRY, units: [] };
-    upstream.request({ $case: "batch", batch: inquiry }, INQUIRY_BYTES, this.slot, replied);
+    upstream.request(
+      { $case: "batch", batch: inquiry },
+      INQUIRY_BYTES,
+      this.slot,
+      replied,
+      this.#flight?.progress,
+    );
   };
 
   #replied(upstream: Upstream, response: Response | KvError, isInquiry: boolean): void {

@@ -53,7 +53,7 @@ function factsOf({ server: { limits, address, process: { parameters } } }: Clien
     "maxmemory": "0",
     "maxmemory-policy": "noeviction",
     "port": String(splitAddress(address).port),
-    "proto-max-bulk-len": String(limits.requestBytes),
+    "proto-max-bulk-len": String(Math.min(limits.requestBytes, 2 ** 29)),
     "replica-read-only": "yes",
     "slave-read-only": "yes",
     "timeout": String(limits.idleMs / 1000),

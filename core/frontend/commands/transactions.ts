@@ -6,6 +6,7 @@ import type { Prepared } from "../command.ts";
 import { encodeError, errorText } from "../errors.ts";
 import { sizeText } from "../limits.ts";
 import { joined } from "../output.ts";
+import { countError } from "../refusals.ts";
 import {
   type ClientSession,
   completed,
@@ -21,6 +22,9 @@ import type { KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** What a watched key is charged beyond its name. */
 const WATCH_OVERHEAD_BYTES = 32;
+const WATCH_BYTES_MAX = 16 << 20;
+/** After so many commands of a transaction the event loop turns. */
+const TURN_COMMANDS = 20_000;
 
 type Queued = Transaction["queued"][number];
 
@@ -49,10 +53,9 @@ async function watch(session: ClientSession, args: Args): Promise<Reply> {
   const keys = [...new Set(args.slice(1))].filter((key) => !watches.positions.has(`${db} ${key}`));
   if (keys.length === 0) return OK;
   const bytes = keys.reduce((sum, key) => sum + key.length + WATCH_OVERHEAD_BYTES, watches.bytes);
-  const { requestBytes } = session.server.limits;
   try {
-    if (bytes > requestBytes) {
-      throw new CommandError(`ERR too many watched keys (limit: ${sizeText(requestBytes)})`);
+    if (bytes > WATCH_BYTES_MAX) {
+      throw new CommandError(`ERR too many watched keys (limit: ${sizeText(WATCH_BYTES_MAX)})`);
     }
     const positions = await completed<readonly KeyPosition[]>((done) => session.lane.watch(db, keys, done));
     for (const { key, position } of positions) {
@@ -82,8 +85,10 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
   if (watches?.hasFailed) return NULL_ARRAY;
   const watched = [...watches?.positions.values() ?? []];
   const submitted = prepareAll(session, transaction.queued).then((steps) => {
-    const prepared = steps.flatMap(({ call }) => call ?? []);
-    const scripts = [...new Set(prepared.flatMap(({ scripts = [] }) => scripts))];
+    const prepared = steps.map(({ call }) => call).filter((call) => call !== undefined);
+    const scripts = [
+      ...new Set(prepared.filter(({ scripts }) => scripts).flatMap(({ scripts = [] }) => scripts)),
+    ];
     const unit: Unit = {
       calls: prepared.map(({ args }) => args),
       multi: true,
@@ -105,17 +110,22 @@ async function exec(session: ClientSession): Promise<Reply | Encoded> {
     const reply = row.where === "here" && !row.command.isOnWholeDatabase
       ? await runHere(session, row.command, args)
       : failure ?? fromOwner!;
-    const { stats } = session.server, counts = stats.of(row.command.name);
+    const counts = session.server.stats.of(row.command.name);
     counts.calls++;
-    if (stats.countError(reply)) counts.failed++;
-    parts.push(reply);
+    if (countError(session, row.command.name, reply)) counts.failed++;
+    if (parts.push(reply) % TURN_COMMANDS === 0) await nextTurn(session);
   }
   return new Encoded(joined(parts));
+}
+
+function nextTurn({ world }: ClientSession): Promise<void> {
+  return new Promise((resolve) => world.clock.after(0, resolve));
 }
 
 async function prepareAll(session: ClientSession, queued: readonly Queued[]): Promise<Step[]> {
   const steps: Step[] = [];
   for (const { row, args } of queued) {
+    if ((steps.length + 1) % TURN_COMMANDS === 0) await nextTurn(session);
     if (row.where !== "prepared") {
       // SELECT runs in both places: at the owner for the calls behind it, and here for later commands.
       const isForOwner = row.where === "owner" || row.command.selectsDatabase ||

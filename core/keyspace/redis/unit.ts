@@ -7,12 +7,27 @@ import { OK_BYTES } from "./reply.ts";
 import { commandNamed } from "./table.ts";
 import { Completion, type KeyPosition } from "../../../proto/gen/kv/v1/redis.ts";
 
-/** The largest unit, with its scripts: 3 MiB of arguments and their framing. It fits into one message. */
+/** The largest unit that fits into one message, with its scripts: 3 MiB of arguments and their framing. */
 export const REQUEST_BYTES_MAX = (3 << 20) + (512 << 10);
+/** The largest unit that is sent in parts: 1 GiB, and its framing. */
+export const UPLOAD_BYTES_MAX = (1 << 30) + (64 << 20);
+/** A node decodes such a unit in its event loop only up to these sizes. */
+const ORDINARY_BYTES_MAX = 32 << 20;
+export const ORDINARY_WORDS_MAX = 50_000;
 /** The most units in a batch. A node of 0.3 refuses more than 256, and then gets them one by one. */
 export const UNITS_MAX = 1000;
 
 const NO_BYTES = new Uint8Array(0);
+
+/** Whether the unit goes to a worker without being decoded. */
+export function isLargeRequest(bytes: number, words: number): boolean {
+  return bytes > (words > ORDINARY_WORDS_MAX ? REQUEST_BYTES_MAX : ORDINARY_BYTES_MAX);
+}
+
+/** See `UnitPart.words`. */
+export function wordsOf(calls: readonly Args[], watched: readonly KeyPosition[]): number {
+  return calls.reduce((sum, { length }) => sum + length, watched.length);
+}
 
 /** A unit's result as bytes. A lone `+OK` has none, so a batch of SETs need not log its replies. */
 export function encodeCompletion(completion: Completion, multi: boolean): Uint8Array {

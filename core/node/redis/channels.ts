@@ -6,12 +6,14 @@ import { KvError } from "../../platform/errors.ts";
 import { KEY_BYTES_MAX } from "../../platform/limits.ts";
 import type { Caller } from "../../platform/ports.ts";
 import type { Subscribers } from "../../txn/batch.ts";
+import { PatternIndex } from "./pattern_index.ts";
 import { type MessagePlace, type Published, Topic } from "../../../proto/gen/kv/v1/redis.ts";
 
 /** What the subscriptions of one front end and user may take. Each counts its name and {@link ENTRY_BYTES}. */
 const CHANNEL_BYTES_MAX = 32 << 20;
-/** The same for patterns, which are matched against every message. */
+/** The same for long patterns, which may be slow to match. Short ones count as channels. */
 const PATTERN_BYTES_MAX = 256 << 10;
+const SHORT_PATTERN_BYTES = 256;
 const ENTRY_BYTES = 128;
 /** A channel of keyspace notifications. The rest of its name is a key or an event. */
 const NOTIFICATION_CHANNEL = /^__key(space|event)@\d+__:/;
@@ -35,6 +37,8 @@ export class Channels implements Subscribers {
   readonly #tables = new Map<Topic, Table>(
     [Topic.CHANNEL, Topic.PATTERN, Topic.SHARD].map((t) => [t, new Map()]),
   );
+  /** The keys of the table of patterns. */
+  readonly #patterns = new PatternIndex();
   /** The audiences that have subscriptions, and ask for notifications. */
   readonly #notified = new Set<Audience>();
 
@@ -51,12 +55,13 @@ export class Channels implements Subscribers {
     const refusal = change > 0 ? refusalOf(audience, topic, name) : undefined;
     if (refusal !== undefined) return refusal;
     const names = audience.names.get(topic) ?? audience.names.set(topic, new Set()).get(topic)!;
-    audience[topic === Topic.PATTERN ? "patternBytes" : "channelBytes"] += change *
+    audience[isLongPattern(topic, name) ? "patternBytes" : "channelBytes"] += change *
       (name.length + ENTRY_BYTES);
     if (count > 0) {
       names.add(name);
       table.set(name, counts.set(audience, count));
     } else if (names.delete(name) && counts.delete(audience) && counts.size === 0) table.delete(name);
+    if (topic === Topic.PATTERN) this.#patterns.set(name, table.has(name));
     return undefined;
   }
 
@@ -149,10 +154,12 @@ export class Channels implements Subscribers {
     };
     visitAll(isSharded ? Topic.SHARD : Topic.CHANNEL, channel);
     if (isSharded) return;
-    for (const pattern of this.#tables.get(Topic.PATTERN)!.keys()) {
-      if (matchesGlob(pattern, channel)) visitAll(Topic.PATTERN, pattern);
-    }
+    for (const pattern of this.#patterns.matching(channel)) visitAll(Topic.PATTERN, pattern);
   }
+}
+
+function isLongPattern(topic: Topic, name: string): boolean {
+  return topic === Topic.PATTERN && name.length > SHORT_PATTERN_BYTES;
 }
 
 function refusalOf(
@@ -163,10 +170,10 @@ function refusalOf(
   if (name.length > KEY_BYTES_MAX) {
     return new KvError("too-large", `the name has ${name.length} bytes, over the limit of ${KEY_BYTES_MAX}`);
   }
-  const isPattern = topic === Topic.PATTERN;
-  const [used, limit] = isPattern ? [patternBytes, PATTERN_BYTES_MAX] : [channelBytes, CHANNEL_BYTES_MAX];
+  const isPattern = topic === Topic.PATTERN, isLong = isLongPattern(topic, name);
+  const [used, limit] = isLong ? [patternBytes, PATTERN_BYTES_MAX] : [channelBytes, CHANNEL_BYTES_MAX];
   if (used + name.length + ENTRY_BYTES <= limit) return isPattern ? undefined : readRefusal(caller, name);
-  const what = `the ${isPattern ? "patterns" : "channels"} of this user and front end`;
+  const what = `the ${isLong ? "long patterns" : "patterns and channels"} of this user and front end`;
   return new KvError(
     "too-large",
     `${what} exceed the limit of ${limit} bytes; each counts ${ENTRY_BYTES} and its name`,

@@ -19,6 +19,7 @@ import type { KeyWaits } from "./key_waits.ts";
 import type { MessageHistory } from "./message_history.ts";
 import type { NamedClients } from "./named_clients.ts";
 import { SendBuffer } from "./send_buffer.ts";
+import { Uploads, type UploadTotals } from "./uploads.ts";
 import {
   BatchKind,
   type Census,
@@ -38,8 +39,6 @@ import type { CommandResult } from "../../../proto/gen/kv/v1/txn.ts";
 /** With this many batches or bytes in flight, further requests wait. */
 const BATCHES_MAX = 2048;
 const BATCH_BYTES_MAX = 32 << 20;
-/** With this much unsent, results and messages are dropped. The front end asks again, or reports a gap. */
-const UNSENT_BYTES_MAX = 32 << 20;
 /** What the waits of a stream may take. Each counts its key and {@link WAIT_BYTES}. */
 const WAIT_BYTES_MAX = 32 << 20;
 const WAIT_BYTES = 256;
@@ -64,6 +63,7 @@ export interface ConnectionParts {
   readonly metrics: Pick<OperationMetrics, "addRedis">;
   readonly channels: Channels;
   readonly waits: Pick<KeyWaits, "add">;
+  readonly uploadTotals: UploadTotals;
   readonly clients: NamedClients;
   readonly history: Pick<MessageHistory, "places" | "after">;
 }
@@ -71,6 +71,7 @@ export interface ConnectionParts {
 /** Requests start in order. While the front end does not read its replies, none starts and no message is read. */
 export class RouterConnection implements Incoming<RedisRequests> {
   readonly #unsent: SendBuffer;
+  readonly #uploads: Uploads;
   readonly #audience: Audience;
   /** Messages with requests that have not started: the first one's from `#next` on. */
   #queue: { readonly requests: readonly RedisRequest[]; readonly cameAtMs: number }[] = [];
@@ -93,7 +94,8 @@ export class RouterConnection implements Incoming<RedisRequests> {
     private readonly outgoing: Replies<RedisEvents>,
     private readonly caller: Caller,
   ) {
-    this.#unsent = new SendBuffer(outgoing);
+    this.#unsent = new SendBuffer(outgoing, parts.clock, () => this.#advance());
+    this.#uploads = new Uploads(parts.uploadTotals);
     this.#audience = new Audience(caller, (message) => this.#publish(message));
     outgoing.send({ nodeId: parts.nodeId, events: [], part: new Uint8Array(0), isLastPart: false });
   }
@@ -118,6 +120,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
     this.#queue = [];
     this.#cancelTurn?.();
     this.#unsent.close();
+    this.#uploads.close();
     for (const end of this.#waits.values()) end();
     this.parts.channels.remove(this.#audience);
     this.parts.clients.remove(this);
@@ -133,6 +136,7 @@ export class RouterConnection implements Incoming<RedisRequests> {
       try {
         this.#start(request, cameAtMs);
       } catch (error) {
+        this.#uploads.release(request.id);
         this.#fail(request.id, asKvError(error));
       }
       this.#busyMs = clock.monotonicMs() - startMs;
@@ -164,7 +168,11 @@ export class RouterConnection implements Incoming<RedisRequests> {
         return this.#run(id, body.batch, cameAtMs);
       case "wait":
         return this.#wait(id, body.wait);
+      case "unitPart":
+        this.#uploads.add(id, body.unitPart);
+        return this.#progress(id);
       case "endWait":
+        this.#uploads.release(id);
         return this.#waits.get(id)?.();
       case "subscribe":
         return this.#subscribe(id, body.subscribe);
@@ -185,10 +193,11 @@ export class RouterConnection implements Incoming<RedisRequests> {
   }
 
   #run(id: number, request: RedisBatch, cameAtMs: number): void {
-    const batch = this.#validated(request);
+    const batch = this.#validated(id, request);
     const bytes = request.units.reduce((sum, unit) => sum + bytesOfUnit(unit), 0);
     const finish = (reply: BatchReply | KvError) => {
       this.#batches--;
+      this.#uploads.release(id);
       this.#batchBytes -= bytes;
       this.#count(batch, reply, cameAtMs);
       if (reply instanceof KvError) this.#fail(id, reply);
@@ -198,10 +207,17 @@ export class RouterConnection implements Incoming<RedisRequests> {
     };
     this.#batches++;
     this.#batchBytes += bytes;
-    this.parts.transactions.run(batch, { done: finish, failed: finish });
+    this.parts.transactions.run(batch, { done: finish, failed: finish, progress: () => this.#progress(id) });
   }
 
-  #validated({ slot, kind: wireKind, units, clientId, sequence, requestHash }: RedisBatch): Batch {
+  #progress(id: number): void {
+    this.#unsent.add(0, { $case: "progress", progress: id });
+  }
+
+  #validated(
+    id: number,
+    { slot, kind: wireKind, units, clientId, sequence, requestHash }: RedisBatch,
+  ): Batch {
     const kind = KINDS.get(wireKind);
     checkSlots([slot], this.parts.msn);
     if (kind === undefined) {
@@ -220,7 +236,9 @@ export class RouterConnection implements Incoming<RedisRequests> {
       const fault = this.parts.validator.fault(identity);
       if (fault !== undefined) throw fault;
     }
-    const { caller } = this, runnable = units.map((unit) => new RunnableRedisUnit(unit));
+    const uploaded = units.length === 1 ? this.#uploads.unitOf(id, units[0]!) : undefined;
+    const { caller } = this,
+      runnable = uploaded ? [uploaded] : units.map((unit) => new RunnableRedisUnit(unit));
     const isAbandoned = this.#isAbandoned;
     return { kind, slot, caller, units: runnable, identity, requestHash, untilMs: Infinity, isAbandoned };
   }
@@ -230,8 +248,8 @@ export class RouterConnection implements Incoming<RedisRequests> {
   #reply(id: number, { outcome, results }: BatchReply): void {
     if (outcome === Outcome.NotDone) return this.#unsent.add(id, { $case: "neverRuns", neverRuns: true });
     if (outcome === Outcome.Done) return this.#unsent.add(id, { $case: "allEmpty", allEmpty: true });
-    if (this.#unsent.bytes >= UNSENT_BYTES_MAX) return this.#fail(id, UNREAD);
     const bytes = results.reduce((sum, result) => sum + bytesOfResult(result), 0);
+    if (this.#unsent.isFullFor(bytes)) return this.#fail(id, UNREAD);
     this.#unsent.add(id, { $case: "results", results: { results: [...results] } }, bytes);
   }
 
@@ -326,10 +344,10 @@ export class RouterConnection implements Incoming<RedisRequests> {
   }
 
   #publish(published: Published): void {
-    const isFull = this.#unsent.bytes >= UNSENT_BYTES_MAX;
     const { name, channel, payload } = published;
+    const bytes = name.length + channel.length + payload.length, isFull = this.#unsent.isFullFor(bytes);
     if (!isFull) {
-      this.#unsent.add(0, { $case: "published", published }, name.length + channel.length + payload.length);
+      this.#unsent.add(0, { $case: "published", published }, bytes);
     } else if (!this.#hasGap) this.#unsent.add(0, { $case: "gap", gap: true });
     this.#hasGap = isFull;
   }

@@ -1,7 +1,8 @@
 /** What a node has yet to send to one front end. */
 
-import type { Replies } from "../../platform/ports.ts";
+import type { Cancel, Clock, Replies } from "../../platform/ports.ts";
 import { RedisEvent, type RedisEvents } from "../../../proto/gen/kv/v1/redis.ts";
+import { fieldBytes, fieldHead } from "../../../proto/wire.ts";
 
 /** Events of one turn share a message up to this size. */
 const MESSAGE_BYTES = 256 << 10;
@@ -9,6 +10,13 @@ const MESSAGE_BYTES = 256 << 10;
 const PART_BYTES = 1 << 20;
 /** What an event adds to a message beside its content, at most. */
 const EVENT_BYTES = 48;
+/** After so many bytes of parts the event loop turns: a front end in this process never asks to wait. */
+const TURN_BYTES = 8 << 20;
+/** The buffer is full with this much of whole events; for events in parts, with this much of those. */
+const WHOLE_BYTES_MAX = 32 << 20;
+const PART_BYTES_MAX = 128 << 20;
+/** The field numbers of `RedisEvent.results`, `BatchResults.results` and `CommandResult.done`. */
+const [EVENT_RESULTS, BATCH_RESULT, RESULT_DONE] = [3, 1, 1];
 const NO_PART = new Uint8Array(0);
 
 type Body = NonNullable<RedisEvent["body"]>;
@@ -20,16 +28,31 @@ export class SendBuffer {
   /** The transport has asked to wait for {@link drained}. */
   isBlocked = false;
   #messages: { readonly message: RedisEvents; bytes: number }[] = [];
+  /** The share of {@link bytes} that is in parts. */
+  #partBytes = 0;
+  #cancelTurn: Cancel | undefined;
   #isScheduled = false;
   #isClosed = false;
 
-  constructor(private readonly outgoing: Pick<Replies<RedisEvents>, "send">) {}
+  /** @param resumed called when it has sent more in a later turn */
+  constructor(
+    private readonly outgoing: Pick<Replies<RedisEvents>, "send">,
+    private readonly clock: Clock,
+    private readonly resumed: () => void,
+  ) {}
+
+  /** Results and messages are then dropped. The front end asks again, or reports a gap. */
+  isFullFor(contentBytes: number): boolean {
+    return contentBytes > PART_BYTES
+      ? this.#partBytes >= PART_BYTES_MAX
+      : this.bytes - this.#partBytes >= WHOLE_BYTES_MAX;
+  }
 
   /** @param contentBytes at least the size of the body */
   add(id: number, body: Body, contentBytes = 0): void {
     if (this.#isClosed) return;
     if (contentBytes <= PART_BYTES) this.#addWhole({ id, body }, contentBytes + EVENT_BYTES);
-    else this.#addInParts(RedisEvent.encode({ id, body }).finish());
+    else this.#addInParts(piecesOf(id, body));
     if (this.bytes >= MESSAGE_BYTES) return this.flush();
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -40,10 +63,18 @@ export class SendBuffer {
   }
 
   flush(): void {
-    while (!this.isBlocked && this.#messages.length > 0) {
+    const partBytesBefore = this.#partBytes;
+    while (!this.isBlocked && this.#cancelTurn === undefined && this.#messages.length > 0) {
       const { message, bytes } = this.#messages.shift()!;
       this.bytes -= bytes;
       this.isBlocked = !this.outgoing.send(message);
+      this.#partBytes -= message.part.length;
+      if (partBytesBefore - this.#partBytes < TURN_BYTES) continue;
+      this.#cancelTurn = this.clock.after(0, () => {
+        this.#cancelTurn = undefined;
+        this.flush();
+        this.resumed();
+      });
     }
   }
 
@@ -55,7 +86,8 @@ export class SendBuffer {
   close(): void {
     this.#isClosed = true;
     this.#messages = [];
-    this.bytes = 0;
+    this.bytes = this.#partBytes = 0;
+    this.#cancelTurn?.();
   }
 
   #addWhole(event: RedisEvent, bytes: number): void {
@@ -70,11 +102,29 @@ export class SendBuffer {
       });}
   }
 
-  #addInParts(encoded: Uint8Array): void {
-    this.bytes += encoded.length;
-    for (let at = 0; at < encoded.length; at += PART_BYTES) {
-      const [part, isLastPart] = [encoded.subarray(at, at + PART_BYTES), at + PART_BYTES >= encoded.length];
-      this.#messages.push({ message: { nodeId: "", events: [], part, isLastPart }, bytes: part.length });
+  #addInParts(pieces: readonly Uint8Array[]): void {
+    const eventBytes = pieces.reduce((sum, { length }) => sum + length, 0);
+    this.bytes += eventBytes;
+    this.#partBytes += eventBytes;
+    for (const piece of pieces) {
+      for (let at = 0; at < piece.length; at += PART_BYTES) {
+        const part = piece.subarray(at, at + PART_BYTES);
+        const isLastPart = piece === pieces.at(-1) && at + PART_BYTES >= piece.length;
+        this.#messages.push({
+          message: { nodeId: "", events: [], part, isLastPart, eventBytes },
+          bytes: part.length,
+        });
+      }
     }
   }
+}
+
+/** The encoded event. The result of a unit that ran alone may have a gigabyte, and is not copied. */
+function piecesOf(id: number, body: Body): Uint8Array[] {
+  const results = body.$case === "results" ? body.results.results : [], only = results[0]?.result;
+  if (results.length !== 1 || only?.$case !== "done") return [RedisEvent.encode({ id, body }).finish()];
+  const head = RedisEvent.encode({ id, body: undefined }), { length } = only.done;
+  fieldHead(head, EVENT_RESULTS, fieldBytes(fieldBytes(length)));
+  fieldHead(head, BATCH_RESULT, fieldBytes(length));
+  return [fieldHead(head, RESULT_DONE, length).finish(), only.done];
 }

@@ -43,6 +43,7 @@ export class RedisService {
     const parts = {
       ...this.parts,
       validator,
+      uploadTotals: { ordinary: 0, large: 0 },
       channels: this.#channels,
       waits: this.#waits,
       history: this.#history,

@@ -21,7 +21,7 @@ const USES = {
 } as const;
 
 for (const layout of LAYOUTS) {
-  for (const bytes of [2.5 * MIB]) {
+  for (const bytes of [5 * MIB, 64 * MIB]) {
     Deno.test(
       `values of ${bytes / MIB} MiB survive the crash of a ${layout} cluster`,
       needs("redis"),

@@ -174,19 +174,29 @@ Deno.test("a request, a transaction or subscriptions beyond their limits are ref
     /^-ERR too many subscriptions \(limit: 100 .* \+PONG$/,
   );
   assertEquals(world.units, []);
+  const refusals = JSON.stringify(
+    world.frontEnd.metrics().find(({ name }) => name.includes("limit_refusals")),
+  );
+  assertStringIncludes(refusals, '[{"limit":"request"},2],[{"limit":"subscriptions"},1]');
 });
 
 Deno.test("connections and their unfinished requests are bounded together", async () => {
-  const world = await FrontWorld.start({ connections: 3, allRequestBytes: 100_000 });
-  const [first, second, small, extra] = [1, 2, 3, 4].map(() => world.connect());
+  const world = await FrontWorld.start({ connections: 4, allRequestBytes: 100_000 });
+  const [first, second, third, small, extra] = [1, 2, 3, 4, 5].map(() => world.connect());
   assertEquals([await extra!.ask(), extra!.isClosed], [
-    "-ERR max number of clients reached (limit: 3)",
+    "-ERR max number of clients reached (limit: 4)",
     true,
   ]);
-  const half = wire("set", "a", "x".repeat(200_000)).slice(0, 60_000);
-  assertEquals(await first!.send(half), "");
+  const whole = wire("set", "a", "x".repeat(200_000)), half = whole.slice(0, 60_000);
+  for (const client of [first, second, third]) assertEquals(await client!.send(half), "");
+  assertEquals([second!.isPaused, third!.isPaused], [false, true]);
+  assertEquals(await second!.send(whole.slice(half.length)), "+OK");
+  world.clock.advance(100);
+  assert(!third!.isPaused, "the overdraft has passed on");
+  await second!.send(half);
+  world.clock.advance(61_000);
   assertStringIncludes(
-    await second!.send(half),
+    await second!.ask(),
     "too many large requests at once (limit: 100000 bytes in all)",
   );
   assertEquals([await small!.ask("ping"), await world.connect().ask("ping")], ["+PONG", "+PONG"]);
@@ -194,7 +204,8 @@ Deno.test("connections and their unfinished requests are bounded together", asyn
 });
 
 Deno.test("a client that reads slowly is held back, and one that does not read is closed", async () => {
-  const world = await FrontWorld.start({ unreadBytes: 200_000 }), client = world.connect();
+  const world = await FrontWorld.start({ unreadBytes: 200_000, allRequestBytes: 3 << 20 }),
+    client = world.connect();
   world.keyspace.call("set", "a", "x".repeat(50_000));
   client.isReading = false;
   await client.ask(...Array(100).fill("get a"));
@@ -205,8 +216,11 @@ Deno.test("a client that reads slowly is held back, and one that does not read i
   world.clock.advance(9000);
   assert(world.units.length > started && !client.isClosed);
   await client.send(wire("get", "x".repeat(2 << 20)));
+  world.clock.advance(9000);
+  assert(!client.isPaused && !client.isClosed, "it may send its whole pipeline first");
+  await client.send(wire("get", "x".repeat(2 << 20)));
   assert(client.isPaused);
-  world.clock.advance(2000);
+  world.clock.advance(11_000);
   assertMatch(await client.ask(), /x -ERR too many unread replies \(limit: 200000 bytes per connection/);
   assertEquals([client.isClosed, world.frontEnd.totals], [true, { requestBytes: 0, unreadBytes: 0 }]);
 });

@@ -65,6 +65,7 @@ function open(caller: Caller = MEMBER) {
     validator: new WriteIdValidator(clock),
     metrics: { addRedis: () => {} },
     channels,
+    uploadTotals: { ordinary: 0, large: 0 },
     clients: new NamedClients(),
     history: { places: () => [], after: () => ({ epoch: 1, messages: [] }) },
     waits: { add: () => (state.waits++, () => void state.waits--) },
@@ -187,10 +188,12 @@ Deno.test("a channel has the rights of a key of its name, and a notification tho
 });
 
 Deno.test("the patterns of a front end are bounded, and unsubscribing makes space", () => {
-  const [channels, audience] = [new Channels(), new Audience(MEMBER, () => {})];
-  let count = 0;
-  while (channels.set(audience, Topic.PATTERN, `${count}*`.padEnd(128), 1) === undefined) count++;
-  assertEquals(count, 1024);
-  channels.set(audience, Topic.PATTERN, "0*".padEnd(128), 0);
-  assertEquals(channels.set(audience, Topic.PATTERN, "new*", 1), undefined);
+  for (const [bytes, limit] of [[128, 131_072], [384, 512]] as const) {
+    const [channels, audience] = [new Channels(), new Audience(MEMBER, () => {})];
+    let count = 0;
+    while (channels.set(audience, Topic.PATTERN, `${count}*`.padEnd(bytes), 1) === undefined) count++;
+    assertEquals(count, limit);
+    channels.set(audience, Topic.PATTERN, "0*".padEnd(bytes), 0);
+    assertEquals(channels.set(audience, Topic.PATTERN, "new*".padEnd(bytes), 1), undefined);
+  }
 });

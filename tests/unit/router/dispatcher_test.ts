@@ -105,12 +105,13 @@ Deno.test("commands reach their owners in batches", async (t) => {
     },
   );
 
-  await t.step("a reply may exceed a message, and a request beyond the limit is refused", async () => {
+  await t.step("a reply and a request may exceed a message", async () => {
     const [keys, value] = [keysBeside("big", "big", 6), "v".repeat(1 << 20)];
     for (const key of keys) assertEquals(await call(`set ${key} ${value}`), "OK");
     assert(await call(`mget ${keys.join(" ")}`) === keys.map(() => value).join(" "));
-    const request = `mset ${keys.map((key) => `${key} ${value}`).join(" ")}`;
-    assertMatch(await call(request), /^ERR the request has \d+ bytes, over the limit/);
+    const request = `mset ${keys.map((key) => `${key} ${key}${value}`).join(" ")}`;
+    assertEquals(await call(request), "OK");
+    assert(await call(`mget ${keys.join(" ")}`) === keys.map((key) => key + value).join(" "));
   });
 });
 

@@ -42,7 +42,17 @@ export interface RedisRequest {
     | { $case: "resume"; resume: MessagePlace }
     | { $case: "namedClient"; namedClient: NamedClient }
     | { $case: "listClients"; listClients: string }
+    | { $case: "unitPart"; unitPart: UnitPart }
     | undefined;
+}
+
+/** A piece of an encoded RedisUnit that fits into no message. The batch repeats only the unit's scalar fields. */
+export interface UnitPart {
+  data: Uint8Array;
+  /** At least the size of all parts together. */
+  unitBytes: number;
+  /** The unit's arguments and watched keys. */
+  words: number;
 }
 
 export interface RedisEvents {
@@ -52,10 +62,12 @@ export interface RedisEvents {
   /** A large RedisEvent is encoded, and sent in parts, in consecutive messages. */
   part: Uint8Array;
   isLastPart: boolean;
+  /** The size of all its parts together. Older nodes leave it out. */
+  eventBytes?: number | undefined;
 }
 
 export interface RedisEvent {
-  /** That of the request; 0 for `published` and `gap`. */
+  /** That of the request; 0 for `published`, `gap` and `progress`. */
   id: number;
   body?:
     | { $case: "error"; error: ErrorDetail }
@@ -69,6 +81,7 @@ export interface RedisEvent {
     | { $case: "resumed"; resumed: Resumed }
     | { $case: "clients"; clients: NamedClients }
     | { $case: "allEmpty"; allEmpty: boolean }
+    | { $case: "progress"; progress: number }
     | undefined;
 }
 
@@ -285,6 +298,9 @@ export const RedisRequest = {
       case "listClients":
         writer.uint32(74).string(message.body.listClients);
         break;
+      case "unitPart":
+        UnitPart.encode(message.body.unitPart, writer.uint32(90).fork()).ldelim();
+        break;
     }
     return writer;
   },
@@ -359,6 +375,67 @@ export const RedisRequest = {
 
           message.body = { $case: "listClients", listClients: reader.string() };
           continue;
+        case 11:
+          if (tag !== 90) {
+            break;
+          }
+
+          message.body = { $case: "unitPart", unitPart: UnitPart.decode(reader, reader.uint32(), message.body?.$case === "unitPart" ? message.body.unitPart : undefined) };
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end);
+    return message;
+  },
+};
+
+function createBaseUnitPart(): UnitPart {
+  return { data: _m0.EMPTY_BYTES, unitBytes: 0, words: 0 };
+}
+
+export const UnitPart = {
+  encode(message: UnitPart, writer: _m0.Writer = _m0.Writer.create()): _m0.Writer {
+    if (message.data.length !== 0) {
+      writer.uint32(10).bytes(message.data);
+    }
+    if (message.unitBytes !== 0) {
+      writer.uint32(16).uint32(message.unitBytes);
+    }
+    if (message.words !== 0) {
+      writer.uint32(24).uint32(message.words);
+    }
+    return writer;
+  },
+
+  decode(input: _m0.Reader | Uint8Array, length?: number, into?: UnitPart): UnitPart {
+    const reader = input instanceof _m0.Reader ? input : _m0.Reader.create(input);
+    let end = length === undefined ? reader.len : reader.pos + length;
+    const message = into ?? createBaseUnitPart();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 10) {
+            break;
+          }
+
+          message.data = reader.bytes();
+          continue;
+        case 2:
+          if (tag !== 16) {
+            break;
+          }
+
+          message.unitBytes = reader.uint32();
+          continue;
+        case 3:
+          if (tag !== 24) {
+            break;
+          }
+
+          message.words = reader.uint32();
+          continue;
       }
       reader.skip(tag);
     }
@@ -368,7 +445,7 @@ export const RedisRequest = {
 };
 
 function createBaseRedisEvents(): RedisEvents {
-  return { nodeId: "", events: [], part: _m0.EMPTY_BYTES, isLastPart: false };
+  return { nodeId: "", events: [], part: _m0.EMPTY_BYTES, isLastPart: false, eventBytes: undefined };
 }
 
 export const RedisEvents = {
@@ -384,6 +461,9 @@ export const RedisEvents = {
     }
     if (message.isLastPart !== false) {
       writer.uint32(32).bool(message.isLastPart);
+    }
+    if (message.eventBytes !== undefined) {
+      writer.uint32(40).uint32(message.eventBytes);
     }
     return writer;
   },
@@ -423,6 +503,13 @@ export const RedisEvents = {
           }
 
           message.isLastPart = reader.bool();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+
+          message.eventBytes = reader.uint32();
           continue;
       }
       reader.skip(tag);
@@ -474,6 +561,9 @@ export const RedisEvent = {
         break;
       case "allEmpty":
         writer.uint32(96).bool(message.body.allEmpty);
+        break;
+      case "progress":
+        writer.uint32(112).uint32(message.body.progress);
         break;
     }
     return writer;
@@ -569,6 +659,13 @@ export const RedisEvent = {
           }
 
           message.body = { $case: "allEmpty", allEmpty: reader.bool() };
+          continue;
+        case 14:
+          if (tag !== 112) {
+            break;
+          }
+
+          message.body = { $case: "progress", progress: reader.uint32() };
           continue;
       }
       reader.skip(tag);

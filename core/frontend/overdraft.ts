@@ -1,0 +1,29 @@
+/** Lets one connection at a time go beyond the limit for all requests together, so that a request can always complete. */
+
+import { SMALL_BYTES } from "./limits.ts";
+import type { ClientConnection, Server } from "./session.ts";
+
+/** A holder whose requests shrink below this share of the limit gives the others their turn. */
+const YIELDING_SHARE = 1 / 8;
+
+/** What its holder holds does not count against the others. */
+export class Overdraft {
+  #holder: ClientConnection | undefined;
+
+  /** Whether the connection may read more. It becomes the holder if it needs to, and may. */
+  admits(connection: ClientConnection, { limits, totals }: Server, mayHold: boolean): boolean {
+    if (connection.requestBytes <= SMALL_BYTES) return true;
+    if (totals.requestBytes <= limits.allRequestBytes) {
+      this.#holder = undefined;
+      return true;
+    }
+    if (mayHold) this.#holder ??= connection;
+    return this.#holder === connection ||
+      totals.requestBytes - (this.#holder?.requestBytes ?? 0) <= limits.allRequestBytes;
+  }
+
+  shrunk(connection: ClientConnection, { limits }: Server): void {
+    if (this.#holder !== connection) return;
+    if (connection.requestBytes < YIELDING_SHARE * limits.allRequestBytes) this.#holder = undefined;
+  }
+}

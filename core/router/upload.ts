@@ -1,0 +1,39 @@
+/** Encodes a unit that fits into no message, one part at a time, so that it is never in memory twice. */
+
+import { wordsOf } from "../keyspace/redis/unit.ts";
+import { type RedisBatch, type RedisRequest, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
+import { fieldBytes, fieldHead, Writer } from "../../proto/wire.ts";
+
+/** A part has about this size, and at most twice that. */
+export const PART_BYTES = 1 << 20;
+/** The field numbers of `RedisUnit.calls` and `RedisCall.args`. */
+const [CALLS, ARGS] = [1, 1];
+
+/** Each but the last is sent when the node has taken the one before. */
+export type Upload = Iterator<NonNullable<RedisRequest["body"]>, undefined>;
+
+/** The parts of the batch's only unit, and then the batch with the rest of it. */
+export function* uploadOf(batch: RedisBatch, unitBytes: number): Upload {
+  const unit = batch.units[0]!;
+  const words = wordsOf(unit.calls.map(({ args }) => args), unit.watched);
+  for (const data of partsOf(unit)) yield { $case: "unitPart", unitPart: { data, unitBytes, words } };
+  const rest = { ...unit, calls: [], watched: [], scripts: [], awaited: undefined };
+  yield { $case: "batch", batch: { ...batch, units: [rest] } };
+}
+
+function* partsOf(unit: RedisUnit): Generator<Uint8Array> {
+  let writer = new Writer();
+  for (const { args } of unit.calls) {
+    fieldHead(writer, CALLS, args.reduce((sum, { length }) => sum + fieldBytes(length), 0));
+    for (const arg of args) {
+      fieldHead(writer, ARGS, arg.length);
+      for (let at = 0; at === 0 || at < arg.length; at += PART_BYTES) {
+        if (writer.raw(arg.slice(at, at + PART_BYTES)).length < PART_BYTES) continue;
+        yield writer.finish();
+        writer = new Writer();
+      }
+    }
+  }
+  const last = RedisUnit.encode({ ...unit, calls: [] }, writer).finish();
+  for (let at = 0; at < last.length; at += PART_BYTES) yield last.subarray(at, at + PART_BYTES);
+}

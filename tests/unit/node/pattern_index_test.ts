@@ -1,0 +1,27 @@
+/** The index of subscribed patterns, against trying them all. */
+
+import { assertEquals } from "@std/assert";
+import { matchesGlob } from "../../../core/keyspace/redis/glob.ts";
+import { PatternIndex } from "../../../core/node/redis/pattern_index.ts";
+
+/** All texts up to the length. */
+function texts(letters: string, length: number): string[] {
+  return length === 0
+    ? [""]
+    : ["", ...texts(letters, length - 1).flatMap((text) => [...letters].map((letter) => text + letter))];
+}
+
+Deno.test("the index finds exactly the patterns that match, also after removals", () => {
+  const index = new PatternIndex(), all = texts("ab*?[]\\", 4), kept = all.filter((_, i) => i % 5 > 0);
+  for (const pattern of all) index.set(pattern, true);
+  all.forEach((pattern, i) => index.set(pattern, i % 5 > 0));
+  for (const channel of texts("ab]\\", 3)) {
+    assertEquals(index.matching(channel).sort(), kept.filter((each) => matchesGlob(each, channel)).sort());
+  }
+});
+
+Deno.test("a channel is tried only against the patterns with its beginning and end", () => {
+  const index = new PatternIndex();
+  for (let i = 0; i < 1000; i++) for (const pattern of [`room#${i}#*`, `*:${i}`]) index.set(pattern, true);
+  assertEquals(index.matching("room#17#:4", () => true).sort(), ["*:4", "room#17#*"]);
+});
