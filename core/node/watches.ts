@@ -375,8 +375,9 @@ class WatchStream implements Incoming<WatchRequest> {
     let isKnown = watch.lsn > 0 && watch.lsn <= committedLsn;
     while (isKnown && watch.lsn < committedLsn && !budget.isSpent) {
       const record = owner.recordAt(watch.lsn + 1);
-      isKnown = record !== undefined;
-      if (record === undefined) break;
+      // A record may skip any number of LSNs, which a lost history of the slot may have used.
+      isKnown = record?.lsn === watch.lsn + 1;
+      if (record === undefined || !isKnown) break;
       watch.lsn++;
       const before = changes.length;
       let valueBytes = 0;
