@@ -73,15 +73,17 @@ export async function askOwners<Q, R extends OwnerReply>(
       const error = cause instanceof KvError
         ? cause
         : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, { cause });
+      // A large command is at work in that slot.
+      if (error.code === "overloaded" && error.fields.slot !== undefined) deadlineMs = deadlineOf(context);
       // An attempt that the deadline cut short says less than an earlier refusal.
       for (const slot of slots) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
     }
   };
   for (let failures = 1; !signal.aborted; failures++) {
-    const before = missing.size;
+    const before = missing.size, formerDeadlineMs = deadlineMs;
     await Promise.all([...byOwner(ringOf(context), missing)].map((each) => ask(...each)));
     if (missing.size === 0) return { parts, failure: undefined };
-    if (missing.size < before) failures = 1;
+    if (missing.size < before || deadlineMs > formerDeadlineMs) failures = 1;
     void source.ask();
     if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
     if (remainingMs() <= 0 && !signal.aborted) return { parts, failure: timeoutError([...missing], reasons) };

@@ -5,7 +5,7 @@ import { matchesGlob } from "../keyspace/redis/glob.ts";
 import { DATABASES, TYPE_NAMES } from "../keyspace/rows.ts";
 import { bytesFromBinary, readBinary } from "../platform/bytes.ts";
 import { KvError } from "../platform/errors.ts";
-import type { Call, Caller, Services } from "../platform/ports.ts";
+import type { Call, Caller, Clock, Services } from "../platform/ports.ts";
 import type { SlotClocks } from "../replication/slot_clocks.ts";
 import type { SlotOwner } from "../replication/slot_owner.ts";
 import { checkSlots } from "../ring/keys.ts";
@@ -13,6 +13,8 @@ import { databases } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
 import type { ScanReply, ScanRequest, SizesReply, SizesRequest } from "../../proto/gen/kv/v1/databases.ts";
 
+/** A request waits at most this long for keys to come home. Its client then asks again. */
+const SETTLE_WAIT_MS = 2500;
 /** A page ends when it has this many bytes of keys, or has taken this long. */
 const PAGE_BYTES = 256 << 10;
 const PAGE_MS = 8;
@@ -51,7 +53,7 @@ export class Databases {
     const settle = (slot: number) =>
       slot === slots[0] && position > 0
         ? undefined
-        : this.settle(slot, { space: db }, () => call.timeLeftMs() > 0);
+        : this.settle(slot, { space: db }, patienceOf(call, clock));
     const ready = await this.#ready(this.#likelyVisited(request), settle);
     const page = new Page(request, caller, clock.monotonicMs() + PAGE_MS);
     while (page.slotsDone < ready.length) {
@@ -79,7 +81,7 @@ export class Databases {
     checkSlots(slots, engine.options.settings.msn);
     checkAll(caller, flush ? "write" : "read");
     const settle = (slot: number) =>
-      estimate ? undefined : this.settle(slot, {}, () => call.timeLeftMs() > 0);
+      estimate ? undefined : this.settle(slot, {}, patienceOf(call, engine.options.clock));
     const ready = await this.#ready(slots, settle);
     const total = (countOf: (slot: number, db: number) => number) =>
       Array.from({ length: DATABASES }, (_, db) => ready.reduce((sum, slot) => sum + countOf(slot, db), 0));
@@ -114,6 +116,12 @@ export class Databases {
     const failed = results.findIndex(({ status }) => status === "rejected");
     return failed < 0 ? slots : slots.slice(0, failed);
   }
+}
+
+/** The caller must learn in time that it waits for a large unit, since it then moves its deadline. */
+function patienceOf(call: Call, clock: Clock): () => boolean {
+  const untilMs = clock.monotonicMs() + Math.min(SETTLE_WAIT_MS, call.timeLeftMs() / 2);
+  return () => call.timeLeftMs() > 0 && clock.monotonicMs() < untilMs;
 }
 
 function checkAll(caller: Caller, kind: "read" | "write"): void {

@@ -166,12 +166,13 @@ export class SlotTransactions {
     const poll = (nowMs: number) => {
       away = away.filter((each) => !grantor.hasEnded(each));
       if (away[0] === undefined) return resolve(), true;
-      if (isAtLargeUnit(away[0], this.#parts)) untilMs = nowMs + SETTLE_MS_MAX;
+      const isBehindLarge = isAtLargeUnit(away[0], this.#parts);
+      if (isBehindLarge) untilMs = nowMs + SETTLE_MS_MAX;
       if (nowMs >= untilMs || !isWanted()) {
         const message = `keys of slot ${slot} are in ${
           this.#unitAt(away[0].holder)
         }, which has not returned them`;
-        throw new KvError("unavailable", message, { slot });
+        throw new KvError(isBehindLarge ? "overloaded" : "unavailable", message, { slot });
       }
       for (const delegation of away) grantor.recall(delegation, priority);
       return false;

@@ -111,7 +111,7 @@ export class Transactions {
   /**
    * Resolves when each key of the range that is delegated now has come home once, so that the slot's committed state has all
    * writes that were acknowledged before this call. Undefined: it has them already. Rejects with KvError if the slot is not
-   * served here, or a holder does not reply.
+   * served here, or a holder does not reply; with `overloaded` if it is no longer wanted while a large unit is at work.
    */
   settle(slot: number, range: KeyRange, isWanted: () => boolean = () => true): Promise<void> | undefined {
     const { ownership } = this.parts;

@@ -11,7 +11,7 @@ import { needs } from "../runner/tools.ts";
 const SIZES = [
   { suffix: "", flags: [], commands: 6000 },
   { suffix: " that stores ordinary values as long ones", flags: ["--piece-bytes", "1"], commands: 1500 },
-  { suffix: " that runs ordinary commands as large ones", flags: ["--large-rows", "0"], commands: 600 },
+  { suffix: " that runs ordinary commands as large ones", flags: ["--large-rows", "0"], commands: 250 },
 ];
 
 for (

@@ -640,7 +640,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a watch is not told of a gap in the log",
     file: "core/node/watches.ts",
-    find: "      isKnown = record !== undefined;\n",
+    find: "      isKnown = record?.lsn === watch.lsn + 1;\n",
     replace: "      if (record === undefined) watch.lsn = committedLsn;\n",
     why: "the watch omits changes",
   },

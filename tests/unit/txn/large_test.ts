@@ -98,6 +98,14 @@ Deno.test("while a large unit is delivered, its keys wait, other keys do not, an
   assertEquals([await call(`GET ${KEYS.at(-1)}`), await run(counted)], ["1", KEYS.length]);
 });
 
+Deno.test("the size of a database waits for a large unit beyond its timeout", async () => {
+  const { begin, run, client, stage } = await largeWorld({ msn: 1 });
+  const { host } = await begin("committed");
+  for (const name of stage.inSync(0)) stage.cluster.network.slow(host.name, name, 40);
+  const [first] = await run(client.databases.sizes({ estimate: false, flush: false }, { timeoutMs: 3000 }));
+  assertEquals(first?.keys, KEYS.length);
+});
+
 Deno.test("large scripts that lock keys in opposite orders all finish", async () => {
   await resetScripting();
   const { connect, run, call, assertClean } = await largeWorld({ largeRows: 0 });
