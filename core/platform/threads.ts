@@ -20,6 +20,10 @@ export interface Parent<In, Out> {
 
 const nodeThreads = () => globalThis.process.getBuiltinModule("node:worker_threads");
 
+/** Deno searches each message for ports, even byte by byte, at 200 ms per MiB. It does not look into a Map. */
+const seal = <T>(message: T) => new Map([[0, message]]);
+const unseal = <T>(sealed: Map<number, T>) => sealed.get(0)!;
+
 /** The threads of the machine. */
 export const systemThreads: Threads = {
   memoryBytes: () =>
@@ -35,10 +39,13 @@ export const systemThreads: Threads = {
       const resourceLimits = { maxOldGenerationSizeMb: Math.ceil(heapBytesMax / 2 ** 20), stackSizeMb: 4 };
       const workerData: Shared = { inbox, sent };
       return new Worker(new URL(url), { env: {}, workerData, transferList: [inbox], resourceLimits })
-        .on("message", listener.message).on("error", died).on("exit", () => died(new Error("it has exited")));
+        .on("message", (sealed) => listener.message(unseal(sealed))).on("error", died).on(
+          "exit",
+          () => died(new Error("it has exited")),
+        );
     }).catch(died);
     const post = (message: unknown) => {
-      port1.postMessage({ message });
+      port1.postMessage(seal(message));
       Atomics.add(sent, 0, 1);
       Atomics.notify(sent, 0);
     };
@@ -62,9 +69,9 @@ export function parentOfThread<In, Out>(): Parent<In, Out> | undefined {
     if (hasEnded) return undefined;
     while (!hasMessage()) Atomics.wait(sent, 0, received);
     received = received + 1 | 0;
-    const message: In | undefined = receiveMessageOnPort(inbox)?.message.message;
+    const message: In | undefined = unseal(receiveMessageOnPort(inbox)?.message ?? seal(undefined));
     hasEnded = message === undefined;
     return message;
   };
-  return { post: (message) => parentPort.postMessage(message), receive, hasMessage };
+  return { post: (message) => parentPort.postMessage(seal(message)), receive, hasMessage };
 }
