@@ -68,6 +68,16 @@ for (const [msn, victim] of [[1, "host"], [13, "host"], [13, "grantor"]] as cons
   });
 }
 
+Deno.test("the successor of a large unit's host has its reply", async () => {
+  const { begin, run, stage, rows, count } = await largeWorld({ msn: 1 });
+  const { reply, host } = await begin("staging");
+  stage.cluster.network.cut(host.name, stage.cluster.clients[0]!.name);
+  await stage.until("it is delivered", () => rows(0).length === KEYS.length);
+  host.kill("power");
+  assertEquals(await run(reply), all(1, "; "));
+  assert(count(BatchKind.INQUIRY) > 0);
+});
+
 Deno.test("a large unit does nothing after an inquiry has found it not done", async () => {
   const { begin, run, call, batches, transport, rows, assertClean } = await largeWorld({ msn: 1 });
   const { reply, host } = await begin("locking");
