@@ -215,8 +215,8 @@ export class Dispatcher {
   }
 
   /** Undefined if the slot has none left. The lane is then woken when it has. */
-  #writerFor(lane: LaneQueue, slot: number, traffic: Traffic): SlotWriter | undefined {
-    const writer = this.#writers.take(slot, traffic);
+  #writerFor(lane: LaneQueue, slot: number, traffic: Traffic, followsFull = false): SlotWriter | undefined {
+    const writer = this.#writers.take(slot, traffic, followsFull);
     if (writer === undefined) (this.#stalled[slot] ??= new Set()).add(lane);
     return writer;
   }
@@ -239,7 +239,7 @@ export class Dispatcher {
     const open = unit.isLong ? undefined : unit.writes ? round.writes : round.reads;
     const known = open?.get(slot);
     if (known?.hasSpaceFor(unit)) return known;
-    const writer = unit.writes ? this.#writerFor(lane, slot, traffic) : undefined;
+    const writer = unit.writes ? this.#writerFor(lane, slot, traffic, known !== undefined) : undefined;
     if (unit.writes && writer === undefined) return undefined;
     const batch = new Batch(upstream, slot, traffic, writer);
     open?.set(slot, batch);

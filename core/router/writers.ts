@@ -7,8 +7,10 @@ import { SlotWriter } from "./writer.ts";
 /** Other writes must wait neither for a long unit, nor for the grants of gathered ones. */
 export type Traffic = "short" | "gathered" | "long";
 
-/** By slot. With two batches, the owner runs one while the other commits. More are no faster. */
+/** By slot. With two batches, the owner runs one while the other commits. More are no faster, unless they are full. */
 const IN_FLIGHT_MAX: Readonly<Record<Traffic, number>> = { short: 2, gathered: 2, long: 4 };
+/** The limit for a batch that follows a full one. */
+const FULL_IN_FLIGHT_MAX = 8;
 
 /** The writers of one slot and kind of traffic. */
 interface Pool {
@@ -32,9 +34,12 @@ export class Writers {
   }
 
   /** Reserves a writer until `release`. Undefined if the slot is at its limit. */
-  take(slot: number, traffic: Traffic): SlotWriter | undefined {
+  take(slot: number, traffic: Traffic, followsFull: boolean): SlotWriter | undefined {
     const { all, idle } = this.#pools[traffic][slot] ??= { all: [], idle: [] };
-    if (idle.length > 0 || all.length === IN_FLIGHT_MAX[traffic]) return idle.pop();
+    if (all.length - idle.length >= (followsFull ? FULL_IN_FLIGHT_MAX : IN_FLIGHT_MAX[traffic])) {
+      return undefined;
+    }
+    if (idle.length > 0) return idle.pop();
     const writer = new SlotWriter(slot, this.upstreams, this.ports);
     all.push(writer);
     return writer;

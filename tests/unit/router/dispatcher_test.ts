@@ -105,6 +105,13 @@ Deno.test("commands reach their owners in batches", async (t) => {
     },
   );
 
+  await t.step("more than two write batches are in flight while they are full", async () => {
+    const before = batches.length, replies = range(1000).map(() => connect().send("incr crowded"));
+    const sent = await run(Promise.race(replies).then(() => batches.length - before));
+    await run(Promise.all(replies));
+    assertEquals([sent, await call("get crowded")], [4, "1000"]);
+  });
+
   await t.step("a reply and a request may exceed a message", async () => {
     const [keys, value] = [keysBeside("big", "big", 6), "v".repeat(1 << 20)];
     for (const key of keys) assertEquals(await call(`set ${key} ${value}`), "OK");
