@@ -3,6 +3,7 @@
 import { REQUEST_WORDS_MAX, WORD_BYTES_MAX } from "./limits.ts";
 import type { Args } from "../keyspace/redis/command.ts";
 import { readBinary } from "../platform/bytes.ts";
+import { pushLongWord } from "../router/long_words.ts";
 
 /** These four are Redis' own. A request beyond one is a protocol error. */
 const LINE_BYTES_MAX = 64 * 1024;
@@ -44,7 +45,7 @@ export class RequestParser {
   /** The bytes that its next bulk string still lacks, with the line end; 0: the length comes first. */
   #bulkBytes = 0;
   /** The beginning of that bulk string, if it is long. */
-  #begun = "";
+  readonly #begun: string[] = [];
   /** Its size so far, with the whole of that bulk string. */
   #requestBytes = 0;
 
@@ -151,10 +152,11 @@ export class RequestParser {
     const taken = Math.min(this.#bulkBytes, this.#end - this.#at);
     if (this.#words !== undefined) {
       if (taken === this.#bulkBytes) {
-        this.#words.push(this.#begun + readBinary(this.#input, this.#at, this.#at + taken - 2));
-        this.#begun = "";
+        const last = readBinary(this.#input, this.#at, this.#at + taken - 2);
+        if (this.#begun.length === 0) this.#words.push(last);
+        else pushLongWord(this.#words, [...this.#begun.splice(0), last]);
       } else if (taken < PIECE_BYTES || taken > this.#bulkBytes - 2) return false;
-      else this.#begun += readBinary(this.#input, this.#at, this.#at + taken);
+      else this.#begun.push(readBinary(this.#input, this.#at, this.#at + taken));
     }
     this.#at += taken;
     this.#bulkBytes -= taken;

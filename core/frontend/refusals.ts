@@ -7,14 +7,15 @@ import type { Metric } from "../platform/metrics.ts";
 const LOG_PERIOD_MS = 60_000;
 const EXAMINED_BYTES = 400;
 /** Nodes of all versions name a limit only in the error's text. */
-const REFUSAL = /^-OOM |^-(?!ERR unknown ).*(\(limit: |the limit of |the command (exceeds|\w+ more than) )/;
+const REFUSAL =
+  /^-OOM |^-(?!ERR unknown ).*(\(limit: |the limit of |(command|string) (exceeds|\w+ more than) )/;
 /** The first that matches names the limit. */
 const LIMIT_NAMES = Object.entries({
   memory: /^-OOM /,
   request: /request|transaction is|watched keys/,
   subscriptions: /subscriptions|patterns|channels/,
   name: /(key|name|channel) has/,
-  value: /(value|element|string) has/,
+  value: /(value|element|string) (has|exceeds)/,
   reply: /the reply/,
 });
 

@@ -1,6 +1,7 @@
 /** Encodes a unit that fits into no message, one part at a time, so that it is never in memory twice. */
 
 import { wordsOf } from "../keyspace/redis/unit.ts";
+import { piecesOfWord } from "./long_words.ts";
 import { type RedisBatch, type RedisRequest, RedisUnit } from "../../proto/gen/kv/v1/redis.ts";
 import { fieldBytes, fieldHead, Writer } from "../../proto/wire.ts";
 
@@ -25,12 +26,14 @@ function* partsOf(unit: RedisUnit): Generator<Uint8Array> {
   let writer = new Writer();
   for (const { args } of unit.calls) {
     fieldHead(writer, CALLS, args.reduce((sum, { length }) => sum + fieldBytes(length), 0));
-    for (const arg of args) {
-      fieldHead(writer, ARGS, arg.length);
-      for (let at = 0; at === 0 || at < arg.length; at += PART_BYTES) {
-        if (writer.raw(arg.slice(at, at + PART_BYTES)).length < PART_BYTES) continue;
-        yield writer.finish();
-        writer = new Writer();
+    for (let i = 0; i < args.length; i++) {
+      fieldHead(writer, ARGS, args[i]!.length);
+      for (const piece of piecesOfWord(args, i)) {
+        for (let at = 0; at === 0 || at < piece.length; at += PART_BYTES) {
+          if (writer.raw(piece.slice(at, at + PART_BYTES)).length < PART_BYTES) continue;
+          yield writer.finish();
+          writer = new Writer();
+        }
       }
     }
   }

@@ -1,15 +1,29 @@
 /** Units in parts, from the router's encoder to the node. */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { RequestParser } from "../../../core/frontend/parser.ts";
 import { Uploads } from "../../../core/node/redis/uploads.ts";
 import { KvError } from "../../../core/platform/errors.ts";
 import { PendingUnit } from "../../../core/router/pending_unit.ts";
 import { PART_BYTES, uploadOf } from "../../../core/router/upload.ts";
 import { RedisBatch, RedisUnit } from "../../../proto/gen/kv/v1/redis.ts";
 
+/** The value reaches the parser in pieces. */
+function parsedSet(value: string) {
+  const parser = new RequestParser(Infinity), chunkBytes = 700_000;
+  const input = Buffer.from(`*3\r\n$3\r\nset\r\n$1\r\na\r\n$${value.length}\r\n${value}\r\n`, "latin1");
+  let args;
+  for (let at = 0; at < input.length; at += chunkBytes) {
+    parser.feed(input.subarray(at, at + chunkBytes));
+    args = parser.next(true)?.args;
+  }
+  assert(args?.[2] === value);
+  return args;
+}
+
 Deno.test("the parts of a unit are its encoding, and both ends agree on whether it is large", () => {
   for (const count of [1, 20_000]) {
-    const calls = [["set", "a", "".padEnd(5 << 20, "\xff\0a")], ...Array(count).fill(["set", "b", ""])];
+    const calls = [parsedSet("".padEnd(5 << 20, "\xff\0a")), ...Array(count).fill(["set", "b", ""])];
     const pending = new PendingUnit({ calls, multi: true, db: 3, protocol: 2 }, () => {});
     const unit = pending.attempt(7), uploads = new Uploads({ ordinary: 0, large: 0 });
     const batch = { ...RedisBatch.decode(new Uint8Array(0)), units: [unit] };
