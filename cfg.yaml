@@ -148,7 +148,7 @@
 # A Redis command that changes more keys and pages than this, or does as much work, runs in a worker
 # and is logged in parts. Lower it only for tests, so that small commands take the paths of large
 # ones.
-# Integer from 0 to 16384. Default 16384. For data, standby, up.
+# Integer from 0 to 16384. Default 16384. For data, standby, up, server.
 #largeRows: 16384
 
 # Writes are refused while this many bytes wait to be stored, here or on the followers. Otherwise a
@@ -168,6 +168,12 @@
 # Number of bytes from 65536 (64 KiB) to 68719476736 (64 GiB), or a size with a unit, such as 64MiB
 # or 64MB. Default 67108864. For data, standby, up, server.
 #checkpointBytes: 67108864
+
+# A node's memory budget, for its index and buffers. At it, writes that add data are refused. 0: 75
+# % of what its container, its ulimit or its machine allows.
+# Number of bytes from 0 to 17592186044416 (16 TiB), or a size with a unit, such as 64MiB or 64MB.
+# Default 0. For data, standby, up, server.
+#memoryBytesMax: 0
 
 # Memory for the read cache of the data files.
 # Number of bytes from 0 to 1099511627776 (1 TiB), or a size with a unit, such as 64MiB or 64MB.
@@ -192,7 +198,8 @@
 #scrubBytesPerSecond: 1048576
 
 # The number of clients whose results a slot keeps for deduplication, so that a retried write is
-# applied at most once. It keeps the latest 4096 to 8192 results of each client.
+# applied at most once. It keeps the latest 4096 to 8192 results of each client. A single slot keeps
+# 16 times as many clients.
 # Integer from 1 to 1000000. Default 1000. For data, standby, up, server.
 #clientsMax: 1000
 

@@ -71,6 +71,9 @@ function serverText(server: ServerStatus): string {
     `${role} ${address}${role === "master" ? ` ${masterState(reply)}` : label}`,
     ...(slots.length === 0 ? [] : slotsText(slots)),
     ...(sync === undefined ? [] : syncText(sync)),
+    ...(reply.memoryBytesMax
+      ? [`memory ${size(reply.memoryBytes ?? 0)} of ${size(reply.memoryBytesMax)}`]
+      : []),
     ...(longestPauseMs < PAUSE_SHOWN_MS ? [] : [`longest recent pause ${duration(longestPauseMs)}`]),
     `up ${duration(uptimeMs)}`,
     `ring ${ringVersion}`,

@@ -14,6 +14,7 @@ const HEADINGS = [
   "SIZE",
   "REPLICAS",
   "FOLLOWS",
+  "MEMORY",
   "UP",
   "VERSION",
 ] as const;
@@ -21,7 +22,16 @@ type Heading = typeof HEADINGS[number];
 type Cells = Partial<Record<Heading, string>>;
 
 /** These columns are left out, in this order, until the table fits. Versions that differ always stay. */
-const DISPENSABLE: readonly Heading[] = ["FOLLOWS", "VERSION", "UP", "SIZE", "REPLICAS", "SLOTS", "KEYS"];
+const DISPENSABLE: readonly Heading[] = [
+  "FOLLOWS",
+  "VERSION",
+  "UP",
+  "MEMORY",
+  "SIZE",
+  "REPLICAS",
+  "SLOTS",
+  "KEYS",
+];
 
 /** One line for each server, below the headings. An address is never cut, so only a very long one exceeds the width. */
 export function serverTable(servers: readonly ServerStatus[], width: number): string {
@@ -54,6 +64,8 @@ function cellsOf(server: ServerStatus): Cells {
     STATE: reply.role === "master" ? masterState(reply) : nodeState(server, reply),
     ...reply.slots.length > 0 && ownedCells(server, reply.slots),
     ...sync && { FOLLOWS: String(sync.followed) },
+    ...reply.memoryBytesMax &&
+      { MEMORY: `${Math.floor(100 * (reply.memoryBytes ?? 0) / reply.memoryBytesMax)}%` },
     UP: duration(reply.uptimeMs),
     VERSION: reply.version,
   };

@@ -51,6 +51,8 @@ export interface NodeRow extends ServerRow {
   readonly keys?: number | undefined;
   readonly storedBytes?: number | undefined;
   readonly freeBytes?: number | undefined;
+  /** The share of its memory budget that is in use. */
+  readonly memoryShare?: number | undefined;
   /** The snapshots that it is receiving. */
   readonly transfer?: Transfer | undefined;
 }

@@ -4,10 +4,11 @@ import type { ServerStatus } from "../client/api.ts";
 import { ClusterView, countOf, nameOf, slotsName } from "./cluster_view.ts";
 import { duration } from "../platform/quantities.ts";
 import { quoted } from "../platform/escapes.ts";
-import { UnreachableError } from "../platform/errors.ts";
+import { OUT_OF_MEMORY, UnreachableError } from "../platform/errors.ts";
 import type { Address } from "../platform/ports.ts";
 import { placementOf } from "../ring/placement.ts";
 import { membersOf, type NodeRef, type Ring, sameRef, slotRuns } from "../ring/ring.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
 
 /** Unavailable: some keys cannot be read or written. Degraded: all can, but a further failure could change that. */
 export interface Health {
@@ -59,6 +60,7 @@ function problemsOf(view: ClusterView): Problem[] {
     ...bySlots(view, whyUnreadable),
     ...waitingKeys(view),
     ...refusedWrites(view),
+    ...lowMemory(view),
     ...quarantinedReplicas(view),
     ...silentNodes(view),
     ...missingMasters(view),
@@ -195,6 +197,23 @@ function waitingKeys({ servers }: ClusterView): Problem[] {
   }];
 }
 
+const MORE_MEMORY = "give it more memory (memoryBytesMax)";
+
+function lowMemory({ ring, servers }: ClusterView): Problem[] {
+  return servers.flatMap(({ reply }) => {
+    const { node, memoryBytes = 0, memoryBytesMax = Infinity } = reply ?? {},
+      share = memoryBytes / memoryBytesMax;
+    if (node === undefined || share < MEMORY_SHARES.low || share >= MEMORY_SHARES.full) return [];
+    const what = `${nameOf(ring, node)} has used ${Math.floor(100 * share)} % of its memory budget`;
+    return [{
+      state: "degraded",
+      what,
+      todo: `${MORE_MEMORY}, or delete keys, before it refuses writes`,
+      slots: [],
+    }];
+  });
+}
+
 function refusedWrites({ ring, servers }: ClusterView): Problem[] {
   return servers.flatMap(({ reply }) => {
     if (reply?.node === undefined || reply.refusesWrites === "") return [];
@@ -202,7 +221,9 @@ function refusedWrites({ ring, servers }: ClusterView): Problem[] {
     return [{
       state: slots.length > 0 ? "unavailable" : "degraded",
       what: `${nameOf(ring, node)} refuses writes: ${refusesWrites}`,
-      todo: "free space on that disk, or delete keys. Writes then resume",
+      todo: `${
+        refusesWrites.startsWith(OUT_OF_MEMORY) ? MORE_MEMORY : "free space on that disk"
+      }, or delete keys. Writes then resume`,
       slots: slots.map(({ slot }) => slot),
     }];
   });

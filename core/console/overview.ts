@@ -124,6 +124,7 @@ function nodeRows(ring: Ring, servers: readonly ServerStatus[], past: Past): { i
       keys: reply && sum(reply.slots.map(({ keys }) => keys)),
       storedBytes: reply?.storedBytes,
       freeBytes: reply?.freeBytes,
+      memoryShare: reply?.memoryBytesMax && (reply.memoryBytes ?? 0) / reply.memoryBytesMax,
       transfer,
     };
     return { id: ref.id, row };

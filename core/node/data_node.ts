@@ -53,6 +53,8 @@ import type {
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { StatusReply } from "../../proto/gen/kv/v1/kv.ts";
 
+/** The default memory budget. The rest is for large commands, clients' buffers and garbage. */
+const MEMORY_SHARE = 0.75;
 interface DataNodeOptions extends ServerOptions {
   /** The data directory. */
   readonly directory: string;
@@ -195,7 +197,10 @@ export class DataNode {
     this.#checkGoesOn();
     const { world, config, directory, address, coordinator, role } = this.options;
     const settings = clusterSettingsOf(config);
-    const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits: config });
+    const memoryBytesMax = config.memoryBytesMax ||
+      Math.floor(MEMORY_SHARE * (world.threads?.memoryBytes() ?? 0));
+    const limits = { ...config, memoryBytesMax };
+    const engine = await Engine.open({ ...world, directory, clusterId: undefined, settings, limits });
     const self = { id: engine.nodeId, incarnation: engine.incarnation };
     const knowsMaster = (address: Address) => this.#membership?.knowsMaster(address) ?? false;
     const master = this.#master = new MasterCalls(world.transport, this.#rings, self, knowsMaster);
@@ -382,7 +387,7 @@ export class DataNode {
 
   #status(caller: Caller): StatusReply {
     const { config: { minInSync, transferBytesPerSecond }, world: { clock } } = this.options;
-    const { replica, replicator } = this.#slots;
+    const { replica, replicator, engine: { memory } } = this.#slots;
     return {
       ...this.#ping(),
       address: this.address,
@@ -396,7 +401,9 @@ export class DataNode {
       keyBytesMax: this.options.config.keyBytesMax,
       valueBytesMax: this.options.config.valueBytesMax,
       waiting: waitingKeys(this.#slots.transactions.overdue(), caller, clock.monotonicMs()),
-      refusesWrites: this.#slots.engine.shortage,
+      refusesWrites: this.#slots.engine.shortage || memory.shortage,
+      ...Number.isFinite(memory.bytesMax) &&
+        { memoryBytes: memory.usedBytes, memoryBytesMax: memory.bytesMax },
       aside: this.#slots.engine.rescue.aside(),
       minInSync,
       transferBytesPerSecond,

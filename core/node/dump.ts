@@ -11,7 +11,7 @@ import { checkSlots } from "../ring/keys.ts";
 import { asKvError } from "../rpc/errors.ts";
 import { kv } from "../rpc/messages.ts";
 import type { Engine } from "../storage/engine.ts";
-import { frozenEntries, type FrozenEntry } from "../storage/entries/frozen_slot.ts";
+import { type FrozenEntry, FrozenSlot } from "../storage/entries/frozen_slot.ts";
 import { tagOf } from "../storage/log/effects.ts";
 import type { DumpEntry, DumpPage, DumpRequest } from "../../proto/gen/kv/v1/kv.ts";
 
@@ -75,7 +75,8 @@ export class DumpStream implements Incoming<DumpRequest> {
     let bytes = 0;
     let turnEndMs = clock.monotonicMs() + TURN_MS;
     for (const slot of slots.length > 0 ? slots : [...this.slots.owned]) {
-      for (const { key, value, version } of await this.#freeze(slot)) {
+      using stack = new DisposableStack();
+      for (const { key, value, version } of await this.#freeze(slot, stack)) {
         if (this.caller.refusal("read", key) === undefined) {
           entries.push({ key, value: keysOnly ? EMPTY : value, version, slot });
         }
@@ -91,13 +92,13 @@ export class DumpStream implements Incoming<DumpRequest> {
   }
 
   /** As for a get, the leases are checked after the state was taken. */
-  async #freeze(slot: number): Promise<Iterable<FrozenEntry>> {
+  async #freeze(slot: number, stack: DisposableStack): Promise<Iterable<FrozenEntry>> {
     const owner = () => this.slots.ownerAt(slot);
     await this.settle(slot, { space: 0 }, () => !this.#isClosed);
     await new Promise<void>((resolve, failed) => owner().confirm({ failed }, resolve));
     if (this.#isClosed) return [];
     const { entries, slots } = this.engine.recovered;
-    const frozen = frozenEntries(entries, slots[slot]!);
+    const frozen = stack.use(new FrozenSlot(entries, slots[slot]!));
     const paged = frozenPagedStrings(this.engine, slot);
     owner().checkLease();
     return [...paged, frozen].values().flatMap((part) => part);
@@ -114,9 +115,10 @@ export class DumpStream implements Incoming<DumpRequest> {
 
 /** The most recently written are read now, since they tend to change again. Iterating throws if any other has changed. */
 function frozenPagedStrings(engine: Engine, slot: number): Iterable<FrozenEntry>[] {
-  const { places } = engine.recovered.entries, { collections, index } = engine.recovered.slots[slot]!;
+  const { places } = engine.recovered.entries, { collections } = engine.recovered.slots[slot]!;
   if (collections === 0) return [];
-  const rows = index.rows().filter((row) => places.tag(row) === tagOf(0, RowType.PagedString));
+  const tag = tagOf(0, RowType.PagedString);
+  const rows = places.rowsWhere((row) => places.tag(row) === tag && places.isOf(row, slot));
   const noted = Array.from(rows, (row) => ({ key: places.key(row), version: places.version(row) }));
   const read = ({ key, version }: typeof noted[number]): FrozenEntry[] => {
     const row = engine.readUncached(slot, key, 0);

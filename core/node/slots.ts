@@ -72,6 +72,7 @@ export class NodeSlots {
     };
     const owners = { ...common, recent, uncommitted, began: onBegan, committed, confirm };
     const ownership = this.ownership = new Ownership(owners);
+    engine.onDurable(() => engine.memory.observe());
     this.#collector = new Collector(engine, ownership, world.clock);
     this.watches = new Watches(engine, ownership, world.clock, config.msn, this.settle);
     const propose = (proposals: Proposal[]) => master.propose(proposals);
@@ -136,6 +137,12 @@ export class NodeSlots {
         "kv_disk_reserve_bytes",
         "Writes are refused below this much free disk space.",
         engine.limits.reserveBytes,
+      ),
+      gauge("kv_memory_used_bytes", "Memory that counts against the budget.", engine.memory.usedBytes),
+      gauge(
+        "kv_memory_limit_bytes",
+        "The memory budget, at which writes are refused.",
+        engine.memory.bytesMax,
       ),
       gauge("kv_pending_bytes", "Bytes of uncommitted writes.", uncommitted.bytes),
       gauge(

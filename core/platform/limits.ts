@@ -53,3 +53,20 @@ export function msnProblem(msn: number): string | undefined {
   const near = below === undefined || above === undefined ? "" : `: the nearest are ${below} and ${above}`;
   return `is neither ${SINGLE_SLOT} nor a prime from ${MSN_MIN} to ${MSN_MAX}${near}`;
 }
+
+/** Thresholds, as shares of a node's memory budget. */
+export const MEMORY_SHARES = {
+  /** The node warns. */
+  low: 0.9,
+  /** Writes that only add data are refused. */
+  full: 1,
+  /** All writes that grow the data are refused. */
+  overfull: 1.1,
+  /** Snapshots are refused. It is above the others, so that a full slot can regain a replica. */
+  snapshot: 1.2,
+} as const;
+
+/** A slot's limits on clients and waiting operations are multiplied by this, since a single slot has them all. */
+export function slotScaleOf(msn: number): number {
+  return msn === 1 ? 16 : 1;
+}

@@ -235,6 +235,11 @@ export const SETTINGS = {
       "A node writes a checkpoint after this much log. At its next start it replays only the log after " +
       "the checkpoint.",
   }, { default: 64 * MIB, min: 64 * KIB, max: 64 * GIB, unit: "bytes" }),
+  memoryBytesMax: integer({
+    ...storage,
+    about: "A node's memory budget, for its index and buffers. At it, writes that add data are refused. " +
+      "0: 75 % of the memory of its container or machine.",
+  }, { default: 0, min: 0, max: 16_384 * GIB, unit: "bytes" }),
   cacheBytesMax: integer({ ...storage, about: "Memory for the read cache of the data files." }, {
     default: 32 * MIB,
     min: 0,
@@ -258,7 +263,8 @@ export const SETTINGS = {
   clientsMax: integer({
     ...storage,
     about: "The number of clients whose results a slot keeps for deduplication, so that a retried write is " +
-      "applied at most once. It keeps the latest 4096 to 8192 results of each client.",
+      "applied at most once. It keeps the latest 4096 to 8192 results of each client. A single slot " +
+      "keeps 16 times as many clients.",
   }, { default: 1000, min: 1, max: 1_000_000 }),
 
   pingPeriodMs: integer({

@@ -15,6 +15,8 @@ import { type PendingRecord, PendingRecords, type Uncommitted } from "./pending.
 import { Retries } from "./retries.ts";
 import type { SlotClocks } from "./slot_clocks.ts";
 import { requestHash, valueFault, type Waiter, type WriteIdentity, type WriteRequest } from "./write.ts";
+import { MEMORY_SHARES, slotScaleOf } from "../platform/limits.ts";
+import { memoryFull } from "../storage/memory_budget.ts";
 
 /** A row in the appended state. Its expiry time goes by the slot's clock, and may have passed. */
 export interface AppendedRow {
@@ -57,6 +59,7 @@ interface Owner {
   readonly slot: number;
   readonly epoch: number;
   readonly nextWriteLsn: number;
+  readonly memoryShare: number;
   /** Runs `reply` when a result that was not logged may be returned. */
   confirm(waiter: Pick<Waiter, "failed">, reply: () => void): void;
 }
@@ -71,7 +74,8 @@ export class Appender {
   constructor(private readonly parts: AppenderParts, private readonly owner: Owner) {
     this.#engine = parts.engine;
     this.pending = new PendingRecords(parts.uncommitted);
-    this.#retries = new Retries(parts.engine, this.pending, owner.slot, parts.clientsMax);
+    const clientsMax = parts.clientsMax * slotScaleOf(parts.engine.options.settings.msn);
+    this.#retries = new Retries(parts.engine, this.pending, owner.slot, clientsMax);
     this.#view = new AppendedView(
       parts.engine,
       parts.clocks,
@@ -97,6 +101,10 @@ export class Appender {
       decision = request.command.run(view, request);
       const fault = valueFault(decision.value, request.valueBytesMax);
       if (fault !== undefined) throw fault;
+      // An overwrite takes no memory, and the holder of a lock must be able to renew it.
+      if (decision.effect === "store" && version === 0 && this.owner.memoryShare >= MEMORY_SHARES.full) {
+        throw memoryFull();
+      }
     } catch (error) {
       return this.#afterwards(before, waiter, () => waiter.failed(asKvError(error)));
     }

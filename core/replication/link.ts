@@ -302,6 +302,7 @@ export class Link implements Incoming<ReplicateReply> {
       progress.askedMs = undefined;
       progress.downSinceMs = undefined;
       progress.isStopping = stopping;
+      progress.memoryShare = reply.memoryShare ?? 0;
       const epoch = refused.get(slot);
       if (epoch !== undefined) {
         this.parts.ownership.heard(slot, epoch);

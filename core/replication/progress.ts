@@ -118,6 +118,8 @@ export class Progress {
   patience = new AdaptiveTimeout();
   /** The node is about to stop. */
   isStopping = false;
+  /** The share of the node's memory budget that is in use; 0 unless it is full. */
+  memoryShare = 0;
   /** Since when there has been no stream to its node. */
   downSinceMs: number | undefined;
   /** Its process has no address, or was not found there. Otherwise a missing stream is only silence. */
@@ -461,6 +463,13 @@ export class InSyncSet {
     let least = Infinity;
     for (const { ackedLsn } of this.effective) if (ackedLsn < least) least = ackedLsn;
     return least;
+  }
+
+  /** The highest of the in-sync followers. */
+  get memoryShare(): number {
+    let highest = 0;
+    for (const { memoryShare } of this.effective) if (memoryShare > highest) highest = memoryShare;
+    return highest;
   }
 
   /** The follower has renewed its lease. */

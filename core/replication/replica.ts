@@ -27,6 +27,7 @@ import type {
   SnapshotPart,
 } from "../../proto/gen/kv/v1/cluster.ts";
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
+import { shareIfFull } from "../storage/memory_budget.ts";
 
 interface ReplicaParts extends Pick<World, "clock" | "log"> {
   readonly self: NodeRef;
@@ -427,6 +428,7 @@ class OwnerStream implements Incoming<ReplicateBatch> {
       releasedSlots: [],
       digest: undefined,
       stopping: replica.isStopping,
+      memoryShare: shareIfFull(this.parts.engine.memory.share),
       wallMs: this.parts.clock.wallMs(),
     };
     const nowMs = this.parts.clock.monotonicMs();

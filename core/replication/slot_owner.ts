@@ -20,6 +20,7 @@ import type { Entry } from "../storage/entries/entries.ts";
 import { Backlog } from "../storage/log/backlog.ts";
 import type { RecentRecords } from "../storage/log/recent.ts";
 import { bareRecord, type EncodedRecord, RecordKind } from "../storage/log/record.ts";
+import { slotScaleOf } from "../platform/limits.ts";
 
 /** A larger jump between the monotonic and the wall clock means a suspend, or a step of the wall clock. */
 export const CLOCKS_APART_MS = 50;
@@ -313,19 +314,24 @@ export class SlotOwner implements Owner {
       return;
     }
     // A write that waited for memory would hold still more of it.
-    const shortage = this.#memoryRefusal();
+    const shortage = this.#backpressure();
     if (shortage !== undefined) return waiter.failed(shortage);
     this.appender.write(request, waiter);
   }
 
+  /** The highest share of a memory budget that is in use, here or at a follower, which cannot refuse a record. */
+  get memoryShare(): number {
+    return Math.max(this.#engine.memory.share, this.inSync.memoryShare);
+  }
+
   /** Why nothing may be appended now; undefined: it may. */
   writeRefusal(): KvError | undefined {
-    return this.#servingRefusal() ?? this.#memoryRefusal();
+    return this.#servingRefusal() ?? this.#backpressure();
   }
 
   /** As {@link writeRefusal}, for the record of an exchange. A backup waits for those. */
   exchangeRefusal(): KvError | undefined {
-    return this.#appendRefusal() ?? this.#memoryRefusal();
+    return this.#appendRefusal() ?? this.#backpressure();
   }
 
   /** Why nothing may be read now; undefined: it may. */
@@ -558,7 +564,7 @@ export class SlotOwner implements Owner {
     return this.#notNow(`${ringMembers} of its replicas are in sync, and minInSync requires ${minInSync}`);
   }
 
-  #memoryRefusal(): KvError | undefined {
+  #backpressure(): KvError | undefined {
     const { uncommitted } = this.#parts;
     return uncommitted.mayTake(this.appender.pending.heldBytes) ? undefined : this.#notNow(uncommitted.why);
   }
@@ -592,7 +598,8 @@ export class SlotOwner implements Owner {
   }
 
   get #mayDefer(): boolean {
-    return this.#state !== "closed" && this.#waiting.length < DEFERRED_MAX;
+    return this.#state !== "closed" &&
+      this.#waiting.length < DEFERRED_MAX * slotScaleOf(this.#engine.options.settings.msn);
   }
 
   #deferWrite<W>(

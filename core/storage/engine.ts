@@ -36,6 +36,7 @@ import { inTurns } from "./turns.ts";
 export type { EngineLimits } from "./options.ts";
 export { type LogRecord, RecordKind } from "./log/record.ts";
 export type { SlotView } from "./entries/slot_state.ts";
+import { MemoryBudget } from "./memory_budget.ts";
 
 /** The name of a row. */
 export interface RowAddress {
@@ -58,6 +59,7 @@ export class Engine {
   readonly rescue: Rescue;
   readonly mending: Mending;
   readonly spool: Spool;
+  readonly memory: MemoryBudget;
   readonly #writes = new Listeners<[slots: ReadonlySet<number>]>();
   /**
    * Fires before each sync with the slots that have new records in the log file. A full disk can no longer revert them.
@@ -95,6 +97,7 @@ export class Engine {
     const { clock, disk, log, directory } = options;
     const { slots, files, entries, writer } = recovered;
     this.#slots = slots;
+    this.memory = new MemoryBudget(entries.places, limits, log);
     for (const slot of slots) slot.writtenLsn = slot.lastLsn;
     this.#reserve = new DiskReserve(
       clock,
@@ -134,6 +137,7 @@ export class Engine {
       entries,
       failed,
       admit: (bytes) => this.#reserve.admit(bytes, false),
+      memory: this.memory,
       owe: (bytes) => this.#reserve.owe(bytes),
       replace: (slot, why, change) => this.#replace(slot, why, change),
     };

@@ -28,6 +28,8 @@ export interface EngineLimits extends GroupLimits {
   readonly spoolBytesMax: number;
   /** The memory for such records while the disk has no room. */
   readonly spoolMemoryBytesMax: number;
+  /** The memory budget; 0: none. */
+  readonly memoryBytesMax: number;
 }
 
 export const DEFAULT_LIMITS: EngineLimits = {
@@ -44,6 +46,7 @@ export const DEFAULT_LIMITS: EngineLimits = {
   recentBytesMax: 16 << 20,
   spoolBytesMax: 32 * 2 ** 30,
   spoolMemoryBytesMax: 64 << 20,
+  memoryBytesMax: 0,
 };
 
 export interface EngineOptions extends Pick<World, "clock" | "random" | "disk" | "log"> {

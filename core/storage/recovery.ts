@@ -51,7 +51,7 @@ export function* recover(
   const { disk, directory, log, segmentBytes } = options;
   const { salt, settings } = identity;
   const places = new Places();
-  const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places));
+  const slots = Array.from({ length: settings.msn }, (_, slot) => new SlotState(slot, places, settings.msn));
   const files = new DataFiles(disk, `${directory}/files`, salt, settings.levels, options.cacheBytesMax);
   const entries = new Entries(files, places, log, options.corruptRowsMax);
   const suspects = yield* loadCheckpoint(manifest, entries, slots, log);

@@ -22,6 +22,9 @@ import { sessionsFromBytes, sessionsToBytes } from "./entries/sessions.ts";
 import { spaceIn } from "./log/effects.ts";
 import { bufferOf } from "./log/record.ts";
 import { inTurns } from "./turns.ts";
+import { ROW_COST_BYTES } from "./entries/key_index.ts";
+import type { MemoryBudget } from "./memory_budget.ts";
+import { RowSet } from "./entries/row_set.ts";
 
 /*
  * Sends and receives snapshots: a slot's committed state, in parts. A part holds records in the format of the data
@@ -145,24 +148,6 @@ function* inOrder({ places }: Entries, slot: SlotState): Steps<Uint32Array> {
   return pairs;
 }
 
-/** A set of rows, with one bit for each. */
-class RowSet {
-  #bits = new Uint8Array(0);
-
-  add(row: number): void {
-    if (row >> 3 >= this.#bits.length) {
-      const grown = new Uint8Array(2 * (row >> 3) + 1);
-      grown.set(this.#bits);
-      this.#bits = grown;
-    }
-    this.#bits[row >> 3]! |= 1 << (row & 7);
-  }
-
-  has(row: number): boolean {
-    return ((this.#bits[row >> 3] ?? 0) & 1 << (row & 7)) !== 0;
-  }
-}
-
 /**
  * Calls `take` for each record of a part. Throws KvError `invalid` if a record is incomplete or `take` returns false.
  */
@@ -194,6 +179,7 @@ export interface ReplacingParts extends Pick<World, "disk" | "clock"> {
   readonly entries: Entries;
   /** Throws KvError `disk-full` if there is no disk space for this many bytes. */
   readonly admit: (bytes: number) => void;
+  readonly memory: MemoryBudget;
   /** Reserves disk space for admitted bytes that must still be copied. A negative number releases it. */
   readonly owe: (bytes: number) => void;
   /** Reports a disk failure, which stops all writes. */
@@ -219,6 +205,9 @@ export class IncomingSnapshot {
   /** The bytes installed so far. #installed <= #bytes */
   #installed = 0;
   #isInstalling = false;
+  #rows = 0;
+  /** The memory of the rows by which it exceeds the current replica. */
+  #addedBytes = 0;
 
   /** @param since the current replica has all entries through this version; 0 if none of it is reused */
   constructor(
@@ -234,11 +223,12 @@ export class IncomingSnapshot {
 
   /** Spools a part. Throws KvError `invalid` if it is corrupt, `disk-full` or `unavailable`. */
   add(part: Uint8Array): void {
-    const { disk, admit, owe, failed } = this.parts;
-    readPart(
-      part,
-      ({ slot, checksum }, from, to) => slot === this.slot.slot && dataChecksum(part, from, to) === checksum,
-    );
+    const { disk, admit, owe, failed, memory } = this.parts;
+    readPart(part, ({ slot, checksum, kind, keyBytes }, from, to) => {
+      if (kind !== RESULTS && ++this.#rows > this.slot.rows) this.#addedBytes += ROW_COST_BYTES + keyBytes;
+      return slot === this.slot.slot && dataChecksum(part, from, to) === checksum;
+    });
+    memory.admitSnapshot(this.#addedBytes);
     admit(part.length);
     try {
       this.#file ??= disk.open(this.path, "new");

@@ -27,6 +27,8 @@ export interface RunnableUnit {
   encoded?(): readonly Uint8Array[];
   /** Whether SCRIPT KILL applies to it. */
   hasScript?(): boolean;
+  /** Whether it may add data when the memory budget is just used up. */
+  runsWhenFull?(): boolean;
   /** Returns its result for the client. It may be called several times; see {@link Context}. */
   run(context: Context): Uint8Array | Steps<Uint8Array>;
 }

@@ -24,6 +24,7 @@ import {
   type ForeignRow,
   Grant,
 } from "../../proto/gen/kv/v1/txn.ts";
+import { shareIfFull } from "../storage/memory_budget.ts";
 
 /** A recall is repeated this often while a unit waits for it. */
 const RECALL_MS = 10;
@@ -174,9 +175,12 @@ export class Grantor {
       const overdue = exchange.asks.map(({ name }) => name).filter((name) =>
         this.#rivals(readBinary(name), holder).some((each) => isOverdue(each, this.parts))
       );
-      const shortage = engine.isShort && engine.shortage || undefined;
+      const room = {
+        shortage: engine.isShort && engine.shortage || undefined,
+        memoryShare: shareIfFull(owner.memoryShare),
+      };
       const large = this.#largeFields(holder, exchange);
-      const exchangeReply = { id: exchange.id, grant, position, overdue, shortage, ...times, ...large };
+      const exchangeReply = { id: exchange.id, grant, position, overdue, ...room, ...times, ...large };
       this.parts.send(slot, holder, { $case: "exchangeReply", exchangeReply });
     };
     owner.appender.whenCommitted(position.number, { done: reply, failed: () => {} });

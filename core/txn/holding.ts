@@ -111,6 +111,11 @@ export class Holding {
     return this.#reply?.message.shortage;
   }
 
+  /** See `SlotOwner.memoryShare`; 0 unless the grantor is full. */
+  get memoryShare(): number {
+    return this.#reply?.message.memoryShare ?? 0;
+  }
+
   /** A large unit has a name that the grantor has last refused. */
   get isBehindLarge(): boolean {
     return this.#reply?.message.isBehindLarge === true;
@@ -259,7 +264,7 @@ export class Holding {
       if (this.#unsentBytes > DEFERRED_BYTES_MAX || !this.#hasGroup) this.hurry();
     }
     // A holder that keeps a recalled name for an older unit shows that it is alive. A full disk may have room again.
-    const keepsInTouch = this.#hasRecalls || this.shortage !== undefined;
+    const keepsInTouch = this.#hasRecalls || this.shortage !== undefined || this.memoryShare > 0;
     if (keepsInTouch && nowMs - (this.#reply?.atMs ?? 0) >= STUCK_MS / 4) this.hurry();
     const inFlight = this.#inFlight;
     if (

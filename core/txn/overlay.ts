@@ -47,6 +47,25 @@ export class Overlay {
     return growth > 0;
   }
 
+  /** The highest measure of a slot that was written since the savepoint; 0 if none was. */
+  highestOfSlots(measure: (slot: number) => number): number {
+    let highest = 0;
+    for (const { cell } of this.#undo) highest = Math.max(highest, measure(cell.slot));
+    return highest;
+  }
+
+  /** The bytes by which rows have grown since the savepoint, and those by which others have shrunk. */
+  get change(): { readonly added: number; readonly removed: number } {
+    let added = 0, removed = 0;
+    for (const { cell: { space, effect, storedBytes }, before } of this.#undo) {
+      if (space === Space.Garbage) continue;
+      const growth = sizeOf(effect!.row) - (before === undefined ? storedBytes : sizeOf(before.row));
+      if (growth > 0) added += growth;
+      else removed -= growth;
+    }
+    return { added, removed };
+  }
+
   get(slot: number, space: number, key: string): Effect | undefined {
     return this.size === 0 ? undefined : this.#find(slot, space, key)?.effect;
   }

@@ -23,6 +23,8 @@ import { type Miss, type RunHooks, RunRows } from "./run_rows.ts";
 import type { SlotParts } from "./slot.ts";
 import type { MessagePlace } from "../../proto/gen/kv/v1/redis.ts";
 import type { CommandResult, NotDone } from "../../proto/gen/kv/v1/txn.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
+import { MEMORY_FULL } from "../storage/memory_budget.ts";
 
 /** The work of one unit. A microsecond of it costs about 1 fuel. */
 const UNIT_FUEL_MAX = 2_000_000;
@@ -313,6 +315,7 @@ export class Run implements RunHooks {
       return this.#large();
     }
     if (outcome instanceof Uint8Array && rows.misses.length === 0 && overflow === undefined) {
+      if (this.#lacksMemory()) return this.#rollBack(), refused("disk-full", MEMORY_FULL);
       this.#replyBytes += outcome.length + 8;
       for (const claim of rows.claims.all) this.claims.push(claim);
       return { result: { $case: "done", done: outcome } };
@@ -338,6 +341,20 @@ export class Run implements RunHooks {
         this.#fuel - this.#unitStart,
       );
   }
+
+  /** A unit that also removes data gets more room, so that workers can drain a queue whose producers are refused. */
+  #lacksMemory(): boolean {
+    const { overlay } = this.rows, share = overlay.highestOfSlots(this.#memoryShareOf);
+    if (share < MEMORY_SHARES.full) return false;
+    const { added, removed } = overlay.change;
+    if (share >= MEMORY_SHARES.overfull) return added > removed;
+    return added > 0 && removed === 0 && this.#unit!.runsWhenFull?.() !== true;
+  }
+
+  readonly #memoryShareOf = (slot: number): number => {
+    const { owner } = this.parts;
+    return slot === owner.slot ? owner.memoryShare : this.access.holder.find(slot)?.memoryShare ?? 0;
+  };
 
   /** A batch has one write ID, so a unit that shares it must first come again alone. */
   #large(): Attempted {
@@ -504,7 +521,7 @@ export class Run implements RunHooks {
   }
 }
 
-function refused(code: Refusal["code"], message: string): Required<CommandResult> {
+function refused(code: KvError["code"], message: string): Required<CommandResult> {
   return {
     result: { $case: "refused", refused: errorToDetail(new KvError(code, `${message}; nothing was done`)) },
   };

@@ -34,6 +34,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} is low on disk space, and may refuse writes within a day"
+      - alert: KvMemoryFillsUp
+        expr: kv_memory_used_bytes / kv_memory_limit_bytes > 0.9
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its memory budget"
+      - alert: KvOutOfMemory
+        expr: kv_memory_used_bytes >= kv_memory_limit_bytes
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is out of memory, and refuses writes that add data"
       - alert: KvSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m

@@ -72,6 +72,24 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a }
             exp_annotations: { summary: "The certificate or CA of a expires in 1d 0h 0m 0s" }
+  - name: memory fills up
+    interval: 1m
+    input_series:
+      - { series: 'kv_memory_used_bytes{instance="a"}', values: "50x9 95x9 100x9" }
+      - { series: 'kv_memory_limit_bytes{instance="a"}', values: "100x29" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KvMemoryFillsUp, exp_alerts: [] }
+      - { eval_time: 19m, alertname: KvOutOfMemory, exp_alerts: [] }
+      - eval_time: 19m
+        alertname: KvMemoryFillsUp
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: "a has used 95% of its memory budget" }
+      - eval_time: 25m
+        alertname: KvOutOfMemory
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations: { summary: "a is out of memory, and refuses writes that add data" }
   - name: no active master
     interval: 15s
     input_series:

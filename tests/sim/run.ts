@@ -51,6 +51,8 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<R
   const rejected = (event: PromiseRejectionEvent) => {
     event.preventDefault();
     const { reason } = event;
+    // It unwinds the stack of a process that is dead by then.
+    if (reason instanceof Error && reason.name === "PowerFailed") return;
     cluster.violated(`unhandled rejection: ${reason instanceof Error ? reason.stack : reason}`);
   };
   const bug = (event: ErrorEvent) => {

@@ -38,6 +38,12 @@ const COLUMNS = [
     isNumber: true,
     of: ({ storedBytes }) => known(storedBytes, size),
   },
+  {
+    name: "Memory",
+    help: "The share of its memory budget that is in use. At 100 % it refuses writes that add data",
+    isNumber: true,
+    of: ({ memoryShare }) => known(memoryShare, (share) => `${Math.floor(100 * share)} %`),
+  },
   { name: "Free disk", isNumber: true, of: ({ freeBytes }) => known(freeBytes, size) },
   {
     name: "Uptime",

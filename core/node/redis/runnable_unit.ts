@@ -54,6 +54,10 @@ export class RunnableRedisUnit implements RunnableUnit {
     return this.#calls.some(([name]) => commandNamed(name)?.isScripted);
   }
 
+  runsWhenFull(): boolean {
+    return !this.hasScript() && !this.#calls.some(([name]) => commandNamed(name)?.flags.includes("denyoom"));
+  }
+
   *#encodeAfter(steps: Steps<Completion>): Steps<Uint8Array> {
     return encodeCompletion(yield* steps, this.unit.multi);
   }

@@ -38,6 +38,8 @@ export class Entries {
   readonly #encoder = new DataRecordEncoder();
   /** Called before a row's record is overwritten, deleted or moved. */
   leaving: (slot: SlotState, row: number) => void = () => {};
+  /** Each is called before a row is overwritten or deleted. */
+  readonly frozen = new Set<(slot: SlotState, row: number) => void>();
 
   /** Fires once for each slot that is found to be corrupt. */
   readonly damages = new Listeners<[slot: number, damage: Damage]>();
@@ -85,10 +87,11 @@ export class Entries {
     file.damaged = true;
     const isLost = (row: number) =>
       places.file(row) === file.id && places.offset(row) >= from && places.offset(row) < end;
+    const lost = Map.groupBy(places.rowsWhere(isLost), (row) => places.slot(row));
     for (const slot of slots) {
       const superseded = this.supersededRows(slot);
-      for (const row of slot.allRows()) {
-        if (isLost(row) && !superseded.has(row)) this.corrupt(slot, row, "a record cannot be read");
+      for (const row of lost.get(slot.slot) ?? []) {
+        if (!superseded.has(row)) this.corrupt(slot, row, "a record cannot be read");
       }
     }
   }
@@ -154,10 +157,14 @@ export class Entries {
 
   /** Deletes all of the slot's entries, including unreadable ones. That also clears its corruption. The slot must be busy. */
   *clear(slot: SlotState): Steps<void> {
-    // These get no tombstones: no checkpoint is taken before the records below.
-    for (const row of slot.rows > STEP_ROWS ? slot.allRows().subarray(STEP_ROWS) : []) {
-      this.remove(slot, spaceIn(this.places.tag(row)), this.places.key(row));
-      if (slot.rows % STEP_ROWS === 0) yield;
+    const last: number[] = [], isLarge = slot.rows > STEP_ROWS;
+    for (const rows of slot.walkRows(STEP_ROWS)) {
+      for (const row of rows) {
+        if (last.length < STEP_ROWS) last.push(row);
+        // These get no tombstones: no checkpoint is taken before the records below.
+        else this.remove(slot, spaceIn(this.places.tag(row)), this.places.key(row));
+      }
+      if (isLarge) yield;
     }
     slot.damage = undefined;
     for (const shard of this.files.shards) {
@@ -165,7 +172,7 @@ export class Entries {
       const file = this.files.currentOf(shard);
       file.append(this.#encoder.encode(CLEAR, slot.slot, 0, 0, "", NOTHING, file.seed, file.size));
     }
-    for (const row of slot.allRows()) {
+    for (const row of last.sort((a, b) => a - b)) {
       this.#discount(slot, this.places.keyBytes(row), row);
       this.places.release(row);
     }
@@ -271,6 +278,7 @@ export class Entries {
 
   #discount(slot: SlotState, keyBytes: number, row: number): void {
     this.leaving(slot, row);
+    if (this.frozen.size > 0) { for (const keep of this.frozen) keep(slot, row); }
     if (slot.corruptRows.size > 0) slot.corruptRows.delete(row);
     const valueBytes = this.places.valueBytes(row);
     this.files.byId(this.places.file(row)).addLive(-dataRecordBytes(keyBytes, valueBytes));

@@ -3,10 +3,21 @@
 import { KvError } from "../../platform/errors.ts";
 import { DATA_HEAD_BYTES, dataChecksum, dataRecordBytes } from "./data_record.ts";
 import { aside, type Entries } from "./entries.ts";
+import type { KeyIndex } from "./key_index.ts";
+import { RowSet } from "./row_set.ts";
 import type { SlotState } from "./slot_state.ts";
 
-/** The numbers kept for each entry: version, checksum, file, offset, key length, value length. */
-const WIDTH = 6;
+const WALKED_CELLS = 4096;
+
+type Noted = readonly [
+  row: number,
+  version: number,
+  checksum: number,
+  file: number,
+  offset: number,
+  keyBytes: number,
+  valueBytes: number,
+];
 
 /** A committed entry. Key and value are views of memory of their own. */
 export interface FrozenEntry {
@@ -16,29 +27,64 @@ export interface FrozenEntry {
 }
 
 /**
- * Notes where the strings of space 0 are now, in 52 bytes each, and reads them on demand. Iterating throws KvError
- * `unavailable` if an entry was both replaced and compacted away meanwhile, and `damaged` if it is corrupt.
+ * The strings of space 0 as they are now, by copy-on-write: the place of an entry is noted when it is about to change.
+ * Iterating throws KvError `unavailable` if an entry was both replaced and compacted away meanwhile, and `damaged` if it is
+ * corrupt.
  */
-export function frozenEntries(entries: Entries, slot: SlotState): Iterable<FrozenEntry> {
-  slot.checkUsable();
-  const { places } = entries;
-  const rows = slot.index.rows().filter((row) => slot.collections === 0 || places.tag(row) === 0);
-  const noted = new Float64Array(WIDTH * rows.length);
-  for (let i = 0, at = 0; i < rows.length; i++) {
-    const row = rows[i]!;
-    noted[at++] = places.version(row);
-    noted[at++] = places.checksum(row);
-    noted[at++] = places.file(row);
-    noted[at++] = places.offset(row);
-    noted[at++] = places.keyBytes(row);
-    noted[at++] = places.valueBytes(row);
+export class FrozenSlot implements Iterable<FrozenEntry>, Disposable {
+  readonly #lsn: number;
+  readonly #index: KeyIndex;
+  /** Rows that were read, or are in #noted. */
+  readonly #seen = new RowSet();
+  readonly #noted: Noted[] = [];
+
+  constructor(private readonly entries: Entries, private readonly slot: SlotState) {
+    slot.checkUsable();
+    this.#lsn = Math.max(slot.committedLsn, slot.fuzzyThroughLsn);
+    this.#index = slot.index;
+    entries.frozen.add(this.#note);
   }
-  return rows.values().map((row, i) => read(entries, slot, row, noted.subarray(WIDTH * i, WIDTH * (i + 1))));
+
+  readonly #note = (slot: SlotState, row: number): void => {
+    const { places } = this.entries;
+    if (slot !== this.slot || !places.isOf(row, slot.slot) || places.tag(row) !== 0) return;
+    if (places.version(row) > this.#lsn || this.#seen.has(row)) return;
+    this.#seen.add(row);
+    const [file, offset] = [places.file(row), places.offset(row)];
+    this.#noted.push([
+      row,
+      places.version(row),
+      places.checksum(row),
+      file,
+      offset,
+      places.keyBytes(row),
+      places.valueBytes(row),
+    ]);
+  };
+
+  *[Symbol.iterator](): Generator<FrozenEntry> {
+    for (const rows of this.#index.walk(WALKED_CELLS)) {
+      for (const row of rows) this.#note(this.slot, row);
+      for (let noted; (noted = this.#noted.pop()) !== undefined;) yield read(this.entries, this.slot, noted);
+    }
+    // A snapshot brings old versions in new rows.
+    if (this.slot.index !== this.#index) throw changedTooMuch(this.slot);
+  }
+
+  [Symbol.dispose](): void {
+    this.entries.frozen.delete(this.#note);
+  }
 }
 
-function read(entries: Entries, slot: SlotState, row: number, noted: Float64Array): FrozenEntry {
+function changedTooMuch({ slot }: SlotState): KvError {
+  return new KvError("unavailable", `slot ${slot} has changed too much while it was read; read it again`, {
+    slot,
+  });
+}
+
+function read(entries: Entries, slot: SlotState, noted: Noted): FrozenEntry {
   const { places, files } = entries;
-  const [version = 0, checksum, file = 0, offset = 0, keyBytes = 0, valueBytes = 0] = noted;
+  const [row, version, checksum, file, offset, keyBytes, valueBytes] = noted;
   const isCurrent = places.isOf(row, slot.slot) && places.version(row) === version &&
     places.checksum(row) === checksum;
   const record = isCurrent
@@ -46,10 +92,7 @@ function read(entries: Entries, slot: SlotState, row: number, noted: Float64Arra
     : files.isInUse(file)
     ? files.byId(file).readUncached(offset, dataRecordBytes(keyBytes, valueBytes))
     : undefined;
-  if (record === undefined || !isCurrent && dataChecksum(record) !== checksum) {
-    const message = `slot ${slot.slot} has changed too much while it was read; read it again`;
-    throw new KvError("unavailable", message, { slot: slot.slot });
-  }
+  if (record === undefined || !isCurrent && dataChecksum(record) !== checksum) throw changedTooMuch(slot);
   const valueAt = DATA_HEAD_BYTES + keyBytes;
   return { key: record.subarray(DATA_HEAD_BYTES, valueAt), value: record.subarray(valueAt), version };
 }

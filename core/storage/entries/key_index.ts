@@ -3,7 +3,7 @@
  */
 
 import { assert } from "../../platform/assert.ts";
-import { byteAt, readBinary, writeBinary } from "../../platform/bytes.ts";
+import { KeyArena } from "./key_arena.ts";
 
 const CELLS_MIN = 8;
 const EMPTY = 0;
@@ -13,19 +13,20 @@ export const SCAN_END = 2 ** 32;
 const SCAN_CELLS_PER_ROW = 64;
 /** Marking rows in an array orders them faster than sorting does, unless there are this many other rows for each. */
 const SPARSE_FACTOR = 32;
+/** Splitting so many keys takes some milliseconds. */
+const SPLIT_SIZE = 190_000;
+const SPLIT_BITS = 8;
 
 /**
- * A slot's hash table from keys to rows of {@link Places}, with open addressing and linear probing (Knuth, TAOCP vol.
- * 3, 6.4, algorithm L). Each cell stores the hash beside the row, so probing and resizing rarely touch a key.
+ * A slot's map from keys to rows of {@link Places}. A large one is split into tables that are resized one by one, since
+ * rehashing millions of keys at once would outlast a lease.
  */
 export class KeyIndex {
-  /** Pairs of a hash and row + 1 (or EMPTY or REMOVED). Their number is a power of two; at most 3/4 are not EMPTY. */
-  #cells = new Int32Array(2 * CELLS_MIN);
+  /** By the low bits of the mixed hash: one, or 2^SPLIT_BITS. */
+  #tables = [new Table(0)];
   #size = 0;
-  /** Cells that are not EMPTY. size <= taken */
-  #taken = 0;
 
-  constructor(readonly places: Places) {}
+  constructor(readonly places: Places, private readonly splitSize = SPLIT_SIZE) {}
 
   get size(): number {
     return this.#size;
@@ -33,26 +34,22 @@ export class KeyIndex {
 
   /** The key's row; -1 if it is absent. `hash` is fnv1a32 of the key. */
   get(key: string, hash: number): number {
-    const cell = this.#find(key, hash);
-    return cell < 0 ? -1 : this.#cells[cell + 1]! - 1;
+    const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
+    return cell < 0 ? -1 : table.cells[cell + 1]! - 1;
   }
 
   /** Adds a key that is absent. Its row must already hold it. */
   add(hash: number, row: number): void {
-    if (4 * (this.#taken + 1) > 3 * (this.#cells.length / 2)) this.#rebuild();
-    this.#insert(hash, row + 1);
-    this.#taken++;
-    this.#size++;
+    if (this.#size++ === this.splitSize && this.#tables.length === 1) this.#split();
+    this.#tableOf(mixedHash(hash)).add(hash, row + 1);
   }
 
   /** Removes a key and returns its row; -1 if it was absent. */
   delete(key: string, hash: number): number {
-    const cell = this.#find(key, hash);
+    const table = this.#tableOf(mixedHash(hash)), cell = table.find(this.places, key, hash);
     if (cell < 0) return -1;
-    const row = this.#cells[cell + 1]! - 1;
-    this.#cells[cell + 1] = REMOVED;
     this.#size--;
-    return row;
+    return table.remove(cell) - 1;
   }
 
   /** A copy of all rows in memory order, which is the fastest order to read them in. */
@@ -64,8 +61,7 @@ export class KeyIndex {
   static rowsOf(indexes: readonly KeyIndex[]): Uint32Array<ArrayBuffer> {
     const rows = new Uint32Array(indexes.reduce((sum, { size }) => sum + size, 0));
     let [i, end] = [0, 0];
-    for (const index of indexes) {
-      const cells = index.#cells;
+    for (const { cells } of indexes.flatMap((index) => index.#tables)) {
       for (let cell = 1; cell < cells.length; cell += 2) {
         if (cells[cell]! > 0) rows[i++] = cells[cell]! - 1;
         if (cells[cell]! > end) end = cells[cell]!;
@@ -84,9 +80,10 @@ export class KeyIndex {
    * belong to other keys by then.
    */
   *walk(max: number): Generator<number[]> {
-    const cells = this.#cells;
-    for (let cell = 0; cell < cells.length; cell += 2 * max) {
-      yield rowsIn(cells, cell, Math.min(cell + 2 * max, cells.length));
+    for (const cells of this.#tables.map((table) => table.cells)) {
+      for (let cell = 0; cell < cells.length; cell += 2 * max) {
+        yield rowsIn(cells, cell, Math.min(cell + 2 * max, cells.length));
+      }
     }
   }
 
@@ -100,9 +97,6 @@ export class KeyIndex {
    * each insert would probe all earlier ones.
    */
   scan(from: number, count: number): { readonly rows: number[]; readonly next: number } {
-    const cells = this.#cells;
-    const mask = cells.length - 1;
-    const range = SCAN_END / (cells.length / 2);
     const rows: number[] = [];
     let next = this.#size === 0 ? SCAN_END : from;
     // A table does not shrink when keys are deleted, so most cells may be empty.
@@ -111,31 +105,83 @@ export class KeyIndex {
       visits > 0 && rows.length < count && next < SCAN_END;
       visits--
     ) {
-      const home = reversed(next) << 1 & mask;
-      for (let cell = home; cells[cell + 1] !== EMPTY; cell = (cell + 2) & mask) {
-        const hash = cells[cell]!;
-        if (cells[cell + 1] === REMOVED || firstCell(hash, mask) !== home) continue;
-        if (reversed(mixedHash(hash)) >= next) rows.push(cells[cell + 1]! - 1);
+      const table = this.#tableOf(reversed(next)), { cells } = table, home = table.homeOf(reversed(next));
+      for (let cell = home; cells[cell + 1] !== EMPTY; cell = (cell + 2) & cells.length - 1) {
+        const mixed = mixedHash(cells[cell]!);
+        if (cells[cell + 1] === REMOVED || table.homeOf(mixed) !== home) continue;
+        if (reversed(mixed) >= next) rows.push(cells[cell + 1]! - 1);
       }
+      const range = SCAN_END / this.#tables.length / (cells.length / 2);
       next += range - next % range;
     }
     return { rows, next };
   }
 
-  #find(key: string, hash: number): number {
-    const cells = this.#cells;
-    const mask = cells.length - 1;
-    for (let cell = firstCell(hash, mask);; cell = (cell + 2) & mask) {
+  #tableOf(mixed: number): Table {
+    return this.#tables[mixed & this.#tables.length - 1]!;
+  }
+
+  #split(): void {
+    const { cells } = this.#tables[0]!;
+    this.#tables = Array.from(
+      { length: 1 << SPLIT_BITS },
+      () => new Table(SPLIT_BITS, this.#size >> SPLIT_BITS),
+    );
+    for (let cell = 0; cell < cells.length; cell += 2) {
+      if (cells[cell + 1]! > 0) this.#tableOf(mixedHash(cells[cell]!)).add(cells[cell]!, cells[cell + 1]!);
+    }
+  }
+}
+
+/**
+ * A hash table with open addressing and linear probing (Knuth, TAOCP vol. 3, 6.4, algorithm L). Each cell stores the hash
+ * beside the row, so probing and resizing rarely touch a key.
+ */
+class Table {
+  /** Pairs of a hash and row + 1 (or EMPTY or REMOVED). Their number is a power of two; at most 3/4 are not EMPTY. */
+  cells: Int32Array;
+  #size = 0;
+  /** Cells that are not EMPTY. size <= taken */
+  #taken = 0;
+
+  /** @param sharedBits so many low bits of the mixed hash are the same for all its keys */
+  constructor(private readonly sharedBits: number, expectedSize = 0) {
+    this.cells = cellsFor(expectedSize);
+  }
+
+  /** The cell at which probing starts. */
+  homeOf(mixed: number): number {
+    return mixed >>> this.sharedBits << 1 & this.cells.length - 1;
+  }
+
+  /** The key's cell; -1 if it is absent. */
+  find(places: Places, key: string, hash: number): number {
+    const { cells } = this, mask = cells.length - 1;
+    for (let cell = this.homeOf(mixedHash(hash));; cell = (cell + 2) & mask) {
       const row = cells[cell + 1]!;
       if (row === EMPTY) return -1;
-      if (row > 0 && cells[cell] === (hash | 0) && this.places.compare(row - 1, key) === 0) return cell;
+      if (row > 0 && cells[cell] === (hash | 0) && places.compare(row - 1, key) === 0) return cell;
     }
   }
 
+  add(hash: number, content: number): void {
+    if (4 * (this.#taken + 1) > 3 * (this.cells.length / 2)) this.#rebuild();
+    this.#insert(hash, content);
+    this.#taken++;
+    this.#size++;
+  }
+
+  /** Returns the cell's content. */
+  remove(cell: number): number {
+    const content = this.cells[cell + 1]!;
+    this.cells[cell + 1] = REMOVED;
+    this.#size--;
+    return content;
+  }
+
   #insert(hash: number, content: number): void {
-    const cells = this.#cells;
-    const mask = cells.length - 1;
-    let cell = firstCell(hash, mask);
+    const { cells } = this, mask = cells.length - 1;
+    let cell = this.homeOf(mixedHash(hash));
     while (cells[cell + 1] !== EMPTY) cell = (cell + 2) & mask;
     cells[cell] = hash;
     cells[cell + 1] = content;
@@ -144,16 +190,20 @@ export class KeyIndex {
   /** Resizes the table for its keys, and drops the REMOVED cells. */
   #rebuild(): void {
     assert(this.#size <= this.#taken, "size <= taken");
-    const old = this.#cells;
-    let cells = CELLS_MIN;
-    while (cells < 2 * (this.#size + 1)) cells *= 2;
-    this.#cells = new Int32Array(2 * cells);
+    const old = this.cells;
+    this.cells = cellsFor(this.#size);
     for (let cell = 0; cell < old.length; cell += 2) {
       if (old[cell + 1]! > 0) this.#insert(old[cell]!, old[cell + 1]!);
     }
     this.#taken = this.#size;
-    assert(4 * (this.#taken + 1) <= 3 * cells, "at most 3/4 not EMPTY, with one more key");
+    assert(8 * (this.#taken + 1) <= 3 * this.cells.length, "at most 3/4 not EMPTY, with one more key");
   }
+}
+
+function cellsFor(size: number): Int32Array {
+  let cells = CELLS_MIN;
+  while (cells < 2 * (size + 1)) cells *= 2;
+  return new Int32Array(2 * cells);
 }
 
 /** Spreads a key's hash over all 32 bits. The cursors of SCAN depend on this function, so it must not change. */
@@ -165,10 +215,6 @@ export function mixedHash(hash: number): number {
 /** Where a scan finds the key with this hash. */
 export function scanPositionOf(hash: number): number {
   return reversed(mixedHash(hash));
-}
-
-function firstCell(hash: number, mask: number): number {
-  return (mixedHash(hash) << 1) & mask;
 }
 
 function reversed(bits: number): number {
@@ -197,6 +243,8 @@ const [VALUE_BYTES, CHECKSUM, FILE, SLOT_AND_KEY_BYTES] = [6, 7, 8, 9];
 const [SLOT_SHIFT, TAG_SHIFT] = [22, 14];
 /** The slot of a free row. MSN_MAX <= NO_SLOT */
 const NO_SLOT = 0x3ff;
+/** The memory of a row without its key: with an expiry time, its cells in a hash table, and a place in a sorted index. */
+export const ROW_COST_BYTES = ROW_BYTES + 40;
 
 /**
  * The metadata of all committed entries: one row of 40 bytes per key, plus the key's bytes. Objects would take several
@@ -209,6 +257,23 @@ export class Places {
   readonly #keys = new KeyArena();
   /** The number of rows with a TTL. */
   #withTtl = 0;
+
+  /** The memory that the index needs for the current rows. */
+  get liveBytes(): number {
+    return ROW_COST_BYTES * (this.#rows - this.#free.length) + this.#keys.liveBytes;
+  }
+
+  /** Memory that deletes have freed, and that only keys of similar length can use. */
+  get fragmentedBytes(): number {
+    return ROW_BYTES * this.#free.length + this.#keys.slabBytes - this.#keys.liveBytes;
+  }
+
+  /** Visits the rows of all slots in memory order, at a few nanoseconds each. */
+  rowsWhere(matches: (row: number) => boolean): number[] {
+    const rows: number[] = [];
+    for (let row = 0; row < this.#rows; row++) if (matches(row) && this.slot(row) !== NO_SLOT) rows.push(row);
+    return rows;
+  }
 
   /** Allocates a row for the key. The caller fills it with {@link set}. */
   add(key: string, slot: number, tag = 0): number {
@@ -380,80 +445,5 @@ class Chunk {
     const memory = new ArrayBuffer(CHUNK_ROWS * ROW_BYTES);
     this.f64 = new Float64Array(memory);
     this.u32 = new Uint32Array(memory);
-  }
-}
-
-const PAGE_BITS = 16;
-const PAGE_BYTES = 1 << PAGE_BITS;
-/** Up to this length a loop is faster than creating a view. */
-const COPIED_BYTEWISE_MAX = 64;
-
-/**
- * The bytes of all keys, in pages. Strings would take twice the memory, and every full garbage collection would visit
- * them. Keys are at most 65,535 bytes long.
- */
-class KeyArena {
-  readonly #pages: Uint8Array[] = [];
-  /** The bytes used in the last page. */
-  #used = PAGE_BYTES;
-  /** The addresses of removed keys, by length. */
-  readonly #free = new Map<number, number[]>();
-
-  /** Stores the key and returns its address. */
-  add(key: string): number {
-    const at = this.#free.get(key.length)?.pop() ?? this.#allocate(key.length);
-    writeBinary(key, this.#pages[Math.floor(at / PAGE_BYTES)]!, at % PAGE_BYTES);
-    return at;
-  }
-
-  remove(at: number, length: number): void {
-    const free = this.#free.get(length);
-    if (free === undefined) this.#free.set(length, [at]);
-    else free.push(at);
-  }
-
-  compare(at: number, length: number, key: string): number {
-    const page = this.#pages[Math.floor(at / PAGE_BYTES)]!;
-    const start = at & PAGE_BYTES - 1;
-    for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
-      const difference = page[start + i]! - byteAt(key, i);
-      if (difference !== 0) return difference;
-    }
-    return length - key.length;
-  }
-
-  copy(addresses: Float64Array, into: Uint8Array, starts: Uint32Array | Float64Array): void {
-    // The first and last bytes get a loop of their own. It is so short that the CPU overlaps its cache misses.
-    for (let i = 0; i < addresses.length; i++) {
-      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
-      const from = addresses[i]! & PAGE_BYTES - 1;
-      const last = starts[i + 1]! - starts[i]! - 1;
-      if (last < 0) continue;
-      into[starts[i]!] = page[from]!;
-      into[starts[i]! + last] = page[from + last]!;
-    }
-    for (let i = 0; i < addresses.length; i++) {
-      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
-      const from = addresses[i]! & PAGE_BYTES - 1;
-      const to = starts[i]!;
-      const length = starts[i + 1]! - to;
-      if (length > COPIED_BYTEWISE_MAX) into.set(page.subarray(from, from + length), to);
-      else for (let j = 1; j < length - 1; j++) into[to + j] = page[from + j]!;
-    }
-  }
-
-  get(at: number, length: number): string {
-    const start = at % PAGE_BYTES;
-    return readBinary(this.#pages[Math.floor(at / PAGE_BYTES)]!, start, start + length);
-  }
-
-  #allocate(length: number): number {
-    if (this.#used + length > PAGE_BYTES) {
-      this.#pages.push(new Uint8Array(PAGE_BYTES));
-      this.#used = 0;
-    }
-    const at = (this.#pages.length - 1) * PAGE_BYTES + this.#used;
-    this.#used += length;
-    return at;
   }
 }

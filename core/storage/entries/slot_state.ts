@@ -9,8 +9,8 @@ import { KeyIndex, mixedHash, type Places } from "./key_index.ts";
 import { KeyOrder } from "./key_order.ts";
 import { ClientSessions } from "./sessions.ts";
 
-/** A slot remembers its last delete for this many buckets of keys. A power of two. */
-const DELETE_BUCKETS = 256;
+/** A slot remembers its last delete for this many buckets of keys. Powers of two. */
+const DELETE_BUCKETS = { sharded: 256, singleSlot: 65_536 };
 
 /** A slot's in-memory state: its log, and the entries and client sessions that its committed records have produced. */
 export class SlotState extends SlotLog implements SlotView {
@@ -34,8 +34,11 @@ export class SlotState extends SlotLog implements SlotView {
   /** Deletes through this LSN are not in the buckets, because they came with a checkpoint or snapshot. */
   #deletesUnknownThrough = 0;
 
-  constructor(slot: number, places: Places) {
+  readonly #deleteBuckets: number;
+
+  constructor(slot: number, places: Places, msn: number) {
     super(slot);
+    this.#deleteBuckets = msn === 1 ? DELETE_BUCKETS.singleSlot : DELETE_BUCKETS.sharded;
     this.index = new KeyIndex(places);
     this.#indexes = [this.index];
   }
@@ -89,14 +92,18 @@ export class SlotState extends SlotLog implements SlotView {
   /** Remembers a committed delete, whether or not it found a row. */
   noteDelete(space: number, hash: number, lsn: number): void {
     if (isKeySpace(space)) {
-      (this.#deletes ??= new Float64Array(DELETE_BUCKETS))[deleteBucket(space, hash)] = lsn;
+      (this.#deletes ??= new Float64Array(this.#deleteBuckets))[this.#deleteBucket(space, hash)] = lsn;
     }
   }
 
   /** No committed delete of this row has a higher LSN. */
   lastDeleteLsn(space: number, hash: number): number {
     if (!isKeySpace(space)) return Math.max(this.committedLsn, this.fuzzyThroughLsn);
-    return Math.max(this.#deletes?.[deleteBucket(space, hash)] ?? 0, this.#deletesUnknownThrough);
+    return Math.max(this.#deletes?.[this.#deleteBucket(space, hash)] ?? 0, this.#deletesUnknownThrough);
+  }
+
+  #deleteBucket(space: number, hash: number): number {
+    return mixedHash(hash) + space & this.#deleteBuckets - 1;
   }
 
   /** Call it when the rows have come from a checkpoint or snapshot, which do not say what was deleted. */
@@ -186,9 +193,4 @@ export interface SlotDigest {
   readonly entries: number;
   /** The digest of the client sessions. */
   readonly results: number;
-}
-
-/** The bucket in which deletes of this key are remembered. `hash` is fnv1a32 of the key. */
-export function deleteBucket(space: number, hash: number): number {
-  return mixedHash(hash) + space & DELETE_BUCKETS - 1;
 }

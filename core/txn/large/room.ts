@@ -3,13 +3,16 @@
 import { KvError } from "../../platform/errors.ts";
 import type { Done } from "../worker/port.ts";
 import type { LargeHolder } from "./holder.ts";
+import { memoryFull } from "../../storage/memory_budget.ts";
 
 /** Goes by the grantors' last replies. Throws KvError `disk-full`. */
 export function checkRoom(holder: LargeHolder, slots: Done["slots"]): void {
   // A node may replicate all slots, and writes each byte to its log and to a data file.
   const neededBytes = 2 * stagedBytes(slots);
+  const grows = slots.values().reduce((sum, { growth }) => sum + growth, 0) > 0;
   for (const [slot, { growth }] of slots) {
-    const { shortage, roomBytes = Infinity } = holder.of(slot).reply ?? {};
+    const { shortage, memoryShare, roomBytes = Infinity } = holder.of(slot).reply ?? {};
+    if (memoryShare !== undefined && growth > 0 && grows) throw memoryFull();
     const why = roomBytes < neededBytes
       ? `the disk of slot ${slot} is full: the command needs ${neededBytes} bytes, and ${roomBytes} are left`
       : growth > 0 && shortage;

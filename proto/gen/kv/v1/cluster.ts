@@ -290,7 +290,11 @@ export interface HeartbeatReply {
   /** The node is about to stop, and can be removed from its slots. */
   stopping: boolean;
   /** The follower's wall clock. */
-  wallMs?: number | undefined;
+  wallMs?:
+    | number
+    | undefined;
+  /** The share of the follower's memory budget that is in use, if it is 1 or more. */
+  memoryShare?: number | undefined;
 }
 
 /** A digest of a replica's committed state. Replicas committed through the same LSN have the same digest. */
@@ -2064,6 +2068,7 @@ function createBaseHeartbeatReply(): HeartbeatReply {
     digest: undefined,
     stopping: false,
     wallMs: undefined,
+    memoryShare: undefined,
   };
 }
 
@@ -2095,6 +2100,9 @@ export const HeartbeatReply = {
     }
     if (message.wallMs !== undefined) {
       writer.uint32(57).double(message.wallMs);
+    }
+    if (message.memoryShare !== undefined) {
+      writer.uint32(65).double(message.memoryShare);
     }
     return writer;
   },
@@ -2193,6 +2201,13 @@ export const HeartbeatReply = {
           }
 
           message.wallMs = reader.double();
+          continue;
+        case 8:
+          if (tag !== 65) {
+            break;
+          }
+
+          message.memoryShare = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -599,7 +599,12 @@ export interface StatusReply {
     | number
     | undefined;
   /** The address of its port for Redis clients, if it has one. */
-  redis?: string | undefined;
+  redis?:
+    | string
+    | undefined;
+  /** Data nodes and standbys: what counts against the memory budget, and that budget. */
+  memoryBytes?: number | undefined;
+  memoryBytesMax?: number | undefined;
 }
 
 /** Keys of this node that are in demand, and that a transaction at another slot has not returned for a second or more. */
@@ -3666,6 +3671,8 @@ function createBaseStatusReply(): StatusReply {
     freeBytes: undefined,
     storedBytes: undefined,
     redis: undefined,
+    memoryBytes: undefined,
+    memoryBytesMax: undefined,
   };
 }
 
@@ -3753,6 +3760,12 @@ export const StatusReply = {
     }
     if (message.redis !== undefined) {
       writer.uint32(290).string(message.redis);
+    }
+    if (message.memoryBytes !== undefined) {
+      writer.uint32(296).uint64(message.memoryBytes);
+    }
+    if (message.memoryBytesMax !== undefined) {
+      writer.uint32(304).uint64(message.memoryBytesMax);
     }
     return writer;
   },
@@ -3969,6 +3982,20 @@ export const StatusReply = {
           }
 
           message.redis = reader.string();
+          continue;
+        case 37:
+          if (tag !== 296) {
+            break;
+          }
+
+          message.memoryBytes = reader.uint64();
+          continue;
+        case 38:
+          if (tag !== 304) {
+            break;
+          }
+
+          message.memoryBytesMax = reader.uint64();
           continue;
       }
       reader.skip(tag);

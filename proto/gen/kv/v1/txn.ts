@@ -151,7 +151,11 @@ export interface ExchangeReply {
     | number
     | undefined;
   /** Present while the grantor's disk is full: the reason to give for refusing commands that would grow its data. */
-  shortage?: string | undefined;
+  shortage?:
+    | string
+    | undefined;
+  /** The highest share of a memory budget that is in use at the slot's replicas, if it is 1 or more. */
+  memoryShare?: number | undefined;
 }
 
 /** Holder to grantor: reads committed rows. */
@@ -1019,6 +1023,7 @@ function createBaseExchangeReply(): ExchangeReply {
     isBehindLarge: undefined,
     roomBytes: undefined,
     shortage: undefined,
+    memoryShare: undefined,
   };
 }
 
@@ -1056,6 +1061,9 @@ export const ExchangeReply = {
     }
     if (message.shortage !== undefined) {
       writer.uint32(122).string(message.shortage);
+    }
+    if (message.memoryShare !== undefined) {
+      writer.uint32(241).double(message.memoryShare);
     }
     return writer;
   },
@@ -1144,6 +1152,13 @@ export const ExchangeReply = {
           }
 
           message.shortage = reader.string();
+          continue;
+        case 30:
+          if (tag !== 241) {
+            break;
+          }
+
+          message.memoryShare = reader.double();
           continue;
       }
       reader.skip(tag);

@@ -1,0 +1,122 @@
+/** The memory that holds the bytes of all keys. */
+
+import { byteAt, readBinary, writeBinary } from "../../platform/bytes.ts";
+
+const PAGE_BITS = 16;
+const PAGE_BYTES = 1 << PAGE_BITS;
+/** Up to this length a loop is faster than creating a view. */
+const COPIED_BYTEWISE_MAX = 64;
+
+/** A page, divided into blocks of one size. */
+interface Slab {
+  readonly address: number;
+  /** The number of blocks that hold a key. */
+  live: number;
+  /** Offsets of released blocks. All blocks from number live + free.length on are unused too. */
+  readonly free: number[];
+  /** Its place in the list of slabs with room, while it has some. */
+  openAt: number;
+}
+
+/**
+ * A slab allocator. Strings would take twice the memory, and every full garbage collection would visit them. Keys are at
+ * most 65,535 bytes long.
+ */
+export class KeyArena {
+  /** In blocks that hold a key. liveBytes <= slabBytes */
+  liveBytes = 0;
+  readonly #pages: Uint8Array[] = [];
+  /** By page. */
+  readonly #slabs: Slab[] = [];
+  /** By block size: the slabs that have both keys and room. */
+  readonly #open = new Map<number, Slab[]>();
+  /** These can take keys of any length. */
+  readonly #empty: Slab[] = [];
+
+  /** In slabs that hold a key. */
+  get slabBytes(): number {
+    return PAGE_BYTES * (this.#slabs.length - this.#empty.length);
+  }
+
+  /** Stores the key and returns its address. */
+  add(key: string): number {
+    const size = blockSizeOf(key.length);
+    const open = this.#open.get(size) ?? this.#open.set(size, []).get(size)!;
+    if (open.length === 0) enlist(this.#empty.pop() ?? this.#newSlab(), open);
+    const slab = open[open.length - 1]!, offset = slab.free.pop() ?? slab.live * size;
+    slab.live++;
+    if (isFull(slab, size)) open.pop();
+    this.liveBytes += size;
+    writeBinary(key, this.#pages[slab.address / PAGE_BYTES]!, offset);
+    return slab.address + offset;
+  }
+
+  remove(at: number, length: number): void {
+    const size = blockSizeOf(length), open = this.#open.get(size)!;
+    const slab = this.#slabs[Math.floor(at / PAGE_BYTES)]!;
+    if (isFull(slab, size)) enlist(slab, open);
+    this.liveBytes -= size;
+    slab.free.push(at & PAGE_BYTES - 1);
+    if (--slab.live > 0) return;
+    const last = open.pop()!;
+    if (last !== slab) open[last.openAt = slab.openAt] = last;
+    slab.free.length = 0;
+    this.#empty.push(slab);
+  }
+
+  compare(at: number, length: number, key: string): number {
+    const page = this.#pages[Math.floor(at / PAGE_BYTES)]!;
+    const start = at & PAGE_BYTES - 1;
+    for (let i = 0, shared = Math.min(length, key.length); i < shared; i++) {
+      const difference = page[start + i]! - byteAt(key, i);
+      if (difference !== 0) return difference;
+    }
+    return length - key.length;
+  }
+
+  copy(addresses: Float64Array, into: Uint8Array, starts: Uint32Array | Float64Array): void {
+    // The first and last bytes get a loop of their own. It is so short that the CPU overlaps its cache misses.
+    for (let i = 0; i < addresses.length; i++) {
+      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
+      const from = addresses[i]! & PAGE_BYTES - 1;
+      const last = starts[i + 1]! - starts[i]! - 1;
+      if (last < 0) continue;
+      into[starts[i]!] = page[from]!;
+      into[starts[i]! + last] = page[from + last]!;
+    }
+    for (let i = 0; i < addresses.length; i++) {
+      const page = this.#pages[Math.floor(addresses[i]! / PAGE_BYTES)]!;
+      const from = addresses[i]! & PAGE_BYTES - 1;
+      const to = starts[i]!;
+      const length = starts[i + 1]! - to;
+      if (length > COPIED_BYTEWISE_MAX) into.set(page.subarray(from, from + length), to);
+      else for (let j = 1; j < length - 1; j++) into[to + j] = page[from + j]!;
+    }
+  }
+
+  get(at: number, length: number): string {
+    const start = at % PAGE_BYTES;
+    return readBinary(this.#pages[Math.floor(at / PAGE_BYTES)]!, start, start + length);
+  }
+
+  #newSlab(): Slab {
+    const slab = { address: this.#pages.length * PAGE_BYTES, live: 0, free: [], openAt: 0 };
+    this.#pages.push(new Uint8Array(PAGE_BYTES));
+    this.#slabs.push(slab);
+    return slab;
+  }
+}
+
+/** Rounds up to a multiple of 4, and by at most an eighth from 32 bytes on. */
+function blockSizeOf(length: number): number {
+  const step = 1 << Math.max(2, 28 - Math.clz32(length));
+  return Math.max(step, length + step - 1 & -step);
+}
+
+function isFull({ live }: Slab, size: number): boolean {
+  return (live + 1) * size > PAGE_BYTES;
+}
+
+function enlist(slab: Slab, open: Slab[]): void {
+  slab.openAt = open.push(slab) - 1;
+}

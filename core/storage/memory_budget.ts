@@ -1,0 +1,88 @@
+/** Measures a node's memory against its budget. Values are on disk, so what grows is the index. */
+
+import { KvError, OUT_OF_MEMORY } from "../platform/errors.ts";
+import { MEMORY_SHARES } from "../platform/limits.ts";
+import type { Log } from "../platform/ports.ts";
+import { size } from "../platform/quantities.ts";
+import type { Places } from "./entries/key_index.ts";
+import type { EngineLimits } from "./options.ts";
+
+/** The runtime, its heap, and the writes in flight, under load. */
+const RUNTIME_BYTES = 224 << 20;
+/** Even a small budget leaves room for keys. */
+const FIXED_SHARE_MAX = 0.75;
+/** So much fragmentation is not counted, so that deletes always make room. */
+const FRAGMENTED_SHARE = 0.1;
+/** Use must fall this far below a threshold before crossing it is logged again. */
+const HYSTERESIS = 0.02;
+
+/** It counts rather than reading the resident size: the index never returns memory, so deletes would not end a refusal. */
+export class MemoryBudget {
+  readonly bytesMax: number;
+  readonly #fixedBytes: number;
+  /** The threshold that was last logged; 0: none. */
+  #loggedShare = 0;
+
+  constructor(private readonly places: Places, limits: EngineLimits, private readonly log: Log) {
+    this.bytesMax = limits.memoryBytesMax || Infinity;
+    const buffers = limits.cacheBytesMax + limits.recentBytesMax;
+    this.#fixedBytes = Math.floor(Math.min(RUNTIME_BYTES + buffers, FIXED_SHARE_MAX * this.bytesMax));
+  }
+
+  get usedBytes(): number {
+    const { liveBytes, fragmentedBytes } = this.places;
+    return this.#fixedBytes + liveBytes +
+      Math.max(0, Math.floor(fragmentedBytes - FRAGMENTED_SHARE * this.bytesMax));
+  }
+
+  /** To be compared with {@link MEMORY_SHARES}. */
+  get share(): number {
+    return this.usedBytes / this.bytesMax;
+  }
+
+  /** Why writes that add data are refused, or "". */
+  get shortage(): string {
+    return this.share < MEMORY_SHARES.full ? "" : `${OUT_OF_MEMORY}: ${this.#usage}`;
+  }
+
+  /** Logs when the use has crossed a threshold. */
+  observe(): void {
+    const { share } = this, { low, full } = MEMORY_SHARES;
+    const reached = share >= full ? full : share >= low ? low : 0;
+    if (share < this.#loggedShare - HYSTERESIS) this.#loggedShare = reached;
+    if (reached <= this.#loggedShare) return;
+    this.#loggedShare = reached;
+    const what = reached === full
+      ? `${OUT_OF_MEMORY}, so writes that add data are refused`
+      : "memory is running low";
+    this.log(reached === full ? "error" : "warn", `${what}: ${this.#usage}; ${WAY_OUT}`);
+  }
+
+  /** Throws KvError `disk-full` if a snapshot that adds so much to the index would endanger the node. */
+  admitSnapshot(bytes: number): void {
+    if (bytes === 0 || this.usedBytes + bytes <= MEMORY_SHARES.snapshot * this.bytesMax) return;
+    throw new KvError(
+      "disk-full",
+      `${OUT_OF_MEMORY}: a snapshot needs over ${size(bytes)}, and ${this.#usage}; ${WAY_OUT}`,
+    );
+  }
+
+  get #usage(): string {
+    return `${size(this.usedBytes)} of ${size(this.bytesMax)} are in use`;
+  }
+}
+
+const WAY_OUT = "delete keys, or add memory (memoryBytesMax)";
+
+/** The refusal of a write. Its code is one that all released clients know. */
+export function memoryFull(): KvError {
+  return new KvError("disk-full", MEMORY_FULL);
+}
+
+export const MEMORY_FULL =
+  `${OUT_OF_MEMORY}: a node has used up its budget, and kv status names it; ${WAY_OUT}`;
+
+/** For a message to another node, which needs to know only of a full one. */
+export function shareIfFull(share: number): number | undefined {
+  return share < MEMORY_SHARES.full ? undefined : share;
+}
