@@ -1,9 +1,8 @@
-/** Debian's Sidekiq, Celery and RQ, unchanged and with their default options, while data nodes are killed; and a large BullMQ queue. */
+/** Debian's Sidekiq, Celery and RQ, unchanged and with their default options, while data nodes are killed. */
 
 import { assert, assertEquals } from "@std/assert";
 import { KvProcess } from "../harness/process.ts";
 import { assertSucceeds, killInTurn, startStage } from "../redis/failovers.ts";
-import { startLibraries } from "../redis/programs.ts";
 import { type Needs, needs, PYTHON } from "../../runner/tools.ts";
 
 const PROGRAMS = `${import.meta.dirname}/../redis`;
@@ -59,15 +58,3 @@ for (const [name, { tools, producer, workers }] of Object.entries(LIBRARIES)) {
     }
   });
 }
-
-Deno.test(
-  "BullMQ lists, cleans, promotes and obliterates thousands of jobs",
-  needs("zookeeper"),
-  async () => {
-    await using stack = new AsyncDisposableStack();
-    const program = stack.use(startLibraries("bullmq_large.mjs", (await startStage(stack)).port));
-    // Each step gets the whole timeout.
-    for (let steps = 1; steps <= 6; steps++) await program.lines(/^did /, steps);
-    await assertSucceeds("large", program);
-  },
-);

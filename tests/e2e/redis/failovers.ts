@@ -7,6 +7,7 @@ import { openObserver } from "../harness/load.ts";
 import { eventually, KvProcess, TempDirectory } from "../harness/process.ts";
 import { Ensemble } from "../harness/zookeepers.ts";
 import { portOf, startLibraries } from "./programs.ts";
+import { type Layout, MSN_OF, NODES_OF } from "../../layouts.ts";
 
 /** The program of each workload, by name. It prints `round NAME`, and after SIGTERM `ok NAME` or `failed NAME: REASON`. */
 export type Workloads = ReadonlyMap<string, KvProcess>;
@@ -20,12 +21,14 @@ export interface Stage {
   readonly port: string;
 }
 
-/** Starts three data nodes and `kv redis`. */
-export async function startStage(stack: AsyncDisposableStack): Promise<Stage> {
+/** Starts three nodes and `kv redis`. */
+export async function startStage(stack: AsyncDisposableStack, layout: Layout = "sharded"): Promise<Stage> {
   const directory = stack.use(await TempDirectory.make()).path;
   const { addresses: zk } = stack.use(await Ensemble.start(directory, 1));
   const nodeFlags = ["--redis", "127.0.0.1:"];
-  const cluster = stack.use(await Cluster.start({ zk, directory, masters: 1, data: 3, nodeFlags }));
+  const { data } = NODES_OF[layout];
+  const shape = { msn: MSN_OF[layout], masters: 1, data, standbys: 3 - data };
+  const cluster = stack.use(await Cluster.start({ zk, directory, ...shape, nodeFlags }));
   const observer = stack.use(openObserver(cluster.masterAddresses));
   await inSync(observer, cluster.nodes, 3);
   const flags = ["--listen", "127.0.0.1:", "--addr", cluster.masterAddresses.join()];
