@@ -5,7 +5,7 @@ import { boundHost } from "./conf.ts";
 import { pathOf, type Plan, wrongDirective } from "./plan.ts";
 import { quietly } from "../framework/io.ts";
 import { encodeError } from "../../core/frontend/errors.ts";
-import { isLoopback, joinAddress } from "../../core/platform/address.ts";
+import { isLoopback, joinAddress, splitAddress } from "../../core/platform/address.ts";
 import { certificatesToPem, readCertificates, readPrivateKey } from "../../core/platform/certificates/pem.ts";
 import { messageOf } from "../../core/platform/errors.ts";
 import type { Address, Listener } from "../../core/platform/ports.ts";
@@ -39,7 +39,7 @@ export function firstAddress({ conf, places }: Plan): Address {
  */
 export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
   const { conf, password, flags } = plan, file = pathOf(plan, "unixsocket");
-  const options = { ...given, ipv6Only: true, keepaliveMs: 1000 * conf["tcp-keepalive"] };
+  const options = { ...given, keepaliveMs: 1000 * conf["tcp-keepalive"] };
   const plain = tcpSockets({ ...options, certificates: undefined });
   const ports: [number, Sockets][] = conf["tls-port"] === 0
     ? [[conf.port, tcpSockets(options)]]
@@ -53,19 +53,7 @@ export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
       async (all) => void await Promise.all(all.map((each) => each.close())),
     );
     for (const [port, sockets] of ports.filter(([port]) => port > 0)) {
-      for (const word of conf.bind) {
-        try {
-          listeners.push(
-            await sockets.listen(
-              joinAddress({ host: boundHost(word), port }),
-              isProtected ? onlyLocal(accept) : accept,
-            ),
-          );
-        } catch (error) {
-          const { code = "" } = (error as { cause?: { code?: string } }).cause ?? {};
-          if (!word.startsWith("-") || !ABSENT.includes(code)) throw error;
-        }
-      }
+      await listenAtHosts(sockets, conf.bind, port, isProtected ? onlyLocal(accept) : accept, listeners);
     }
     if (file !== undefined) {
       listeners.push(await listenAtFile(plain, file, parseInt(conf.unixsocketperm, 8), accept));
@@ -79,12 +67,48 @@ export function serverSockets(plan: Plan, given: SocketOptions): Sockets {
   return { ...plain, listen };
 }
 
+/** Deno's socket at `::` also takes IPv4. So it stands in for the other hosts, and turns away what they would not get. */
+async function listenAtHosts(
+  sockets: Sockets,
+  bind: readonly string[],
+  port: number,
+  accept: Accept,
+  listeners: Listener[],
+): Promise<void> {
+  const hosts = bind.map(boundHost), isDualStack = (word: string) => boundHost(word) === "::";
+  const onlyBound: Accept = (stream) => {
+    const host = quietly(() => splitAddress(stream.local).host) ?? "";
+    return host.includes(":") || hosts.includes(host) || hosts.includes("0.0.0.0")
+      ? accept(stream)
+      : turnAway(stream);
+  };
+  let isCovered = false;
+  for (const word of [...bind.filter(isDualStack), ...bind.filter((word) => !isDualStack(word))]) {
+    try {
+      listeners.push(
+        await sockets.listen(
+          joinAddress({ host: boundHost(word), port }),
+          isDualStack(word) ? onlyBound : accept,
+        ),
+      );
+      isCovered ||= isDualStack(word);
+    } catch (error) {
+      const { code = "" } = (error as { cause?: { code?: string } }).cause ?? {};
+      if (!(isCovered && code === "EADDRINUSE" || word.startsWith("-") && ABSENT.includes(code))) throw error;
+    }
+  }
+}
+
+const turnAway: Accept = (stream) => {
+  stream.end();
+  return { data() {}, closed() {} };
+};
+
 function onlyLocal(accept: Accept): Accept {
   return (stream) => {
     if (quietly(() => isLoopback(stream.remote))) return accept(stream);
     stream.write(DENIED);
-    stream.end();
-    return { data() {}, closed() {} };
+    return turnAway(stream);
   };
 }
 

@@ -51,6 +51,7 @@ import {
   type StreamHooks,
 } from "./server_stream.ts";
 import type { ServerWire } from "./wire.ts";
+import { tokenOfPassword } from "../platform/password.ts";
 
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
@@ -270,9 +271,9 @@ export class RpcServer implements Services {
   #peerWith(token: string | undefined, certificate: () => PeerCertificate): Peer | undefined {
     const { certificates, requiresToken, token: own = "" } = this.options;
     // Hashes are compared, so that the time of a comparison tells nothing.
-    if (requiresToken ? token !== undefined && hashOfToken(token) === hashOfToken(own) : !certificates) {
-      return undefined;
-    }
+    const isOwn = (word: string | undefined) => word !== undefined && hashOfToken(word) === hashOfToken(own);
+    // With TLS, kv redis passes on the password itself, as it does the token of a user.
+    if (requiresToken ? isOwn(token) || isOwn(tokenOfPassword(token)) : !certificates) return undefined;
     return { ...identityOf(certificates && certificate()), token };
   }
 

@@ -21,8 +21,6 @@ export interface SocketOptions extends Pick<TransportOptions, "clock" | "log"> {
   readonly tls?: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "minVersion" | "maxVersion">;
   /** 0: none. */
   readonly keepaliveMs?: number;
-  /** `::` leaves IPv4 to another listener. */
-  readonly ipv6Only?: boolean;
 }
 
 /** The real byte-stream port. */
@@ -43,7 +41,7 @@ export function tcpSockets(options: SocketOptions): Sockets {
 async function listen(
   address: Address,
   accept: (stream: ByteStream) => ByteReceiver,
-  { clock, log, certificates, tls, keepaliveMs = KEEPALIVE_MS, ipv6Only }: SocketOptions,
+  { clock, log, certificates, tls, keepaliveMs = KEEPALIVE_MS }: SocketOptions,
 ): Promise<Listener> {
   certificates?.checkServer();
   const open = new Map<Socket, TcpStream>();
@@ -69,7 +67,7 @@ async function listen(
     else handshakes.add(socket);
   });
   return {
-    address: await listenAt(server, address, ipv6Only),
+    address: await listenAt(server, address),
     async close() {
       server.close();
       handshakes?.close();
@@ -134,6 +132,7 @@ class TcpStream implements ByteStream {
   }
 }
 
+/** A socket at `::` reports IPv4 addresses in their mapped form. */
 function addressOf(host = "?", port = 0): Address {
-  return joinAddress({ host, port });
+  return joinAddress({ host: host.replace(/^::ffff:(?=\d+\.)/, ""), port });
 }

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { Machine, startContainer, Unit } from "./harness/deployment.ts";
 import { freePort } from "./harness/ports.ts";
-import { eventually, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { needs } from "../runner/tools.ts";
 
@@ -95,6 +95,20 @@ Deno.test("image: its command serves the exposed ports behind any password, and 
     container.signal("SIGTERM");
     assertEquals(await container.ended(), 0, container.err);
   }
+});
+
+Deno.test("image: a volume of an earlier image keeps its keys", async () => {
+  await using volume = await TempDirectory.make();
+  {
+    await using earlier = new KvProcess(["up", "--redis", "127.0.0.1:", "--addr", "127.0.0.1:"], {
+      cwd: volume.path,
+    });
+    assertEquals(await redisReplies(await earlier.ready("redis"), "SET a 7"), "+OK");
+  }
+  const ports = { 6379: freePort(), 9780: freePort() }, password = crypto.randomUUID();
+  await using container = startContainer(volume.path, ports, password);
+  await container.ready("redis");
+  assertEquals(await redisReplies(`127.0.0.1:${ports[6379]}`, `AUTH ${password}`, "GET a"), "+OK $1 7");
 });
 
 Deno.test("refused at the start: HTTP on all addresses without protection, and a password that is not UTF-8", async () => {

@@ -169,14 +169,22 @@ function byteAt(text, at) {
   return String.prototype.charCodeAt.call(text, at);
 }
 function writeBinary(text, into, at) {
-  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
+  const { length } = text;
+  if (length < VIEWED_BYTES_MIN || !writeAscii(text, into.subarray(at, at + length))) {
+    writeEach(text, into, at);
+  }
 }
 function bytesFromBinary(text) {
   const { length } = text, bytes = newBytes(length);
-  if (length <= BYTE_BY_BYTE_MAX || encoder.encodeInto(text, bytes).read < length) {
-    writeBinary(text, bytes, 0);
-  }
+  if (length <= BYTE_BY_BYTE_MAX || !writeAscii(text, bytes)) writeEach(text, bytes, 0);
   return bytes;
+}
+var VIEWED_BYTES_MIN = 1024;
+function writeAscii(text, ofItsLength) {
+  return encoder.encodeInto(text, ofItsLength).read === text.length;
+}
+function writeEach(text, into, at) {
+  for (let i = 0, { length } = text; i < length; i++) into[at + i] = byteAt(text, i);
 }
 var SLAB_BYTES = 16 * 1024;
 var SHARED_BYTES_MAX = 4096;
@@ -211,10 +219,12 @@ function bytesFromText(text) {
 }
 
 // core/platform/limits.ts
+var SINGLE_SLOT = 1;
 var MSN_MIN = 13;
 var MSN_MAX = 1021;
 var LEVELS_MAX = 4;
 var KEY_BYTES_MAX = 2 ** 12;
+var STRING_BYTES_MAX = 2 ** 29;
 var VALUE_BYTES_MAX = 2 ** 21;
 var TRANSACTION_BYTES_MAX = 3 * 2 ** 20;
 var TTL_MS_MAX = 100 * 366 * 24 * 36e5;
@@ -227,15 +237,21 @@ function isPrime(value) {
   }
   return true;
 }
-function primesNear(value) {
+function msnProblem(msn) {
+  if (msn === SINGLE_SLOT || msn >= MSN_MIN && msn <= MSN_MAX && isPrime(msn)) return void 0;
   const primes = Array.from({
     length: MSN_MAX - MSN_MIN + 1
   }, (_, i) => MSN_MIN + i).filter(isPrime);
-  const near = [
-    primes.findLast((prime) => prime < value),
-    primes.find((prime) => prime > value)
+  const all = [
+    SINGLE_SLOT,
+    ...primes
   ];
-  return near.filter((prime) => prime !== void 0);
+  const [below, above] = [
+    all.findLast((other) => other < msn),
+    all.find((other) => other > msn)
+  ];
+  const near = below === void 0 || above === void 0 ? "" : `: the nearest are ${below} and ${above}`;
+  return `is neither ${SINGLE_SLOT} nor a prime from ${MSN_MIN} to ${MSN_MAX}${near}`;
 }
 
 // proto/wire.ts
@@ -328,6 +344,17 @@ var Writer = class _Writer {
     writeBinary(value, this.#bytes, at);
     this.#at = at + value.length;
     return this;
+  }
+  /** Writes content behind a {@link fieldHead}, from a string with one character per byte. */
+  raw(value) {
+    this.#reserve(value.length);
+    writeBinary(value, this.#bytes, this.#at);
+    this.#at += value.length;
+    return this;
+  }
+  /** The bytes written so far. */
+  get length() {
+    return this.#at - this.#start;
   }
   /** Copies short ASCII strings, such as ids and addresses, itself: that is faster than calling TextEncoder. */
   string(value) {
@@ -4193,7 +4220,8 @@ function createBaseWatchRequest() {
     types: void 0,
     rows: void 0,
     pages: void 0,
-    db: void 0
+    db: void 0,
+    longValues: void 0
   };
 }
 var WatchRequest = {
@@ -4224,6 +4252,9 @@ var WatchRequest = {
     }
     if (message.db !== void 0) {
       writer.uint32(72).uint32(message.db);
+    }
+    if (message.longValues !== void 0) {
+      writer.uint32(80).bool(message.longValues);
     }
     return writer;
   },
@@ -4289,6 +4320,12 @@ var WatchRequest = {
           }
           message.db = reader.uint32();
           continue;
+        case 10:
+          if (tag !== 80) {
+            break;
+          }
+          message.longValues = reader.bool();
+          continue;
       }
       reader.skip(tag);
     }
@@ -4301,7 +4338,8 @@ function createBaseWatchPlace() {
     slot: 0,
     lsn: 0,
     below: EMPTY_BYTES,
-    asking: 0
+    asking: 0,
+    cursor: void 0
   };
 }
 var WatchPlace = {
@@ -4317,6 +4355,9 @@ var WatchPlace = {
     }
     if (message.asking !== 0) {
       writer.uint32(32).uint32(message.asking);
+    }
+    if (message.cursor !== void 0) {
+      writer.uint32(40).uint64(message.cursor);
     }
     return writer;
   },
@@ -4350,6 +4391,12 @@ var WatchPlace = {
             break;
           }
           message.asking = reader.uint32();
+          continue;
+        case 5:
+          if (tag !== 40) {
+            break;
+          }
+          message.cursor = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -5104,7 +5151,8 @@ function createBaseSlotStatus() {
     reason: "",
     damaged: false,
     otherKeys: void 0,
-    functionRows: void 0
+    functionRows: void 0,
+    lostValues: void 0
   };
 }
 var SlotStatus = {
@@ -5141,6 +5189,9 @@ var SlotStatus = {
     }
     if (message.functionRows !== void 0) {
       writer.uint32(112).uint64(message.functionRows);
+    }
+    if (message.lostValues !== void 0) {
+      writer.uint32(120).uint64(message.lostValues);
     }
     return writer;
   },
@@ -5216,6 +5267,12 @@ var SlotStatus = {
             break;
           }
           message.functionRows = reader.uint64();
+          continue;
+        case 15:
+          if (tag !== 120) {
+            break;
+          }
+          message.lostValues = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -5459,7 +5516,9 @@ function createBaseStatusReply() {
     name: void 0,
     freeBytes: void 0,
     storedBytes: void 0,
-    redis: void 0
+    redis: void 0,
+    memoryBytes: void 0,
+    memoryBytesMax: void 0
   };
 }
 var StatusReply = {
@@ -5546,6 +5605,12 @@ var StatusReply = {
     }
     if (message.redis !== void 0) {
       writer.uint32(290).string(message.redis);
+    }
+    if (message.memoryBytes !== void 0) {
+      writer.uint32(296).uint64(message.memoryBytes);
+    }
+    if (message.memoryBytesMax !== void 0) {
+      writer.uint32(304).uint64(message.memoryBytesMax);
     }
     return writer;
   },
@@ -5731,6 +5796,18 @@ var StatusReply = {
             break;
           }
           message.redis = reader.string();
+          continue;
+        case 37:
+          if (tag !== 296) {
+            break;
+          }
+          message.memoryBytes = reader.uint64();
+          continue;
+        case 38:
+          if (tag !== 304) {
+            break;
+          }
+          message.memoryBytesMax = reader.uint64();
           continue;
       }
       reader.skip(tag);
@@ -6201,6 +6278,59 @@ var RoutingDefinition = {
 };
 
 // proto/gen/kv/v1/databases.ts
+function createBaseKillScriptsRequest() {
+  return {};
+}
+var KillScriptsRequest = {
+  encode(_, writer = Writer.create()) {
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKillScriptsRequest();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
+function createBaseKillScriptsReply() {
+  return {
+    killed: 0
+  };
+}
+var KillScriptsReply = {
+  encode(message, writer = Writer.create()) {
+    if (message.killed !== 0) {
+      writer.uint32(8).uint32(message.killed);
+    }
+    return writer;
+  },
+  decode(input, length, into) {
+    const reader = input instanceof Reader ? input : Reader.create(input);
+    let end2 = length === void 0 ? reader.len : reader.pos + length;
+    const message = into ?? createBaseKillScriptsReply();
+    while (reader.pos < end2) {
+      const tag = reader.tag();
+      switch (tag >>> 3) {
+        case 1:
+          if (tag !== 8) {
+            break;
+          }
+          message.killed = reader.uint32();
+          continue;
+      }
+      reader.skip(tag);
+    }
+    reader.expectEnd(end2);
+    return message;
+  }
+};
 function createBaseScanRequest() {
   return {
     slots: [],
@@ -7202,6 +7332,15 @@ var DatabasesDefinition = {
       responseType: ReleaseReply,
       responseStream: false,
       options: {}
+    },
+    /** Ends the long scripts at this node that have not committed: the caller's own, or all for an admin. */
+    killScripts: {
+      name: "KillScripts",
+      requestType: KillScriptsRequest,
+      requestStream: false,
+      responseType: KillScriptsReply,
+      responseStream: false,
+      options: {}
     }
   }
 };
@@ -8069,12 +8208,13 @@ var ORDER = [
   "warn",
   "error"
 ];
+var writeLine = (line) => console.error(line);
 function stderrLog(least, name) {
   return (level, message, fields = {}) => {
     if (ORDER.indexOf(level) < ORDER.indexOf(least)) return;
     const pairs = Object.entries(fields).map(([key, value]) => ` ${key}=${formatValue(value)}`).join("");
     try {
-      console.error(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
+      writeLine(printable(`${(/* @__PURE__ */ new Date()).toISOString()} ${level} ${name}: ${message}${pairs}`));
     } catch {
     }
   };
@@ -8092,6 +8232,7 @@ function backoffMs(failures, random) {
 
 // core/ring/ring.ts
 var TRANSACTIONS_LEVEL = 3;
+var LARGE_LEVEL = 4;
 var SKIPPED_LSNS = 10 ** 9;
 var SKIP_STEP = 10 ** 6;
 var RAISED_VERSION_MAX = 2 ** 52;
@@ -8145,10 +8286,8 @@ function slotRuns(slots) {
   return runs.map(([first, last]) => first === last ? `${first}` : `${first}..${last}`).join(", ");
 }
 function checkSettings({ msn, hash, levels }) {
-  if (!isPrime(msn) || msn < MSN_MIN || msn > MSN_MAX) {
-    const near = Number.isFinite(msn) ? `; the nearest are ${primesNear(msn).join(" and ")}` : "";
-    throw new KvError("invalid", `msn ${msn} is not a prime from ${MSN_MIN} to ${MSN_MAX}${near}`);
-  }
+  const problem = msnProblem(msn);
+  if (problem !== void 0) throw new KvError("invalid", `msn ${msn} ${problem}`);
   if (hash !== "fnv1a32") throw new KvError("invalid", `hash "${hash}" is not known; only "fnv1a32" is`);
   if (!Number.isSafeInteger(levels) || levels < 1 || levels > LEVELS_MAX) {
     throw new KvError("invalid", `levels ${levels} is not an integer from 1 to ${LEVELS_MAX}`);
@@ -8190,11 +8329,12 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
       const error = cause instanceof KvError ? cause : new UnreachableError(`${address} does not answer (${messageOf(cause)})`, {
         cause
       });
+      if (error.code === "overloaded" && error.fields.slot !== void 0) deadlineMs = deadlineOf(context);
       for (const slot of slots2) if (remainingMs() > 0 || !reasons.has(slot)) reasons.set(slot, error);
     }
   };
   for (let failures = 1; !signal.aborted; failures++) {
-    const before = missing.size;
+    const before = missing.size, formerDeadlineMs = deadlineMs;
     await Promise.all([
       ...byOwner(ringOf(context), missing)
     ].map((each) => ask(...each)));
@@ -8202,7 +8342,7 @@ async function askOwners(context, method, requestFor, slots, deadlineMs, isFinal
       parts,
       failure: void 0
     };
-    if (missing.size < before) failures = 1;
+    if (missing.size < before || deadlineMs > formerDeadlineMs) failures = 1;
     void source.ask();
     if (remainingMs() > 0) await pause(context, Math.min(backoffMs(failures, random), remainingMs()));
     if (remainingMs() <= 0 && !signal.aborted) return {
@@ -8335,6 +8475,16 @@ async function sizes(context, query) {
     }
   });
   return totals;
+}
+async function killScripts(context) {
+  const deadlineMs = deadlineOf(context), { level, slots } = await waitForRing(context);
+  if (level < LARGE_LEVEL) return 0;
+  const { parts, failure } = await askOwners(context, databases.killScripts, () => ({}), [
+    ...slots.keys()
+  ], deadlineMs);
+  const killed = parts.reduce((sum, { reply }) => sum + reply.killed, 0);
+  if (killed === 0 && failure !== void 0) throw failure;
+  return killed;
 }
 async function browse(context, db, prefix, options) {
   const { limit = LIMIT, values = false, partial = false } = options;
@@ -10192,7 +10342,8 @@ var ALL_ROWS = {
   ...rangeOf(EMPTY2),
   anyOrder: true,
   rows: true,
-  pages: true
+  pages: true,
+  longValues: true
 };
 var LISTINGS_MAX = 30;
 var Mirror = class {
@@ -10220,6 +10371,7 @@ var Mirror = class {
         history: ""
       },
       ...{
+        cursor: void 0,
         waitedSinceMs: void 0,
         trouble: ""
       }
@@ -10281,11 +10433,14 @@ var Mirror = class {
         lineage,
         alone
       ]);
-      if (each.history !== history) Object.assign(each, {
-        history,
-        isListed: false,
-        feed: void 0
-      });
+      if (each.history !== history) {
+        Object.assign(each, {
+          history,
+          isListed: false,
+          cursor: void 0,
+          feed: void 0
+        });
+      }
       if (each.feed?.address !== ownerAddress(ring, each.slot)) each.feed = void 0;
     }
     const listing = new Set(this.#slots.flatMap(({ feed, isListed }) => isListed ? [] : feed?.address ?? []));
@@ -10303,10 +10458,13 @@ var Mirror = class {
     if (each.isListed) each.waitedSinceMs = void 0;
     else if (each.waitedSinceMs === void 0) this.#await(each, `${address} does not answer`);
     const { stream } = each.feed = this.#feeds.get(address) ?? this.#open(address);
+    const { slot, cursor } = each;
+    const lsn = each.isListed || cursor !== void 0 ? each.lsn : 0;
     const place = {
-      slot: each.slot,
-      lsn: each.isListed ? each.lsn : 0,
-      below: EMPTY2,
+      slot,
+      lsn,
+      below: cursor === void 0 ? EMPTY2 : ALL_ROWS.from,
+      cursor,
       asking: ++each.asking
     };
     stream.send({
@@ -10377,7 +10535,10 @@ var Mirror = class {
       news,
       atMs: clock.wallMs()
     });
-    each.lsn = place.lsn;
+    [each.lsn, each.cursor] = [
+      place.lsn,
+      place.cursor
+    ];
     if (stretch !== void 0) each.isListed = stretch.until.length === 0;
     each.waitedSinceMs = void 0;
     if (!each.isListed) return this.#await(each, `${each.feed.address} does not answer`);
@@ -10449,6 +10610,7 @@ async function takeSnapshot(context, sink) {
         isOfOneMoment: true
       };
       if (isPermanent(failure)) throw failure;
+      if (failure instanceof KvError && failure.code === "overloaded") attempt--;
       if (attempt + 1 >= ATTEMPTS_MAX && clock.monotonicMs() >= untilMs) {
         const message = `the nodes could not hold their writes at one moment (${messageOf(failure)})`;
         throw new KvError("unavailable", `${message}: see kv status`, {}, {
@@ -11140,6 +11302,7 @@ var KvClient = class {
       browse: (db, prefix, options2 = {}) => this.#scoped(options2, (context) => browse(context, checkedDatabase(db), boundOf(prefix, "the prefix"), options2)),
       scan: (request, options2) => this.#scoped(options2, (context) => scan(context, request)),
       sizes: (request, options2) => this.#scoped(options2, (context) => sizes(context, request)),
+      killScripts: (options2) => this.#scoped(options2, killScripts),
       describe: (db, key, options2 = {}) => this.#scoped(options2, (context) => describe(context, checkedDatabase(db), boundOf(key, "the key"), options2)),
       watch: (db, what, options2) => this.#watchDatabase(checkedDatabase(db), what, options2)
     };
@@ -11577,17 +11740,32 @@ function invalid(text, what) {
   return new KvError("invalid", `address "${excerpt(text)}" ${what}: ${FORMS}`);
 }
 
+// core/platform/sha256.ts
+var import_node_crypto = require("node:crypto");
+function newSha256() {
+  return (0, import_node_crypto.createHash)("sha256");
+}
+
+// core/platform/password.ts
+function passwordOfEnvironment() {
+  return environment("KV_REDIS_PASSWORD");
+}
+function tokenOfPassword(password) {
+  return password && newSha256().update(password).digest("hex");
+}
+
 // core/client/open.ts
-function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), ...others }, transportWith) {
+function openClient(addresses, { clock = systemClock, log, certificates, token: given = environment("KV_TOKEN"), password, ...others }, transportWith) {
   const token = given === void 0 ? void 0 : parseToken(given);
   if (token !== void 0 && certificates === void 0) {
     throw new KvError("invalid", "a token needs encryption: set KV_TLS to the directory with ca.crt, or unset KV_TOKEN");
   }
+  const shown = certificates === void 0 ? tokenOfPassword(password ?? passwordOfEnvironment()) : token;
   const transport = transportWith({
     clock,
     log,
     certificates,
-    token
+    token: shown
   });
   return createClient({
     ...others,
@@ -11607,11 +11785,11 @@ function parseToken(text) {
 }
 
 // core/platform/certificates.ts
-var import_node_crypto2 = require("node:crypto");
+var import_node_crypto3 = require("node:crypto");
 var import_node_fs2 = require("node:fs");
 
 // core/platform/certificates/chain.ts
-var import_node_crypto = require("node:crypto");
+var import_node_crypto2 = require("node:crypto");
 
 // core/platform/certificates/x509.ts
 var import_node_buffer = require("node:buffer");
@@ -11821,7 +11999,7 @@ function unsupportedIn(chain, trusted) {
 }
 function keyProblem({ der }) {
   try {
-    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto.X509Certificate(der).publicKey;
+    const { asymmetricKeyType: type, asymmetricKeyDetails: details } = new import_node_crypto2.X509Certificate(der).publicKey;
     if (type === "ed25519" || type === "ec" && CURVES.includes(details?.namedCurve ?? "")) return void 0;
     if (type === "rsa" && (details?.modulusLength ?? 0) >= RSA_BITS_MIN) return void 0;
   } catch {
@@ -11846,7 +12024,7 @@ function isIssuedBy(certificate, ca) {
 }
 function isSignedBy(certificate, ca) {
   try {
-    if (new import_node_crypto.X509Certificate(certificate.der).verify(new import_node_crypto.X509Certificate(ca.der).publicKey)) return true;
+    if (new import_node_crypto2.X509Certificate(certificate.der).verify(new import_node_crypto2.X509Certificate(ca.der).publicKey)) return true;
     return certificate.signatureAlgorithm === OID.rsaPss ? void 0 : false;
   } catch {
     return void 0;
@@ -11878,6 +12056,10 @@ var Line = class {
   get place() {
     return `${this.source}, line ${this.number}`;
   }
+  /** Whatever the encoding of the rest, as of a comment. */
+  startsWith(pattern) {
+    return pattern.test(typeof this.decoded === "string" ? this.text() : new TextDecoder().decode(this.decoded));
+  }
   /**
    * The text, without a leading byte order mark: concatenated files have one in the middle.
    *
@@ -11885,7 +12067,7 @@ var Line = class {
    */
   text() {
     const { decoded } = this;
-    if (decoded !== void 0) return decoded.startsWith("\uFEFF") ? decoded.slice(1) : decoded;
+    if (typeof decoded === "string") return decoded.startsWith("\uFEFF") ? decoded.slice(1) : decoded;
     const cause = "it may be Latin-1, Windows-1252 or binary data. Save it as UTF-8";
     throw new KvError("invalid", `${this.place} is not UTF-8: ${cause}`);
   }
@@ -12037,7 +12219,7 @@ function decodeEach(bytes) {
   let from = 0;
   for (let at = 0; at <= bytes.length; at++) {
     if (at < bytes.length && bytes[at] !== LF && bytes[at] !== CR) continue;
-    texts.push(utf8(bytes.subarray(from, at)));
+    texts.push(utf8(bytes.subarray(from, at)) ?? bytes.slice(from, at));
     if (bytes[at] === CR && bytes[at + 1] === LF) at++;
     from = at + 1;
   }
@@ -12330,8 +12512,8 @@ var Certificates = class {
   #verify(files) {
     const { pems, trusted, own: [leaf, ...intermediates] } = files;
     if (leaf !== void 0) {
-      const certificate = this.#decoded("cert", () => new import_node_crypto2.X509Certificate(leaf.der));
-      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto2.createPrivateKey)(pems.key)))) {
+      const certificate = this.#decoded("cert", () => new import_node_crypto3.X509Certificate(leaf.der));
+      if (!this.#decoded("key", () => certificate.checkPrivateKey((0, import_node_crypto3.createPrivateKey)(pems.key)))) {
         const { cert, key } = CERTIFICATE_FILES;
         throw invalid2(`${key} in ${this.directory} does not match the first certificate in ${cert}`);
       }
@@ -12401,7 +12583,7 @@ function allows({ usages }, usage) {
   return usages?.includes(OID[usage]) ?? true;
 }
 function subjectOf({ own: [leaf] }) {
-  return (leaf && new import_node_crypto2.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
+  return (leaf && new import_node_crypto3.X509Certificate(leaf.der).subject)?.replaceAll("\n", ", ") ?? "";
 }
 function dateOf(wallMs) {
   return new Date(wallMs).toISOString();

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { freePort } from "./ports.ts";
-import { KvProcess, runKv } from "./process.ts";
+import { KvProcess, kvProgram, runKv } from "./process.ts";
 
 const SCRIPTS = `${import.meta.dirname}/../../../scripts`;
 const INSTALLED = "/usr/local/bin/kv";
@@ -15,7 +15,9 @@ export function unitCommand(name: string, root: string, given: Readonly<Record<s
   assertEquals(unit.match(START_LIMITS), null);
   const own = unit.matchAll(/^Environment=(\w+)=(.*)$/gm).map(([, name, value]) => [name!, value!] as const);
   const variables = { ...Object.fromEntries(own), ...given };
-  return /^ExecStart=(.*)$/m.exec(unit)![1]!.split(" ").map((word) =>
+  return /^ExecStart=(.*)$/m.exec(unit)![1]!.replace(/\$(\w+)/, (_, variable) => variables[variable]!).split(
+    " ",
+  ).map((word) =>
     word.replaceAll("%i", name.split("@")[1] ?? "").replace(/^\/(etc|var)\//, `${root}/$1/`)
       .replaceAll(/\$\{(\w+)\}/g, (_, variable) => {
         assert(variable in variables, `${name} needs ${variable}`);
@@ -99,14 +101,21 @@ export function startContainer(
 ): KvProcess {
   const file = Deno.readTextFileSync(`${SCRIPTS}/container/Containerfile`);
   const line = (name: string) => new RegExp(`^${name} (.*)$`, "m").exec(file)![1]!;
-  assertEquals(JSON.parse(line("ENTRYPOINT")), [INSTALLED]);
+
   assertEquals([line("WORKDIR"), line("EXPOSE").split(" ")], [line("VOLUME"), Object.keys(ports)]);
-  const args = (JSON.parse(line("CMD")) as string[]).map((word) =>
-    word.replace(/(?<=:)\d+$/, (port) => `${ports[port]}`)
+  const [program, ...args] = ["ENTRYPOINT", "CMD"].flatMap((name) => JSON.parse(line(name)) as string[]).map((
+    word,
+  ) =>
+    word.replaceAll(/(?<=:)\d+/g, (port) => `${ports[port]}`)
+      // A container has the default ports to itself, and a test has not.
+      .replace(
+        'exec kv "$@"',
+        `exec "$KV" "$@" --addr 127.0.0.1: $([ $1 = up ] || echo --port ${ports[6379]})`,
+      )
   );
-  // A container has the masters' default ports to itself, and a test has not.
-  return new KvProcess([...args, "--addr", "127.0.0.1:"], {
+  return new KvProcess(args, {
+    program,
     cwd: volume,
-    via: ["env", `KV_REDIS_PASSWORD=${password}`],
+    via: ["env", `KV=${kvProgram}`, `KV_REDIS_PASSWORD=${password}`],
   });
 }

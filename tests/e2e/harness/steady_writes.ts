@@ -3,7 +3,8 @@
 import type { Client } from "../../../core/client/api.ts";
 
 const TICK_MS = 10;
-const BATCHES_IN_FLIGHT_MAX = 100;
+/** Together they stay below what one client may have in flight. */
+const BATCHES_IN_FLIGHT_MAX = 48;
 
 /** Puts go out on time whether or not earlier ones have returned, so the slot never rests. */
 export class SteadyWrites implements AsyncDisposable {

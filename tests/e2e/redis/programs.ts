@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { KvProcess, runKv } from "../harness/process.ts";
+import { isIPv4 } from "node:net";
 
 export function portOf(address: string): string {
   return address.split(":").at(-1)!;
@@ -17,7 +18,12 @@ export async function redisCli(args: readonly string[], stdin = ""): Promise<str
 /** Runs a program of this directory with the libraries of its lock file. */
 export function startLibraries(file: string, ...ports: string[]): KvProcess {
   const here = import.meta.dirname!;
-  const permissions = ["--allow-net=127.0.0.1", "--allow-env", "--allow-read", "--allow-sys"];
+  const permissions = [
+    `--allow-net=${["127.0.0.1", ...ports.filter(isIPv4)]}`,
+    "--allow-env",
+    "--allow-read",
+    "--allow-sys",
+  ];
   const args = [
     "run",
     "--quiet",

@@ -487,8 +487,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a silent node is never given up",
     file: "core/master/members.ts",
-    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS && leavesOneReplica(view, id);",
-    replace: "return silentMs === Infinity && leavesOneReplica(view, id);",
+    find: "if (silentMs >= view.healAfterMs) return true;",
+replace: "if (silentMs < Infinity) return false;",
     why: "the replicas of a node that never returns are not rebuilt",
     test: "tests/unit/master/members_test.ts",
     filter: "a long-silent one",
@@ -519,8 +519,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a silent node is given up at once",
     file: "core/master/members.ts",
-    find: "return silentMs >= view.healAfterMs || silentMs >= LAST_REPLICA_MS",
-    replace: "return silentMs > 0 || silentMs >= LAST_REPLICA_MS",
+    find: "if (silentMs >= view.healAfterMs) return true;",
+    replace: "if (silentMs > 0) return true;",
     why: "every restart rebuilds all replicas of the node",
   },
   {

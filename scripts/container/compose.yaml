@@ -1,0 +1,35 @@
+# Three servers, and a front end that is the application's one address: redis:6379, or 127.0.0.1:6379 on the host.
+# scripts/build && KV_REDIS_PASSWORD=... docker compose -f scripts/container/compose.yaml up
+name: kv
+
+x-common: &common
+  build: { context: ../../bin, dockerfile: ../scripts/container/Containerfile }
+  restart: unless-stopped
+  stop_grace_period: 1m
+  environment:
+    KV_REDIS_PASSWORD: ${KV_REDIS_PASSWORD:?choose a password}
+
+services:
+  kv1:
+    <<: *common
+    command: server --advertise kv1 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    volumes: ["kv1:/data"]
+    ports: ["127.0.0.1:9780:9780"]
+  kv2:
+    <<: *common
+    command: server --advertise kv2 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    volumes: ["kv2:/data"]
+  kv3:
+    <<: *common
+    command: server --advertise kv3 --peers kv1,kv2,kv3 --http 0.0.0.0:9780 --insecure
+    volumes: ["kv3:/data"]
+  redis:
+    <<: *common
+    command: redis --listen 0.0.0.0:6379 --addr kv1:9666,kv2:9666,kv3:9666 --insecure
+    ports: ["127.0.0.1:6379:6379"]
+    # The image's check asks a node, and a front end has none.
+    healthcheck: { disable: true }
+    depends_on:
+      kv1: { condition: service_healthy }
+
+volumes: { kv1: {}, kv2: {}, kv3: {} }

@@ -1,0 +1,31 @@
+# Built from scripts/container/Containerfile, and pushed to your registry.
+image: kv:latest
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# 1, 3 or 5. It may grow from 1.
+replicas: 3
+# With true, no two replicas share a Kubernetes node. With false, they avoid it if they can.
+separateNodes: true
+clusterDomain: cluster.local
+
+# A Secret with the key "password".
+passwordSecret: ""
+# A Secret with ca.crt, tls.crt and tls.key, as kv cert node writes them. Without one, traffic is not encrypted.
+tlsSecret: ""
+
+# More directives and flags of kv server, such as [--notify-keyspace-events, Ex].
+args: []
+
+storage:
+  size: 20Gi
+  # Empty: the cluster's default.
+  className: ""
+
+# The memory budget follows from the limit. A CPU limit would stall the server, and its leases would lapse.
+resources:
+  requests: { cpu: "1", memory: 2Gi }
+  limits: { memory: 2Gi }
+
+nodeSelector: {}
+tolerations: []

@@ -1,0 +1,151 @@
+/** `kv server` on a network, with the command lines of the manual, the systemd unit and the compose file. */
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { parse } from "@std/yaml";
+import { unitCommand } from "../harness/deployment.ts";
+import { networkTest } from "../harness/network.ts";
+import { KvProcess, runKv, settles, TempDirectory } from "../harness/process.ts";
+import { ServerMachine, settledOwner } from "../harness/servers.ts";
+import { allProgress, assertSucceeds } from "../redis/failovers.ts";
+import { redisReplies } from "../redis/inline.ts";
+import { startLibraries } from "../redis/programs.ts";
+
+const read = (path: string) => Deno.readTextFileSync(`${import.meta.dirname}/../../../${path}`);
+const PASSWORD = crypto.randomUUID();
+const ROUNDS = 20;
+
+networkTest(
+  "machines: no job is lost when each is killed and cut off, and then all",
+  import.meta.url,
+  async (network, t) => {
+    await using stack = new AsyncDisposableStack();
+    Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
+    const { path } = stack.use(await TempDirectory.make());
+    const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name)),
+      addresses = hosts.map(({ address }) => address);
+    const manual = read("commands/manual/deployment.md").replaceAll(
+      /10\.0\.0\.([123])/g,
+      (_, n) => addresses[n - 1]!,
+    );
+    for (const [, words] of manual.matchAll(/^bin\/kv (cert .*)$/gm)) {
+      assertEquals(
+        (await runKv(words!.split(" "), { cwd: path })).code,
+        0,
+      );
+    }
+    const tls = `${path}/certs/node`;
+    const machines = hosts.map(({ name, address, enter }) => {
+      const KV_ARGS = /KV_ARGS=([^"]*)"/.exec(manual)![1]!.replaceAll("$IP", address).replace(
+        "/var/lib/kv/tls",
+        tls,
+      );
+      return stack.use(
+        new ServerMachine(unitCommand("kv-server", `${path}/${name}`, { KV_ARGS }).slice(2), { via: enter }),
+      );
+    });
+    const owner = async () => addresses.indexOf(await settledOwner(addresses, ["--tls", tls]));
+    await Promise.all(machines.map(({ process }) => process.ready("redis")));
+    await owner();
+    await t.step("kv redis takes the password", async () => {
+      await using front = new KvProcess(["redis", "--plain", "--tls", tls, "--addr", addresses.join()], {
+        via: ["env", "-u", "KV_REDIS_PASSWORD"],
+      });
+      assertMatch(
+        await redisReplies(await front.ready("redis"), "AUTH guess", `AUTH ${PASSWORD}`, "SET a 1"),
+        /^-WRONGPASS.* \+OK \+OK$/,
+      );
+    });
+    const program = stack.use(startLibraries("bullmq_sentinel.mjs", `${tls}/ca.crt`, ...addresses));
+    const progress = () => allProgress(new Map([["jobs", program]]), ROUNDS);
+    const faults = {
+      "killed": [(i: number) => machines[i]!.process.kill(), (i: number) => machines[i]!.start()],
+      "cut off": [(i: number) => hosts[i]!.cut(), (i: number) => hosts[i]!.join()],
+    } as const;
+    for (const [name, [begin, end]] of Object.entries(faults)) {
+      assert(
+        await t.step(`each is ${name}, the owner first`, async () => {
+          for (const left = new Set([0, 1, 2]); left.size > 0;) {
+            const victim = [await owner(), ...left].find((i) => left.delete(i))!;
+            await progress();
+            await begin(victim);
+            await progress();
+            end(victim);
+          }
+        }),
+      );
+      assert(
+        await t.step(`all are ${name}`, async () => {
+          await owner();
+          await Promise.all([0, 1, 2].map(begin));
+          assert((await runKv(["get", "a", "--addr", addresses.join(), "--tls", tls])).code > 1);
+          [0, 1, 2].forEach(end);
+          await progress();
+        }),
+      );
+    }
+    await owner();
+    program.signal("SIGTERM");
+    await assertSucceeds("jobs", program);
+  },
+);
+
+networkTest("machines: the services of the compose file", import.meta.url, async (network) => {
+  await using stack = new AsyncDisposableStack();
+  Deno.env.set("KV_REDIS_PASSWORD", PASSWORD);
+  const { services } = parse(read("scripts/container/compose.yaml")) as {
+    services: Record<string, { command: string }>;
+  };
+  const hosts = new Map(Object.keys(services).map((name) => [name, network.addHost(name)]));
+  const hostsFile = `${stack.use(await TempDirectory.make()).path}/hosts`;
+  Deno.writeTextFileSync(hostsFile, [...hosts].map(([name, { address }]) => `${address} ${name}\n`).join(""));
+  const inside = (
+    name: string,
+  ) => [
+    ...hosts.get(name)!.enter,
+    "unshare",
+    "--mount",
+    "sh",
+    "-c",
+    'mount --bind "$0" /etc/hosts && exec "$@"',
+    hostsFile,
+  ];
+  const containers: KvProcess[] = [];
+  for (const [name, { command }] of Object.entries(services)) {
+    const cwd = stack.use(await TempDirectory.make()).path;
+    containers.push(stack.use(new KvProcess(command.split(" "), { cwd, via: inside(name) })));
+  }
+  const replies = (command: string, wanted: string) =>
+    settles(
+      command,
+      async () =>
+        assertEquals(
+          await redisReplies(`${hosts.get("redis")!.address}:6379`, `AUTH ${PASSWORD}`, command),
+          `+OK ${wanted}`,
+        ),
+    );
+  for (const container of containers) await container.ready("redis");
+  await replies("SET a 7", "+OK");
+  assertEquals((await runKv(["health"], { via: inside("kv1") })).out, "ready\n");
+  await settles(
+    "it is healthy",
+    async () => assertMatch((await runKv(["status"], { via: inside("kv1") })).out, /^verdict: healthy/),
+  );
+  await containers[0]!.kill();
+  await replies("GET a", "$1 7");
+});
+
+networkTest("machines: protected mode", import.meta.url, async (network) => {
+  await using directory = await TempDirectory.make();
+  const { address, enter } = network.addHost("lone");
+  for (
+    const [flags, wanted] of [[[], /^-DENIED/], [
+      ["--requirepass", PASSWORD],
+      /^-NOAUTH.* \+OK \+PONG$/,
+    ]] as const
+  ) {
+    await using server = new ServerMachine(flags, { cwd: directory.path, via: enter });
+    await server.process.ready("redis");
+    assertMatch(await redisReplies(`${address}:6379`, "PING", `AUTH ${PASSWORD}`, "PING"), wanted);
+    assertMatch((await runKv(["health", "--addr", address])).out, /^not ready/);
+  }
+});

@@ -1,0 +1,158 @@
+/** A lone `kv server`, started as redis-server is. */
+
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { existsSync } from "@std/fs";
+import { freePort } from "./harness/ports.ts";
+import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { ServerMachine } from "./harness/servers.ts";
+import { redisReplies } from "./redis/inline.ts";
+import { redisCli } from "./redis/programs.ts";
+import { needs } from "../runner/tools.ts";
+
+function serverTest(name: string, test: (dir: string, port: string, flags: string[]) => Promise<void>): void {
+  Deno.test(`server: ${name}`, needs("redis"), async () => {
+    await using directory = await TempDirectory.make();
+    const port = `${freePort()}`;
+    await test(directory.path, port, ["--dir", directory.path, "--port", port, "--bind", "127.0.0.1"]);
+  });
+}
+
+serverTest(
+  "it follows a file as Windows saves it, and keeps its keys through a kill",
+  async (dir, port, flags) => {
+    const lines = [
+      "\ufeff# ours",
+      "Port 1",
+      "save 60 1",
+      "daemonize yes",
+      "logfile kv.log",
+      "unixsocket kv.sock",
+      `include "${dir}/more.conf"`,
+    ];
+    Deno.writeTextFileSync(`${dir}/redis.conf`, lines.join("\r\n"));
+    Deno.writeTextFileSync(`${dir}/more.conf`, 'requirepass "pä ss"\nnotify-keyspace-events Ex\n');
+    const [node, http] = [freePort(), freePort()].map((port) => `127.0.0.1:${port}`) as [string, string];
+    await using server = new ServerMachine([
+      `${dir}/redis.conf`,
+      ...flags,
+      "--save",
+      "",
+      "--addr",
+      node,
+      "--http",
+      http,
+    ]);
+    assertEquals(await server.process.ready("redis"), `127.0.0.1:${port}`);
+    await server.process.errorLine(/^needless in kv.*: save, daemonize$/);
+    await server.process.errorLine(/has one replica/);
+    assertMatch(
+      await server.ask("GET a", 'AUTH "pä ss"', "SET a 7", "CONFIG GET notify-keyspace-events"),
+      /^-NOAUTH.* \+OK \+OK .* xE$/,
+    );
+
+    assertEquals((await runKv(["get", "a", "--addr", node])).out, "");
+    assertEquals(
+      (await runKv(["get", "a", "--addr", node], { via: ["env", "KV_REDIS_PASSWORD=pä ss"] })).out.trim(),
+      "7",
+    );
+    assertEquals((await runKv(["health", "--addr", node])).code, 0);
+    const response = await fetch(`http://${http}/console/key.json?key=a`);
+    assertEquals(response.status, 401, await response.text());
+    assertMatch((await runKv(["server", "--dir", dir, "--port", `${freePort()}`])).err, /already running/);
+
+    await server.process.kill();
+    assertEquals((await runKv(["health", "--addr", node])).code, 1);
+    server.start();
+    await server.process.ready("redis");
+    assertEquals(await redisCli(["-s", `${dir}/kv.sock`, "-a", "pä ss", "get", "a"]), "7");
+    await server.stop();
+    const log = Deno.readTextFileSync(`${dir}/kv.log`);
+    assertStringIncludes(log, "Ready to accept connections");
+    assert(!(log + server.process.err).includes("pä ss"));
+  },
+);
+
+serverTest(
+  "each wrong or refused directive is named with its line, and nothing is created",
+  async (dir, _, flags) => {
+    const lines = [
+      'rename-command FLUSHALL ""',
+      "replicaof 127.0.0.1 1",
+      "user app on >hunter2",
+      "timeout soon",
+      "prot 1",
+      "hunter2",
+    ];
+    Deno.writeTextFileSync(`${dir}/redis.conf`, lines.join("\n"));
+    const { code, err } = await runKv(["server", `${dir}/redis.conf`, ...flags]);
+    assertEquals([code, err.includes("hunter2"), existsSync(`${dir}/kv-server`)], [2, false, false], err);
+    const problems = [
+      "rename-command",
+      "replicaof",
+      "user",
+      "an integer",
+      "did you mean port",
+      "no such directive",
+    ];
+    problems.forEach((problem, i) => assertMatch(err, new RegExp(`redis.conf\\D+${i + 1}: .*${problem}`)));
+  },
+);
+
+serverTest("maxclients and timeout", async (_, port, flags) => {
+  await using server = new ServerMachine([...flags, "--maxclients", "1", "--timeout", "1"]);
+  await server.process.ready("redis");
+  {
+    using idle = await Deno.connect({ port: +port });
+    assertEquals(await idle.read(new Uint8Array(1)), null);
+  }
+  await server.replies("PING", /PONG/);
+  await using subscriber = new KvProcess(["-p", port, "subscribe", "a"], { program: "redis-cli" });
+  await subscriber.line(/^1$/);
+  await server.replies("PING", /max number of clients/);
+});
+
+serverTest("tls-port asks clients for a certificate of its CA", async (dir, port, flags) => {
+  for (const certs of ["ours", "other"]) {
+    for (const kind of ["ca", "node"]) await runKv(["cert", kind, "--dir", `${dir}/${certs}`]);
+  }
+  const files =
+    "--tls-cert-file ours/node/tls.crt --tls-key-file ours/node/tls.key --tls-ca-cert-file ours/ca.crt";
+  await using server = new ServerMachine([...flags, "--port", "0", "--tls-port", port, ...files.split(" ")]);
+  await server.process.ready("redis");
+  const ping = async (...args: string[]) =>
+    (await runKv(["-p", port, ...args, "ping"], { program: "redis-cli", cwd: dir })).out.includes("PONG");
+  const tls = ["--tls", "--cacert", "ours/ca.crt"];
+  const as = (certs: string) =>
+    ping(...tls, "--cert", `${certs}/node/tls.crt`, "--key", `${certs}/node/tls.key`);
+  assertEquals([await ping(), await ping(...tls), await as("other"), await as("ours")], [
+    false,
+    false,
+    false,
+    true,
+  ]);
+});
+
+serverTest("it goes into the background, and SHUTDOWN ends it", async (dir, port, flags) => {
+  const { code, err } = await runKv(["server", ...flags, "--daemonize", "yes", "--pidfile", "kv.pid"]);
+  try {
+    assertEquals([code, existsSync(`${dir}/kv.pid`)], [0, true], err);
+    assertEquals(await redisReplies(`127.0.0.1:${port}`, "INCR a"), ":1");
+  } finally {
+    await redisCli(["-p", port, "shutdown"]);
+  }
+  await eventually("it ends", () => !existsSync(`${dir}/kv.pid`));
+});
+
+serverTest("it loads Redis' dump.rdb once, and leaves the file alone", async (dir, port, flags) => {
+  {
+    await using redis = new KvProcess(flags, { program: "redis-server" });
+    await redis.line(/Ready to accept/);
+    assertEquals(await redisReplies(`127.0.0.1:${port}`, "RPUSH jobs a b", "SAVE"), ":2 +OK");
+  }
+  const dump = Deno.readFileSync(`${dir}/dump.rdb`);
+  for (const job of ["a", "b"]) {
+    await using server = new ServerMachine(flags);
+    assertEquals(await server.ask("LPOP jobs"), `$1 ${job}`);
+  }
+  assertEquals(Deno.readFileSync(`${dir}/dump.rdb`), dump);
+});
