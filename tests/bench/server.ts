@@ -1,0 +1,91 @@
+/**
+ * `kv server`: how a lone one starts and idles, and how long three pause when the owner's machine dies. It needs root.
+ *
+ *     deno task bench:server [--runs 5] [--only lone,failover]
+ */
+
+import { parseArgs } from "@std/cli";
+import { countFlag, hardware, listFlag, markdownTable, rounded } from "./report.ts";
+import { enterNetwork } from "../e2e/harness/network.ts";
+import { pause, runKv, TempDirectory } from "../e2e/harness/process.ts";
+import { ServerMachine, settledOwner } from "../e2e/harness/servers.ts";
+
+const SETTLE_MS = 15_000, IDLE_MS = 20_000;
+
+const args = parseArgs(Deno.args, { string: ["runs", "only"] });
+const runs = countFlag("runs", args.runs, 5), parts = listFlag("only", args.only, ["lone", "failover"]);
+const network = await enterNetwork();
+await using directory = await TempDirectory.make();
+const figures = new Map<string, number[]>();
+if (parts.includes("lone")) await lone();
+if (parts.includes("failover")) await failover();
+const rows = [...figures].map((
+  [name, all],
+) => [name, ...[all.sort((a, b) => a - b)[all.length >> 1]!, all.at(-1)!].map(rounded)]);
+console.log(`${markdownTable(["what", "median", "maximum"], rows)}\n${hardware()}`);
+
+function note(name: string, value: number): void {
+  figures.set(name, [...figures.get(name) ?? [], value]);
+}
+
+async function timeWrite(name: string, server: ServerMachine): Promise<void> {
+  const startMs = performance.now();
+  await server.replies("SET a 1", /^\+OK$/);
+  note(name, performance.now() - startMs);
+}
+
+async function lone(): Promise<void> {
+  await runKv(["server", "--help"]);
+  for (let run = 1; run <= runs; run++) {
+    await using server = new ServerMachine(["--dir", `${directory.path}/${run}`]);
+    await timeWrite("first start to first write, ms", server);
+    await server.stop();
+    server.start();
+    await timeWrite("restart to first write, ms", server);
+    if (run === runs) await idle(server);
+  }
+}
+
+async function idle(server: ServerMachine): Promise<void> {
+  const sumOf = async (fields: RegExp) =>
+    (await server.ask("INFO cpu memory")).matchAll(fields).reduce((sum, [, value]) => sum + Number(value), 0);
+  const cpuMs = async () => 1000 * await sumOf(/used_cpu_(?:sys|user):(\S+)/g);
+  await pause(SETTLE_MS);
+  const beforeMs = await cpuMs();
+  await pause(IDLE_MS);
+  note("idle, % of a core", 100 * (await cpuMs() - beforeMs) / IDLE_MS);
+  note("idle, resident MiB", await sumOf(/used_memory_rss:(\d+)/g) / 2 ** 20);
+}
+
+/** The machine is unplugged first, so that no connection is closed. */
+async function failover(): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const hosts = ["db1", "db2", "db3"].map((name) => network.addHost(name)),
+    addresses = hosts.map(({ address }) => address);
+  const machines = hosts.map(({ name, address, enter }) =>
+    stack.use(
+      new ServerMachine([
+        "--bind",
+        address,
+        "--peers",
+        addresses.join(),
+        "--insecure",
+        "--dir",
+        `${directory.path}/${name}`,
+      ], { via: enter }),
+    )
+  );
+  for (let run = 0; run < runs; run++) {
+    await settledOwner(addresses);
+    await pause(SETTLE_MS);
+    const owner = addresses.indexOf(await settledOwner(addresses)), other = machines[(owner + 1) % 3]!;
+    await other.ask("SET a 1");
+    hosts[owner]!.cut();
+    await Promise.all([
+      timeWrite("owner's death to the next write, ms", other),
+      machines[owner]!.process.kill(),
+    ]);
+    hosts[owner]!.join();
+    machines[owner]!.start();
+  }
+}
