@@ -48,7 +48,11 @@ export async function runServer(context: Context): Promise<number> {
 async function start(plan: Plan, machine: Machine, port: RedisPort, started: Started): Promise<void> {
   const { io, config, password } = plan, directory = `${plan.directory}/node`;
   const rdb = pendingRdb(plan, machine.isAlone);
-  const world = await realWorld(config, "node", password);
+  const worldOf = async (name: string) => ({
+    ...await realWorld(config, name, password),
+    isAlone: machine.isAlone,
+  });
+  const world = await worldOf("node");
   using directories = await Directories.check(world, config, [directory]);
   const monitor = await openMonitor(
     plan,
@@ -72,7 +76,7 @@ async function start(plan: Plan, machine: Machine, port: RedisPort, started: Sta
     redisAddress,
   });
   const master = new Master({
-    world: await realWorld(config, "master", password),
+    world: await worldOf("master"),
     coordinator,
     config,
     ...machine.master,

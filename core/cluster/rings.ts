@@ -8,7 +8,6 @@ import { readWhole, replaceFile } from "../platform/replace_file.ts";
 import { contradiction, ringFromJson, ringToJson, ringToMessage } from "../ring/document.ts";
 import { fnv1a32, slotOf } from "../ring/keys.ts";
 import { isBlank, membersOf, type Ring, sameRef } from "../ring/ring.ts";
-import { UserRights } from "../ring/users.ts";
 import { routing } from "../rpc/messages.ts";
 import type { PingReply, StatusReply, WatchRingRequest } from "../../proto/gen/kv/v1/kv.ts";
 import { Ring as RingMessage } from "../../proto/gen/kv/v1/ring.ts";
@@ -139,7 +138,7 @@ export function bindRouting(
     return { hash, slot, epoch: entry.epoch, ringVersion: ring.version, owner };
   });
   services.unary(routing.identify, (_, caller) => (
-    { user: caller instanceof UserRights ? caller.user.name : "", admin: caller.isAdmin }
+    { user: caller.name, admin: caller.isAdmin }
   ));
   services.unary(routing.ping, () => self.ping());
   services.unary(routing.status, (_, caller) => self.status(caller));

@@ -83,7 +83,7 @@ export class Master implements SessionUser {
     this.#paths = pathsBelow(config.root);
     this.#id = world.random.uuid();
     this.#startedMs = world.clock.monotonicMs();
-    this.#time = new OwnTime(world.clock);
+    this.#time = new OwnTime(world.clock, world.isAlone);
     this.#loop = new SessionLoop(options, POLL_PERIOD_MS, this);
     // Without a ring it can route no call, so a load balancer must not send it any.
     this.#rings.onRing(() => this.#health.set(this.#stopping === undefined));

@@ -10,6 +10,8 @@ import { keyOf, membersOf, type NodeRef, type Ring } from "../ring/ring.ts";
 import { cluster } from "../rpc/server_messages.ts";
 
 const WATCH_PERIOD_MS = 250;
+/** A node in the same process is inspected once in so many periods. */
+const ALONE_TICKS = 8;
 /** How long a decision waits for a reply: the least for a fast process, the most for a busy one. */
 const DEADLINE_MS = { min: 400, max: 2000 };
 /** A reply that misses its deadline still shows that the process lives, and how busy it is. */
@@ -30,7 +32,7 @@ const SILENCE_MS = 400;
 /** The grace period for the successor of a lost owner, because all of that owner's clients arrive at once. */
 const SUCCESSOR_GRACE_MS = 10_000;
 
-interface NodeWatchOptions extends Pick<World, "clock" | "transport" | "log"> {
+interface NodeWatchOptions extends Pick<World, "clock" | "transport" | "log" | "isAlone"> {
   readonly time: OwnTime;
   /** Called when an input of the master's decisions has changed. */
   readonly changed: () => void;
@@ -58,6 +60,7 @@ export class NodeWatch {
   #cutOffSinceMs: number | undefined;
   /** The state of all processes at the last call of `changed`. */
   #notifiedState = "";
+  #ticks = 0;
 
   constructor(private readonly options: NodeWatchOptions) {
     this.#time = options.time;
@@ -194,6 +197,8 @@ export class NodeWatch {
 
   #tick(): void {
     const all = [...this.#watched.values()];
+    const isSettled = this.options.isAlone && all.every(({ metAlive, inRing }) => metAlive && inRing);
+    if (isSettled && ++this.#ticks % ALONE_TICKS !== 0) return;
     for (const seen of all) if (!seen.asking) void this.#inspectInTurn(seen);
     // After a restart the ring still lists the earlier incarnations. A new ring lists no node.
     const listed = new Set(all.filter(({ inRing }) => inRing).map(({ ref }) => ref.id));

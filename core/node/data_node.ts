@@ -252,7 +252,7 @@ export class DataNode {
       return new OperateStream(executor, clock, replies, senders, caller);
     });
     bindKeyCalls(services, this.#rings, world, new UnaryCalls(executor, senders.metrics, clock));
-    this.#expiry = new Expiry(engine, ownership, executor, clock);
+    this.#expiry = new Expiry(engine, ownership, executor, clock, this.options.world.isAlone);
     const { settle } = this.#slots;
     new Lists(engine, ownership, config.msn, settle).bind(services);
     new Databases(engine, ownership, settle).bind(services);

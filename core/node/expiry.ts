@@ -14,7 +14,8 @@ const NOBODY = { done: () => {}, failed: () => {} };
 
 /** Sweeps the index in small steps. */
 export class Expiry {
-  readonly stop: Cancel;
+  #cancel: Cancel | undefined;
+  #isStopped = false;
   /** Where the next sweep continues. */
   #row = 0;
 
@@ -23,12 +24,29 @@ export class Expiry {
     private readonly ownership: Ownership,
     private readonly executor: Executor,
     private readonly clock: Clock,
+    /** Then every record is applied as soon as it is durable, and the sweep can rest until one comes. */
+    private readonly isAlone = false,
   ) {
-    this.stop = clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
+    this.#resume();
+    if (isAlone) engine.onDurable(() => this.#resume());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#rest();
+  }
+
+  #resume(): void {
+    if (!this.#isStopped) this.#cancel ??= this.clock.every(SWEEP_PERIOD_MS, () => this.#sweep());
+  }
+
+  #rest(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
   }
 
   #sweep(): void {
-    if (!this.engine.hasExpiry) return;
+    if (!this.engine.hasExpiry) return this.isAlone ? this.#rest() : undefined;
     const { owners, clocks } = this.ownership;
     const startMs = this.clock.monotonicMs();
     // Slot clocks may differ, so each owner checks again by its own.

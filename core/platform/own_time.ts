@@ -6,6 +6,8 @@ const TICK_MS = 50;
 /** A timer that is late by no more than this counts as on time. */
 const LATE_MS = 10;
 const PERIOD_MS = 60_000;
+/** The period of failure detection in a process that is alone. Waking up is most of what an idle one costs. */
+const ALONE_PERIOD_MS = 1000;
 
 /**
  * A clock that stops while this process is paused: on a busy or suspended machine, or blocked by its disk. During a pause
@@ -19,9 +21,12 @@ export class OwnTime {
   /** The longest pause in this period, and in the one before. */
   #longestMs: readonly [number, number] = [0, 0];
 
-  constructor(private readonly clock: Clock) {
+  readonly #tickMs: number;
+
+  constructor(private readonly clock: Clock, isAlone = false) {
+    this.#tickMs = isAlone ? ALONE_PERIOD_MS : TICK_MS;
     let sinceMs = this.#tickedMs = clock.monotonicMs();
-    this.stop = clock.every(TICK_MS, () => {
+    this.stop = clock.every(this.#tickMs, () => {
       const lateMs = this.#lateMs();
       this.#pausedMs += lateMs;
       this.#tickedMs = clock.monotonicMs();
@@ -43,7 +48,7 @@ export class OwnTime {
 
   /** By how much the next tick is overdue. */
   #lateMs(): number {
-    const lateMs = this.clock.monotonicMs() - this.#tickedMs - TICK_MS;
+    const lateMs = this.clock.monotonicMs() - this.#tickedMs - this.#tickMs;
     return lateMs > LATE_MS ? lateMs : 0;
   }
 }

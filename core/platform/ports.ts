@@ -13,6 +13,8 @@ export interface World {
   readonly log: Log;
   /** A simulation has none. */
   readonly threads?: Threads | undefined;
+  /** The cluster is this process, and has never had another node. So there is no failure to detect, and no lease. */
+  readonly isAlone?: boolean | undefined;
 }
 
 export interface Threads {

@@ -4,7 +4,7 @@ import { assert, known } from "../platform/assert.ts";
 import { bytesFromBinary } from "../platform/bytes.ts";
 import { KvError, messageOf } from "../platform/errors.ts";
 import { Listeners } from "../platform/listeners.ts";
-import type { Cancel, Clock, Log } from "../platform/ports.ts";
+import type { Cancel, Clock, Log, World } from "../platform/ports.ts";
 import { type GrantedLeases, type OwnerParts, SlotOwner } from "./slot_owner.ts";
 import { SlotClocks } from "./slot_clocks.ts";
 import { slotOf } from "../ring/keys.ts";
@@ -12,7 +12,7 @@ import { type Ring, sameRef, type SlotEntry } from "../ring/ring.ts";
 import type { Engine, SlotView } from "../storage/engine.ts";
 import type { SalvageReport } from "../../proto/gen/kv/v1/admin.ts";
 
-interface OwnershipParts extends Omit<OwnerParts, "leases" | "clocks"> {
+interface OwnershipParts extends Omit<OwnerParts, "leases" | "clocks">, Pick<World, "isAlone"> {
   readonly msn: number;
   readonly log: Log;
 }
@@ -146,6 +146,7 @@ export class Ownership implements GrantedLeases {
   adopt(ring: Ring): void {
     if (ring.version <= (this.#ring?.version ?? 0)) return;
     if (this.#ring === undefined) this.#notBeforeMs.fill(this.#startMs + ring.promiseMs);
+    if (this.parts.isAlone) this.#notBeforeMs.fill(0);
     this.#ring = ring;
     for (const [slot, entry] of ring.slots.entries()) {
       if (!this.#isOurs(slot)) this.#end(slot, "the slot has another owner now");

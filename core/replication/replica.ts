@@ -29,7 +29,7 @@ import type {
 import type { TransferStatus } from "../../proto/gen/kv/v1/kv.ts";
 import { shareIfFull } from "../storage/memory_budget.ts";
 
-interface ReplicaParts extends Pick<World, "clock" | "log"> {
+interface ReplicaParts extends Pick<World, "clock" | "log" | "isAlone"> {
   readonly self: NodeRef;
   readonly engine: Engine;
   readonly ownership: Ownership;
@@ -75,7 +75,7 @@ export class Replica {
 
   constructor(private readonly parts: ReplicaParts) {
     const { self, engine, clock, log, ownership, suspect } = parts;
-    this.watch = new OwnerWatch(clock, self, ownership, suspect);
+    this.watch = new OwnerWatch(clock, self, ownership, suspect, parts.isAlone);
     this.transfers = new CatchingUp(clock, log);
     engine.onRejected((slot, _, error) => this.#refuse(slot, error.message));
     engine.onDamage((slot, { reason }) => this.#refuse(slot, `the replica is corrupt: ${reason}`));
@@ -515,8 +515,9 @@ export class OwnerWatch {
     private readonly self: NodeRef,
     private readonly ownership: { readonly ring: Ring | undefined },
     private readonly suspect: (owner: NodeRef) => void,
+    isAlone = false,
   ) {
-    this.time = new OwnTime(clock);
+    this.time = new OwnTime(clock, isAlone);
   }
 
   heard(ref: NodeRef): void {

@@ -39,6 +39,7 @@ const WAKE_MS = 5;
 interface ReplicatorParts extends Omit<LinkParts, "budget" | "roundTrips" | "compared" | "wake"> {
   readonly transferBytesPerSecond: number;
   readonly compareEveryMs: number;
+  readonly isAlone?: boolean | undefined;
   readonly minInSync: number;
   /** A member that lags by more than this must leave the in-sync set. */
   readonly lagMsMax: number;
@@ -135,7 +136,7 @@ export class Replicator {
     const placement = this.#placement = placementOf(ring);
     if (this.#cancelHeartbeat === undefined) {
       const { clock } = this.parts;
-      this.#heartbeatMs = ring.promiseMs / HEARTBEATS_PER_LEASE;
+      this.#heartbeatMs = ring.promiseMs / (this.parts.isAlone ? 1 : HEARTBEATS_PER_LEASE);
       this.#awakeMs = clock.monotonicMs();
       this.#cancelHeartbeat = clock.every(this.#heartbeatMs, () => this.#beat());
     }

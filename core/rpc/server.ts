@@ -53,6 +53,9 @@ import {
 import type { ServerWire } from "./wire.ts";
 import { tokenOfPassword } from "../platform/password.ts";
 
+/** It has a name, since front ends admit no client as a server. */
+const KNOWS_PASSWORD: Caller = { ...MEMBER, name: "default" };
+
 /** An idle connection takes memory, so the server closes it. kv's own clients close theirs earlier. */
 const IDLE_CONNECTION_MS = 120_000;
 
@@ -288,7 +291,7 @@ export class RpcServer implements Services {
 
   /** @throws KvError as `Access.admit` does */
   #admit(peer: Peer | undefined, path: string): Caller {
-    if (peer === undefined) return MEMBER;
+    if (peer === undefined) return this.options.requiresToken ? KNOWS_PASSWORD : MEMBER;
     if (this.options.certificates !== undefined || path.startsWith(HEALTH_SERVICE)) {
       return this.access.admit(peer, path);
     }

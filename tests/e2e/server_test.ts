@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { freePort } from "./harness/ports.ts";
-import { eventually, KvProcess, runKv, TempDirectory } from "./harness/process.ts";
+import { eventually, KvProcess, pause, runKv, TempDirectory } from "./harness/process.ts";
 import { ServerMachine } from "./harness/servers.ts";
 import { redisReplies } from "./redis/inline.ts";
 import { redisCli } from "./redis/programs.ts";
@@ -97,6 +97,18 @@ serverTest(
     problems.forEach((problem, i) => assertMatch(err, new RegExp(`redis.conf\\D+${i + 1}: .*${problem}`)));
   },
 );
+
+serverTest("a key that nobody touches expires, also after idle time", async (_, port, flags) => {
+  await using server = new ServerMachine([...flags, "--notify-keyspace-events", "Ex"]);
+  await server.process.ready("redis");
+  await using subscriber = new KvProcess(["-p", port, "subscribe", "__keyevent@0__:expired"], {
+    program: "redis-cli",
+  });
+  await subscriber.line(/^1$/);
+  await pause(500);
+  await server.ask("SET session 1 PX 200");
+  await subscriber.line(/^session$/);
+});
 
 serverTest("maxclients and timeout", async (_, port, flags) => {
   await using server = new ServerMachine([...flags, "--maxclients", "1", "--timeout", "1"]);

@@ -77,7 +77,10 @@ networkTest(
         await t.step(`all are ${name}`, async () => {
           await owner();
           await Promise.all([0, 1, 2].map(begin));
-          assert((await runKv(["get", "a", "--addr", addresses.join(), "--tls", tls])).code > 1);
+          assert(
+            (await runKv(["get", "a", "--timeout-ms", "8000", "--addr", addresses.join(), "--tls", tls]))
+              .code > 1,
+          );
           [0, 1, 2].forEach(end);
           await progress();
         }),

@@ -33,10 +33,10 @@ Deno.test("status: a table that fits, and all details with --verbose", async () 
   const table = async (columns?: number) => (await status(columns)).split("\n").slice(-5, -1);
   for (const columns of [undefined, 0, 200]) {
     assertEquals(await table(columns), [
-      "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS  FOLLOWS  UP     VERSION",
-      "master   m:1      active     -      -     -       -         -        1 min  1.0",
-      "data     a:1      serving    1/2    6     1.4 KB  2-3       0        1 min  1.0",
-      "standby  s:1      no answer  -      -     -       -         -        -      -",
+      "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS  FOLLOWS  MEMORY  UP     VERSION",
+      "master   m:1      active     -      -     -       -         -        -       1 min  1.0",
+      "data     a:1      serving    1/2    6     1.4 KB  2-3       0        -       1 min  1.0",
+      "standby  s:1      no answer  -      -     -       -         -        -       -      -",
     ]);
   }
   assertEquals((await table(60))[0], "ROLE     ADDRESS  STATE      SLOTS  KEYS  SIZE    REPLICAS");
