@@ -170,7 +170,7 @@
 #checkpointBytes: 67108864
 
 # A node's memory budget, for its index and buffers. At it, writes that add data are refused. 0: 75
-# % of what its container, its ulimit or its machine allows.
+# % of the memory of its container or machine.
 # Number of bytes from 0 to 17592186044416 (16 TiB), or a size with a unit, such as 64MiB or 64MB.
 # Default 0. For data, standby, up, server.
 #memoryBytesMax: 0
