@@ -418,7 +418,7 @@ export class PendingBatch implements Waiting {
         if (row !== undefined) return this.#reply(outcome, BatchResults.decode(row).results);
         const code = kind === "inquiry" ? "client-forgotten" : "outcome-unknown";
         this.fail(new KvError(code, "the batch has run, but its reply is no longer kept", { slot }));
-      }, (error) => this.fail(error));
+      }).catch((error) => this.fail(asKvError(error)));
     };
     return { done, failed: (error) => this.fail(error) };
   }

@@ -41,6 +41,7 @@ import { CALM, type Sent, SimNetwork } from "./world/network.ts";
 import type { SeededRandom } from "./world/random.ts";
 import { Scheduler, SimProcess } from "./world/scheduler.ts";
 import type { Listening } from "./world/transport.ts";
+import { PowerFailed } from "./world/crashing_disk.ts";
 
 const DIRECTORY = "/data";
 /** Far below `healAfterMs`, because a node may have been silent for a while before it exited. */
@@ -118,7 +119,7 @@ export class Cluster {
     this.invariants = this.#invariants();
     this.scheduler.afterStep = (process) => this.#look(process);
     this.scheduler.onError = (error, { process, label }) =>
-      this.violated(
+      error instanceof PowerFailed || this.violated(
         `uncaught in ${process?.name ?? "the world"} (${label}): ${(error as Error).stack ?? error}`,
       );
     this.masters = range(plan.masters).map((i) => this.#master(`master${i}`, `10.0.1.${i}:9666`));

@@ -43,6 +43,8 @@ import { placeInLineage, SlotTruth } from "./invariants/truth.ts";
  * checked in depth.
  */
 export class Invariants {
+  /** By slot: what its last dead owner had on disk. An owner replies before it applies, and may lose power in between. */
+  readonly #unapplied = new Map<number, number>();
   readonly #truths: readonly SlotTruth[];
   readonly #copies: readonly Map<string, Copy>[];
   readonly #copiesByNode = new Map<string, readonly Copy[]>();
@@ -92,6 +94,7 @@ export class Invariants {
       const context = contexts[slot]!;
       if (changed) checkLog(copy, self, view, context, dying);
       if (view.owner === undefined) leaveOwnership(copy, context);
+      if (view.owner !== undefined && dying) this.#unapplied.set(slot, view.log.durableLsn);
       if (view.owner === undefined || dying) continue;
       checkOwner(copy, live, view, committedBefore, context);
       if (view.owner.canServe && !live.isMisled()) this.#answers(slot, live);
@@ -148,7 +151,7 @@ export class Invariants {
     if (truth.isVoid(lsn)) return;
     const problem = written && truth.thin.has(lsn)
       ? "was acknowledged with fewer members in sync than minInSync"
-      : lsn > truth.committed
+      : lsn > Math.max(truth.committed, this.#unapplied.get(slot) ?? 0)
       ? `was acknowledged, but owners have committed through ${truth.committed} only`
       : undefined;
     if (problem !== undefined) this.#violated(slot, `lsn ${lsn} ${problem}`);

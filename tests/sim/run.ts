@@ -10,6 +10,7 @@ import { FaultInjector, FAULTS } from "./faults.ts";
 import { orphanedReplicas, treeFaults, unreclaimed } from "./invariants/space.ts";
 import { drawOperations, drawPlan } from "./plan.ts";
 import { SeededRandom } from "./world/random.ts";
+import { PowerFailed } from "./world/crashing_disk.ts";
 
 /** The result of one run. */
 export interface RunReport {
@@ -52,7 +53,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<R
     event.preventDefault();
     const { reason } = event;
     // It unwinds the stack of a process that is dead by then.
-    if (reason instanceof Error && reason.name === "PowerFailed") return;
+    if (reason instanceof PowerFailed) return;
     cluster.violated(`unhandled rejection: ${reason instanceof Error ? reason.stack : reason}`);
   };
   const bug = (event: ErrorEvent) => {

@@ -76,7 +76,7 @@ networkTest(
       assert(
         await t.step(`all are ${name}`, async () => {
           await owner();
-          await Promise.all([0, 1, 2].map(begin));
+          await Promise.all([0, 1, 2].map((i) => begin(i)));
           assert(
             (await runKv(["get", "a", "--timeout-ms", "8000", "--addr", addresses.join(), "--tls", tls]))
               .code > 1,

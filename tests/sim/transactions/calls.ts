@@ -18,6 +18,7 @@ const EXPECTED_CODES = [
   "overloaded",
 ];
 const EXPECTED_REPLIES = new RegExp(`^(TRYAGAIN|UNKNOWN|ERR .*(no space left|is full:)|${CLOSED})`);
+const CORRUPT_VALUE = /^ERR a value in slot \d+ is corrupt/;
 
 /** Shared by all clients of a run. */
 export class Calls {
@@ -64,7 +65,9 @@ export class Calls {
     if (hangsUp) world.clock.after(random.exponential(3), () => redis.close());
     const send: Redis["send"] = async (command, ...words) => {
       const reply = await redis.send(command, ...words).catch((error) => {
-        throw EXPECTED_REPLIES.test(messageOf(error)) ? error : new KvError("internal", messageOf(error));
+        const reply = messageOf(error);
+        const isExpected = EXPECTED_REPLIES.test(reply) || workload.corrupted && CORRUPT_VALUE.test(reply);
+        throw isExpected ? error : new KvError("internal", reply);
       });
       // Others get time to write between a WATCH, its reads and its EXEC.
       if ((command === "WATCH" || command === "MGET" && reply !== "QUEUED") && random.chance(0.3)) {

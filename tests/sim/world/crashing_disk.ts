@@ -18,7 +18,7 @@ export interface DiskTrouble {
 }
 
 /** Thrown by a call during which the power failed. The process that catches it is already dead. */
-class PowerFailed extends Error {
+export class PowerFailed extends Error {
   override name = "PowerFailed";
 }
 

@@ -49,6 +49,7 @@ export class MemoryCluster extends FakeClient {
   /** Runs before each Redis command or MULTI of a client. What it throws is the error reply. */
   onUnit: (calls: readonly Args[]) => unknown = () => {};
   override readonly databases: Client["databases"] = {
+    killScripts: () => Promise.resolve(0),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: (db, prefix) =>
@@ -103,7 +104,7 @@ export class MemoryCluster extends FakeClient {
       (name) => {
         const [{ type, value, expiresAtMs }, key] = [keys.get(name)!, name.slice(1)];
         const ttl = expiresAtMs === 0 ? {} : { ttlMs: expiresAtMs - Date.now() };
-        const content = { type: STORED_TYPE_NAMES[type], value: type === 0 ? value : NOTHING, bytes: 0 };
+        const content = { type: STORED_TYPE_NAMES[type]!, value: type === 0 ? value : NOTHING, bytes: 0 };
         return { key: bytesFromBinary(key), version: context.rows.version(db, key), ...content, ...ttl };
       },
     );

@@ -107,6 +107,7 @@ export class FakeClient implements Client {
     },
   };
   readonly databases: Client["databases"] = {
+    killScripts: () => Promise.resolve(0),
     scan: () => Promise.reject(new Error("only a front end scans")),
     sizes: () => Promise.reject(new Error("only a front end asks for sizes")),
     browse: () => Promise.resolve({ entries: [], next: undefined, failure: undefined }),

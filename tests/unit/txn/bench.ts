@@ -109,7 +109,7 @@ export class Node {
           largeRows: 16_384,
           reserveBytes: 0,
         },
-        workers: { take: () => undefined, killScripts: () => false, close: () => {} },
+        workers: { take: () => undefined, close: () => {} },
         largeQueue: new LargeQueue(),
         ages: this.bench.ages,
         pace: this.pace,
