@@ -43,7 +43,9 @@ class Accepted {
 }
 
 /** These state facts, and cannot be changed. */
-function factsOf({ server: { limits, address, process: { parameters } } }: ClientSession): Map<string, string> {
+function factsOf(
+  { server: { limits, address, process: { parameters } } }: ClientSession,
+): Map<string, string> {
   return new Map(Object.entries({
     "appendonly": "yes",
     "appendfsync": "always",

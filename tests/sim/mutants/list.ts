@@ -488,7 +488,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a silent node is never given up",
     file: "core/master/members.ts",
     find: "if (silentMs >= view.healAfterMs) return true;",
-replace: "if (silentMs < Infinity) return false;",
+    replace: "if (silentMs < Infinity) return false;",
     why: "the replicas of a node that never returns are not rebuilt",
     test: "tests/unit/master/members_test.ts",
     filter: "a long-silent one",
